@@ -17,14 +17,16 @@ import (
 //  2. Query whether the key has an event after the caller's last one, up to 500. If so, that is a conflict.
 //  3. Append, on the condition that the key has no event after 500. If the store refuses, begin again from there.
 
-// AppendExpecting adds events with the given key, but only if nobody else has added one to this key since you read it. Use it for an account or
-// an order whose state follows from its events: read them with [Stream.Query], decide, and append.
+// AppendExpecting appends events with the given key, provided that nobody else has appended to that key since you
+// read it. Use it for optimistic concurrency control on an event-sourced entity, such as an account: read its
+// events with [Stream.Query], make your decision, and append the result.
 //
-// Last is the sequence of the last event that you have read, or 0 if there is none. If the key has a later event, AppendExpecting returns
-// [ErrConflict] and stores nothing: read and decide again. Events of other keys do not matter. After [ErrUnavailable] or
-// [ErrAmbiguous], call AppendExpecting again with the same key, the same last and the returned events. They are stored once.
+// Set last to the sequence number of the last event you read, or 0 if there was none. If the key has a later event,
+// AppendExpecting stores nothing and returns [ErrConflict], and you should read and decide again. Events with other
+// keys are not considered. After [ErrUnavailable] or [ErrAmbiguous], retry with the same key, the same last and the
+// returned events, which are then stored only once.
 //
-// Create the stream with [StreamConfig].IndexKeys. Without the index, each call reads all events of the partition after last.
+// Create the stream with [StreamConfig].IndexKeys. Without the index, each call scans the partition from last onwards.
 func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, events ...Event) ([]Event, error) {
 	stored, err := s.observeAppend(ctx, observe.OperationAppend, events, func(ctx context.Context, metadata map[string]string) ([]Event, int, error) {
 		keyed := slices.Clone(events)

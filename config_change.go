@@ -16,25 +16,25 @@ import (
 // This file logs each change, such as "MaxAge from 30d to 7d". If the change can lose events, the line is a warning and
 // says how.
 
-// ConfigChange describes a call that has changed the configuration of a stream or a group.
+// ConfigChange records a change to the configuration of a stream or group.
 type ConfigChange struct {
-	// Time is the time of the call, by the clock of the process.
+	// Time is when the change was made, according to the clock of the process that made it.
 	Time time.Time `json:"time"`
-	// Process is the [Options].ProcessName of the client that made the call.
+	// Process is the [Options].ProcessName of the client that made the change.
 	Process string `json:"process"`
-	// Settings has each field that changed.
+	// Settings lists the fields that changed.
 	Settings []SettingChange `json:"settings"`
 }
 
-// SettingChange describes the change of one field of [StreamConfig] or [GroupConfig]. The values are text for people, such as "7d" or
-// "none". They are cut after 200 characters.
+// SettingChange describes a change to one field of [StreamConfig] or [GroupConfig]. The values are formatted for
+// display, such as "7d" or "none", and truncated to 200 characters.
 type SettingChange struct {
 	Name string `json:"name"`
 	Old  string `json:"old"`
 	New  string `json:"new"`
 }
 
-// String returns a text such as "MaxAge from 7d to 30d".
+// String returns a description such as "MaxAge from 7d to 30d".
 func (c SettingChange) String() string { return c.Name + " from " + c.Old + " to " + c.New }
 
 // maxRevision is the largest whole number that all readers of JSON keep exactly.

@@ -13,20 +13,22 @@ import (
 // Work can be cancelled between two steps, while it waits for a retry, or after its process was killed. No handler learns of that. But
 // each of these ends in a dead letter, which is stored only when the handler has stopped. So the dead letters are the list of what to clean up.
 
-// WatchDeadLetters calls handle for each dead letter of the group: first for those that exist, and then for each new one, within about five
-// seconds. Use it to clean up after work that was cancelled or has failed for good. Run it beside the consumer:
+// WatchDeadLetters calls handle for each of the group's existing dead letters, and then for each new one within
+// about five seconds. Use it to clean up after work that was cancelled or failed permanently. Run it alongside the
+// consumer:
 //
 //	err := worker.WatchDeadLetters(ctx, func(ctx context.Context, letter rheo.DeadLetter) error {
 //		return os.RemoveAll(partialFile(letter.ID))
 //	})
 //
-// It stores nothing. So each process that watches gets each dead letter, and gets it again after a restart, until you discard or redrive it.
-// Make handle idempotent. If handle returns an error, WatchDeadLetters logs that, goes on with the others, and tries again later.
+// Make handle idempotent. No progress is stored, so every watching process sees every dead letter, and sees it
+// again after a restart, until you discard or redrive it. If handle returns an error, WatchDeadLetters logs it,
+// continues with the other dead letters and retries later.
 //
-// It reads all dead letters whenever they have changed, so it is for groups with up to some thousands of them.
+// It rereads the whole queue after each change, so it suits groups with up to a few thousand dead letters.
 //
-// It returns nil when ctx is cancelled. If the store is unreachable, it waits. It returns only errors that waiting cannot fix, such as
-// [ErrNotFound].
+// WatchDeadLetters returns nil when ctx is cancelled. It keeps retrying while the store is unreachable, and returns
+// only errors that retrying cannot fix, such as [ErrNotFound].
 func (g *Group) WatchDeadLetters(ctx context.Context, handle func(ctx context.Context, letter DeadLetter) error) error {
 	const (
 		action       = "watch the dead letters of"

@@ -1,76 +1,127 @@
-// Package rheo keeps events in the database you already have and delivers them to consumer groups. There is no broker to run.
+// Package rheo stores events in the database you already have and delivers them to consumer groups. There is no
+// broker to run.
 //
-// Publish an event:
+// # Getting started
 //
-//	client := rheo.New(filestore.New("shop-data", nil), nil)
-//	orders, err := client.EnsureStream(ctx, "orders", nil)
+// Create a [Client] from the store for your database. This overview uses PostgreSQL with a pgx pool:
+//
+//	store := pgstore.New(pool, nil)
+//	defer store.Close()
+//	err := store.EnsureSchema(ctx)
 //	...
-//	_, err = orders.Append(ctx, rheo.Event{
-//		Type: "order.placed", Key: "alice", Payload: rheo.JSON(order),
+//	client := rheo.New(store, nil)
+//	orders, err := client.EnsureStream(ctx, "orders", nil)
+//
+// Declare each event [Type] once, and publish events by appending them to a [Stream]:
+//
+//	var Placed = rheo.NewType[Order]("order.placed")
+//
+//	_, err = orders.Append(ctx, Placed.New(order.Customer, order))
+//
+// To handle the events, create a [Group] and run a [Consumer] for it, in as many processes as you like:
+//
+//	func sendReceipt(ctx context.Context, d *rheo.Delivery, order Order) error { ... }
+//
+//	receipts, err := orders.EnsureGroup(ctx, "receipts", nil)
+//	...
+//	mailer := rheo.NewConsumer(receipts, rheo.Route(Placed.Handle(sendReceipt)), nil)
+//	err = mailer.Run(ctx) // cancel ctx for a graceful shutdown
+//
+// # Transactions
+//
+// On a SQL store, a [Transactor] tells Rheo how to begin a transaction with your database library. Create one with
+// pgstore.NewTransactor for pgx, or with [NewTransactor] for database/sql, sqlx, GORM or bun. You can then commit
+// an event together with your own data:
+//
+//	txs := pgstore.NewTransactor(pool)
+//
+//	err = txs.Run(ctx, func(tx pgx.Tx) error {
+//		if _, err := tx.Exec(ctx, "INSERT INTO orders ..."); err != nil {
+//			return err
+//		}
+//		return orders.AppendTx(ctx, txs.Tx(tx), Placed.New(order.Customer, order))
 //	})
 //
-// Handle the events:
+// Wrap a handler in [InTx] to commit its writes together with the event's acknowledgement. [FilterFor] subscribes
+// the group to just the types that you handle, and [RunAll] runs several consumers together:
 //
-//	billing, err := orders.EnsureGroup(ctx, "billing", nil)
+//	func bill(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error { ... }
+//
+//	handlers := []rheo.TypeHandler{Placed.Handle(rheo.InTx(txs, bill))}
+//	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
+//		Filter:   rheo.FilterFor(handlers...),
+//		Revision: 1, // increase this whenever the types or other settings change
+//	})
 //	...
-//	consumer := rheo.NewConsumer(billing, rheo.HandleJSON(bill), nil)
-//	err = consumer.Run(ctx)
+//	biller := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)
+//	err = rheo.RunAll(ctx, biller, mailer)
 //
-// The file store serves one process. To share the work among many processes, pass a store for your database to [New]. PostgreSQL,
-// MySQL, SQLite, Redis and MongoDB have packages of their own under rheo/store.
+// # Stores
 //
-// # What you can rely on
+// Each store has its own package, which explains how to set it up:
+//   - [github.com/rheo-go/rheo/store/pgstore] for PostgreSQL
+//   - [github.com/rheo-go/rheo/store/mysqlstore] for MySQL and MariaDB
+//   - [github.com/rheo-go/rheo/store/sqlitestore] for SQLite
+//   - [github.com/rheo-go/rheo/store/redisstore] for Redis and Valkey
+//   - [github.com/rheo-go/rheo/store/mongostore] for MongoDB
+//   - [github.com/rheo-go/rheo/store/filestore] for a single process without a database
+//   - [github.com/rheo-go/rheo/store/memstore] for tests; see also [github.com/rheo-go/rheo/rheotest]
 //
-// At-least-once delivery: if a process crashes, its events are delivered again. So make your handlers idempotent.
+// # Concepts
 //
-// Idempotent appends: an event whose ID its partition remembers is not stored again. See [Stream.Append].
+// A stream is a named log of events. It is split into partitions, and the events in each partition have the
+// sequence numbers 1, 2, 3 and so on, without gaps. A group is a named, durable reader of a stream, and tracks its
+// progress independently of other groups. A consumer runs a group's handler in one process. While the handler is
+// working on an event, the consumer holds a lease on it, which keeps the group's other consumers from receiving it.
 //
-// Exactly-once effects in your transaction: [InTx] commits the writes of a handler together with its acknowledgement, and
-// [Stream.AppendTx] commits an event together with your data. Both need a store with transactions. If you replay an event, its
-// handler runs and commits again.
+// Consumers pull events, so a slow handler applies backpressure to fetching, and never to [Stream.Append].
 //
-// Order per key: with [OrderingKey], a group handles the events of a key one at a time and in order, across all processes, and
-// different keys in parallel. Later events wait for one that fails, until it succeeds or is a dead letter. By default a group has
-// no order.
+// # Guarantees
 //
-// Fencing: the store refuses the result of a consumer that has lost its lease.
+// Delivery is at-least-once. If a process crashes, its events are redelivered, so make your handlers idempotent.
+//
+// Appends are idempotent. An event is not stored again as long as its partition remembers its ID; see [Stream.Append].
+//
+// Writes in a handler's transaction take effect exactly once, provided that the store supports transactions and you
+// use [InTx] or [AckTx]. If you replay an event, however, its handler runs and commits again.
+//
+// Groups are unordered by default. With [OrderingKey], a group handles each key's events one at a time and in
+// order, across all processes, while different keys run in parallel. A failing event blocks the later events with
+// its key until it succeeds or becomes a dead letter.
+//
+// Leases are fenced: the store rejects the result of a consumer that has lost its lease.
 //
 // # Failures
 //
-// By default, a failing event is retried with exponential backoff and jitter for 10 to 13 hours. Then it becomes a dead letter: it
-// moves to the dead-letter queue (DLQ) of its group, where you can inspect it and deliver it again. If many events fail in a row, a
-// circuit breaker defers them, and the consumer goes on with the others. See [GroupConfig] and [ConsumerOptions].
-//
-// # Patterns
-//
-// Consumers pull events, so a slow handler causes backpressure on the fetch, and never on [Stream.Append]. Cancel the context of
-// [Consumer.Run] for a graceful shutdown. The guides have recipes for fan-out, fan-in, sagas, projections and their backfill, upcasting,
-// and erasure under the GDPR; docs/README.md lists them by name.
-//
-// # Words
-//
-// A stream is a named log of events. It is split into partitions, and the events of each partition are numbered 1, 2, 3 and so
-// on, without gaps. A group is a named, durable reader of a stream. Groups do not affect each other. A consumer runs the handler
-// of a group in one process. While a handler works on an event, its consumer holds a lease on it, and no other consumer gets the
-// event.
-//
-// The place of an event is its partition and its number there, the sequence. An event is pending while a group has
-// begun it and not finished it. If retention removes a pending event or a dead letter, the store keeps a copy beside
-// the log: a kept event. A hold is an open circuit breaker. A look is one check of which events a group has finished.
-//
-// [store.AllowPending] uses "pending" in another sense: it lets a read leave out the events of transactions that have
-// just committed, which have no sequence yet.
-//
-// A trace shows the events with an ID or a key (its matches), the events that led to them (causes), those that followed
-// from them (effects), and what each group has done with each. [Event.CausedBy] makes these links.
+// By default, a failing event is retried with exponential backoff and jitter for 10 to 13 hours. It then moves to
+// the group's dead-letter queue (DLQ), where you can inspect it with [Group.DeadLetters] and redeliver it with
+// [Group.Redrive]. If many events fail in a row, a circuit breaker defers them so that the consumer can continue
+// with the others. See [GroupConfig] and [ConsumerOptions] for the settings, and use [Client.Trace] to find out
+// what happened to an event.
 //
 // # Conventions
 //
-// A function whose name begins with New never fails and never connects. If an option is wrong or the store cannot be reached, the
-// first call that needs the store returns the error.
+// Functions whose names start with New never fail and never connect. If an option is invalid or the store is
+// unreachable, the first call that needs the store returns the error.
 //
-// Everything optional is in the last argument, a pointer to a struct. Pass nil for the defaults. A field that is zero has its
-// default, too.
+// Options are passed as a pointer to a struct in the last argument. Pass nil, or leave a field zero, to get the
+// default.
 //
-// If an iterator yields an error, that is its last element. [Collect] turns an iterator into a slice.
+// An iterator stops after it yields an error. [Collect] turns an iterator into a slice.
+//
+// # Further reading
+//
+// The manual starts at docs/README.md in the repository. It takes you from a quick start to production, and has
+// recipes for fan-out, fan-in, sagas, projections and backfills, upcasting, and erasure under the GDPR.
 package rheo
+
+// Terms in the source:
+//
+//   - The place of an event is its partition and sequence number.
+//   - An event is pending while a group has started but not finished it. store.AllowPending uses the word in
+//     another sense, for events that have just been committed and have no sequence number yet.
+//   - A kept event is the copy that a store retains when retention removes a pending event or a dead letter.
+//   - A hold is an open circuit breaker.
+//   - A look is one poll for the events that a group has finished.
+//   - A trace consists of the events with an ID or key (its matches), the events that led to them (causes) and
+//     those that followed from them (effects). Event.CausedBy makes these links.

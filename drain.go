@@ -16,41 +16,47 @@ import (
 // This file has Drain, and its calls to the store before and after the events are handled. Package internal/consumer
 // decides when a drain ends.
 
-// DrainResult says what [Consumer.Drain] has done, and what is left.
+// DrainResult reports what [Consumer.Drain] did and what remains to be done.
 type DrainResult struct {
-	// Finished is the number of events that this call has acknowledged or made dead letters.
+	// Finished is the number of events that this call acknowledged or moved to the dead-letter queue.
 	Finished int64 `json:"finished"`
-	// DeadLetters is the number of dead letters among them.
+	// DeadLetters is the number of finished events that became dead letters.
 	DeadLetters int64 `json:"dead_letters"`
-	// Failed is the number of events for which the handler has failed at least once in this call, rejections included.
-	// [Release], [Throttle] and [Continue] are no failures.
+	// Failed is the number of events that failed at least once during this call, including rejected ones.
+	// [Release], [Throttle] and [Continue] do not count as failures.
 	Failed int64 `json:"failed"`
-	// LastError is the text of the last of these failures.
+	// LastError is the error message of the most recent failure.
 	LastError string `json:"last_error,omitempty"`
-	// Waiting is the number of events that the group has not finished, in the partitions of the consumer. They wait for a retry, a key
-	// or a rate, another process has them, or they are new. Scheduled events do not count before their time.
+	// Waiting is the number of unfinished events in the consumer's partitions. They may be new, leased by another
+	// process, or waiting for a retry, their key or a rate limit. Scheduled events count only once they are due.
 	Waiting int64 `json:"waiting"`
-	// Interrupted is true if the context was cancelled first. Then some of the waiting events may be due.
+	// Interrupted is true if the context was cancelled before the drain completed, so some of the waiting events
+	// may still be due.
 	Interrupted bool `json:"interrupted"`
 }
 
-// Drain handles the events that are due now, and returns. Use it in place of [Consumer.Run] in a cron job, a serverless function or a test.
-// It appends the scheduled events that are due, handles events with all options of the consumer, and then applies the stream's retention.
+// Drain handles the events that are currently due and then returns. Use it instead of [Consumer.Run] in a cron job,
+// a serverless function or a test. It appends any scheduled events that are due, handles events using the
+// consumer's options, and finally applies the stream's retention limits.
 //
-// It does not wait for a later retry, a paused key, or an event that another process holds. It waits for a rate or a
-// throttle up to DrainWait. It may handle some events that are appended meanwhile, but they do not keep it running.
+// Drain does not wait for future retries, paused keys or events leased by another process, and waits at most
+// DrainWait for a rate limit or throttle. It may handle events that arrive while it is running, but they do not
+// keep it from returning.
 //
-// If ctx is cancelled or its deadline passes, Drain shuts down gracefully like Run, and sets Interrupted. That is no error. The shutdown
-// takes up to StopTimeout plus 17 seconds, so set the deadline that much before your platform ends the process.
+// If ctx is cancelled or its deadline passes, Drain shuts down gracefully like Run, and sets Interrupted instead of
+// returning an error. The shutdown takes up to StopTimeout plus 17 seconds, so set the deadline at least that long
+// before your platform kills the process.
 //
-// A handler that works from the start of the drain until StopTimeout after its deadline has failed. Later drains handle
-// that event after all others, and it becomes a dead letter after MaxAttempts.
+// A handler that runs from the start of the drain until StopTimeout after the deadline counts as having failed.
+// Later drains handle that event last, and it becomes a dead letter after MaxAttempts.
 //
-// An event that fails is no error either, so check Failed. Drain returns the errors of Run, and [ErrUnavailable] if:
-//   - it does not reach the store by its deadline, or within about 30 seconds if it has none.
-//   - the store is unreachable for about 30 seconds at its end. In between, Drain waits for the store.
+// Failing events do not make Drain return an error, so check Failed in the result. Drain returns the same errors as
+// Run, plus [ErrUnavailable] in two cases:
+//   - It cannot reach the store before the deadline, or within about 30 seconds if ctx has no deadline.
+//   - The store is unreachable for about 30 seconds as the drain is finishing. Drain waits out an outage in
+//     mid-run.
 //
-// Finished, DeadLetters, Failed and LastError are valid even if there is an error.
+// Finished, DeadLetters, Failed and LastError are valid even when Drain returns an error.
 func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	if c.group == nil {
 		return DrainResult{}, fmt.Errorf("rheo: drain a group: %w", invalidf("group", "must not be nil"))

@@ -9,13 +9,14 @@ import (
 
 // This file has the states that a trace shows, and their texts. trace_state.go decides which one an event has.
 
-// EventState says what one group has done with an event.
+// EventState describes the status of an event in one group.
 type EventState struct {
 	Group string `json:"group"`
 	State State  `json:"state"`
-	// Why says for people why the event waits or was not reached, if Rheo knows a reason.
+	// Why is a human-readable explanation of why the event is waiting or has not been reached, if the reason is known.
 	Why string `json:"why,omitempty"`
-	// Attempts is the number of attempts that have failed, and Error the error of the last one. A group forgets both when the event succeeds.
+	// Attempts is the number of failed attempts, and Error is the most recent error. Both are cleared when the
+	// event succeeds.
 	Attempts int    `json:"attempts,omitempty"`
 	Error    string `json:"error,omitempty"`
 	// Consumer is the process that has the event in flight. GivenUp is true after [Group.GiveUpInFlight].
@@ -27,35 +28,38 @@ type EventState struct {
 	At time.Time `json:"at,omitzero"`
 }
 
-// State names what a group has done with an event.
+// State is the stage that an event has reached in a group.
 type State string
 
 const (
-	// StateNotReached means that no fetch has come to the event yet.
+	// StateNotReached means that the group has not read as far as the event yet.
 	StateNotReached State = "not_reached"
-	// StateInFlight means that a consumer has the event.
+	// StateInFlight means that a consumer holds a lease on the event.
 	StateInFlight State = "in_flight"
-	// StateWaiting means that the event has not failed, and waits: for its key, a rate, a delay or a consumer.
+	// StateWaiting means that the event has not failed, but is waiting for its key, a rate limit, a delay or a
+	// consumer.
 	StateWaiting State = "waiting"
-	// StateFailed means that the event has failed, and will be tried again.
+	// StateFailed means that the event failed and will be retried.
 	StateFailed State = "failed"
 	// StateDeadLetter means that the group has given up on the event.
 	StateDeadLetter State = "dead_letter"
-	// StateFiltered means that the present filter of the group excludes the event. An earlier filter may have selected it.
+	// StateFiltered means that the group's current filter excludes the event. An earlier filter may have selected it.
 	StateFiltered State = "filtered"
-	// StateBeforeStart means that the group has begun after the event.
+	// StateBeforeStart means that the event precedes the group's start position.
 	StateBeforeStart State = "before_start"
 	// StateErased means that the event was erased. The group may have handled it before.
 	StateErased State = "erased"
-	// StateHandledOrDiscarded means that the event lies between the first and the last dead letter of its partition that somebody has discarded.
+	// StateHandledOrDiscarded means that the event was either handled or discarded. Rheo cannot tell which, because
+	// the event lies between the first and last discarded dead letters in its partition.
 	StateHandledOrDiscarded State = "handled_or_discarded"
-	// StateHandledOrSkipped means that the group may have passed the event without a handler: by a seek, an earlier filter, or its start.
+	// StateHandledOrSkipped means that the group either handled the event, or skipped it because of a seek, an
+	// earlier filter or its start position.
 	StateHandledOrSkipped State = "handled_or_skipped"
 	// StateFinished means that a handler has finished the event.
 	StateFinished State = "finished"
 )
 
-// String describes the state for people, without the name of the group.
+// String returns a human-readable description of the state, without the group's name.
 func (s EventState) String() string {
 	text := s.describeState()
 	if s.Why != "" {

@@ -40,7 +40,7 @@ func ExampleStream_EnsureGroup() {
 	// alerts has 0 events to handle
 }
 
-// The handler fails the first time, and the event is delivered again after a second.
+// The handler fails the first time, and the event is retried after a second.
 func ExampleNewConsumer() {
 	ctx, stop := context.WithCancel(context.Background())
 	billing := groupWith(ctx, rheo.Event{ID: "o-17"})
@@ -62,7 +62,7 @@ func ExampleNewConsumer() {
 	// o-17, attempt 2, last error "card service is down"
 }
 
-// Run until the process gets a signal. Handlers that have begun finish their work.
+// Run until the process receives a signal, and then let running handlers finish.
 func ExampleConsumer_Run() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -130,7 +130,7 @@ func ExampleHandleTypes() {
 	// refund
 }
 
-// A handler decides with its result what happens to the event.
+// A handler's return value decides what happens to the event.
 func ExampleReject() {
 	ctx, stop := context.WithCancel(context.Background())
 	billing := groupWith(ctx, rheo.Event{ID: "o-17", Payload: rheo.JSON(Order{Total: -1})})
@@ -154,7 +154,7 @@ func ExampleReject() {
 	// Output: o-17 the total is negative <nil>
 }
 
-// The handler writes several events at once. If it fails, all of them are delivered again.
+// The handler writes several events at once. If it fails, all of them are redelivered.
 func ExampleNewBatchConsumer() {
 	ctx, stop := context.WithCancel(context.Background())
 	reports := groupWith(ctx, rheo.Event{ID: "a"}, rheo.Event{ID: "b"}, rheo.Event{ID: "c"})

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Find events by their fields, also inside the payload.
+// Find events by their fields, including fields inside the payload.
 func ExampleStream_Query() {
 	ctx := context.Background()
 	orders := groupWith(ctx,
@@ -35,7 +35,7 @@ func ExampleStream_Query() {
 	// Output: b
 }
 
-// Show the newest events first, two on each page.
+// Show the newest events first, two per page.
 func ExampleStream_Query_pages() {
 	ctx := context.Background()
 	orders := groupWith(ctx, rheo.Event{ID: "a"}, rheo.Event{ID: "b"}, rheo.Event{ID: "c"}).Stream()
@@ -57,7 +57,7 @@ func ExampleStream_Query_pages() {
 	// page 2 has a
 }
 
-// Read events as they arrive. Keep the position, and you can continue there later.
+// Read events as they arrive. If you save the position, you can resume from it later.
 func ExampleStream_Tail() {
 	ctx := context.Background()
 	orders := groupWith(ctx, rheo.Event{ID: "a"}, rheo.Event{ID: "b"}, rheo.Event{ID: "c"}).Stream()
@@ -73,7 +73,7 @@ func ExampleStream_Tail() {
 				break
 			}
 		}
-		fmt.Println("stopped") // save at, which is text
+		fmt.Println("stopped") // at is a string that you can save
 	}
 	// Output:
 	// a
@@ -83,7 +83,7 @@ func ExampleStream_Tail() {
 	// stopped
 }
 
-// After you have fixed a bug, deliver the events again that it concerned.
+// After fixing a bug, redeliver the events that it affected.
 func ExampleGroup_Replay() {
 	ctx := context.Background()
 	billing := groupWith(ctx, rheo.Event{ID: "a", Key: "alice"}, rheo.Event{ID: "b", Key: "bob"})
@@ -99,7 +99,7 @@ func ExampleGroup_Replay() {
 	// Output: 1 event will be delivered again
 }
 
-// Look at the dead letters, and deliver some of them again.
+// Inspect the dead letters and redeliver some of them.
 func ExampleGroup_Redrive() {
 	ctx, stop := context.WithCancel(context.Background())
 	billing := groupWith(ctx, rheo.Event{ID: "o-17"})

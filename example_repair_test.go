@@ -23,7 +23,7 @@ func ExampleGroup_Info() {
 	// Output: 2 unfinished, 0 dead letters
 }
 
-// Find out what a group waits for.
+// Find out what a group is waiting for.
 func ExampleGroup_Pending() {
 	ctx := context.Background()
 	billing := groupAfterFailure(ctx, rheo.RetryAfter(time.Hour, errors.New("card service is down")))

@@ -32,7 +32,7 @@ func ExampleStream_Trim() {
 	// Output: 1 event removed
 }
 
-// Alice asks you to delete her data. The other events keep their sequence.
+// Alice asks you to delete her data. The other events keep their sequence numbers.
 func ExampleStream_Erase() {
 	ctx := context.Background()
 	orders := groupWith(ctx, rheo.Event{Key: "alice"}, rheo.Event{Key: "bob"}).Stream()
@@ -49,7 +49,7 @@ func ExampleStream_Erase() {
 	// Output: 2 bob
 }
 
-// The groups of a stream are deleted with it.
+// Deleting a stream also deletes its groups.
 func ExampleStream_Delete() {
 	ctx := context.Background()
 	billing := groupWith(ctx, rheo.Event{ID: "o-17"})

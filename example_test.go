@@ -30,8 +30,8 @@ func Example() {
 	}
 	bill := func(ctx context.Context, d *rheo.Delivery, order Order) error {
 		fmt.Printf("bill %s: %d\n", d.Key, order.Total)
-		stop()     // usually ctx ends when the process gets a signal
-		return nil // if you return an error, the event is delivered again later
+		stop()     // in a real service, a signal cancels ctx
+		return nil // return an error to retry the event later
 	}
 	consumer := rheo.NewConsumer(billing, rheo.HandleJSON(bill), nil)
 	if err := consumer.Run(ctx); err != nil {
@@ -69,7 +69,7 @@ func ExampleClient_EnsureStream() {
 	// orders
 }
 
-// The second append stores nothing, because the stream has an event with the same ID.
+// The second append stores nothing, because the stream already contains an event with the same ID.
 func ExampleStream_Append() {
 	ctx := context.Background()
 	orders, err := rheo.New(memstore.New(nil), nil).EnsureStream(ctx, "orders", nil)
@@ -90,7 +90,7 @@ func ExampleStream_Append() {
 	// o-17/placed has sequence 1
 }
 
-// Use Stream if another program creates the stream. Then you cannot create it with the wrong settings.
+// Use Stream when another program creates the stream, so that you cannot create it with the wrong settings by accident.
 func ExampleClient_Stream() {
 	orders := rheo.New(memstore.New(nil), nil).Stream("orders")
 	_, err := orders.Append(context.Background(), rheo.Event{Type: "order.placed"})

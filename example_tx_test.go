@@ -9,7 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
-// The order and its event are stored together, or not at all. The directory examples/sql has a complete program.
+// The order and its event are stored together, or not at all. See examples/sql for a complete program.
 func ExampleStream_AppendTx() {
 	ctx := context.Background()
 	db, err := sql.Open("sqlite", "file:shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_txlock=immediate") // import _ "modernc.org/sqlite"

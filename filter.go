@@ -18,12 +18,14 @@ import (
 // mistakes. This file checks and converts one into the other. For example, Condition{"payload.customer.country", "=",
 // "DE"} becomes the field "payload", the path [customer country], and the values ["DE"].
 
-// Filter selects events. An event must meet every field that is set. The zero value selects all events.
+// Filter selects events. An event must match every field that is set. The zero value selects all events.
 //
-// The same filter works for [Stream.Query], [Stream.Tail], [Stream.Erase], [Group.Replay] and [Group.DeadLetters], and in [GroupConfig].
+// The same filter works for [Stream.Query], [Stream.Tail], [Stream.Erase], [Group.Replay] and [Group.DeadLetters],
+// and in [GroupConfig].
 //
-// A nil list is not set. For Query, Tail and groups, an empty list is not set either. Erase and Replay refuse an empty list, and an empty
-// string in a list, so that a mistake cannot select more events. To select the events without a key, use the condition key = "".
+// A nil list counts as unset. Query, Tail and groups treat an empty list the same way, but Erase and Replay reject
+// empty lists and lists that contain an empty string, so that a mistake cannot widen the selection. To select
+// events that have no key, use the condition key = "".
 type Filter struct {
 	// IDs, Keys and Types select events with one of these values.
 	IDs   []string `json:"ids,omitempty"`
@@ -40,18 +42,19 @@ type Filter struct {
 //
 //	rheo.Condition{Field: "payload.total", Op: ">", Value: 100}
 type Condition struct {
-	// Field is "payload.NAME", "metadata.NAME", "id", "key", "type", "timestamp", "partition" or "sequence". To reach into nested
-	// payloads, write "payload.customer.country" or "payload.items.0.price". If a name in the payload contains a dot, write a
-	// backslash before the dot.
+	// Field is "payload.NAME", "metadata.NAME", "id", "key", "type", "timestamp", "partition" or "sequence". To
+	// reach into nested payloads, write "payload.customer.country" or "payload.items.0.price". If a name in the
+	// payload contains a dot, escape it with a backslash.
 	Field string `json:"field"`
-	// Op is one of = != > >= < <= in exists. If the event does not have the field, only != holds.
+	// Op is "=", "!=", ">", ">=", "<", "<=", "in" or "exists". An event that lacks the field matches only "!=".
 	Op string `json:"op"`
-	// Value is a string, a number, a bool or nil. For "in" it is a slice of them, for "exists" it is ignored. For "timestamp" it
-	// is a [time.Time] or a text in RFC 3339. The string "1" does not equal the number 1.
+	// Value is a string, a number, a bool or nil. The "in" operator takes a slice of these, and "exists" ignores
+	// the value. For "timestamp", use a [time.Time] or an RFC 3339 string. The string "1" does not equal the number
+	// 1.
 	Value any `json:"value,omitempty"`
 }
 
-// UnmarshalJSON implements [json.Unmarshaler]. It keeps every digit of a number.
+// UnmarshalJSON implements [json.Unmarshaler]. It decodes numbers without losing precision.
 func (c *Condition) UnmarshalJSON(text []byte) error {
 	type plain Condition // without this method
 	decoder := json.NewDecoder(bytes.NewReader(text))

@@ -23,67 +23,78 @@ type Group struct {
 	ownFilter *[]store.Predicate // of the call of EnsureGroup that has returned it; a pointer keeps Group comparable
 }
 
-// GroupConfig is the configuration of a group. It is kept in the store and applies to all processes. The settings of one process
-// are in [ConsumerOptions].
+// GroupConfig configures a group. It is saved in the store and applies to all processes; per-process settings are
+// in [ConsumerOptions].
 type GroupConfig struct {
 	// Start is the position from which a new group reads. It has no effect on an existing group. Default: [Beginning].
 	Start Position `json:"start"`
-	// Ordering says which events may be handled at the same time. To change it later, call [Group.SetOrdering]. Default: [OrderingNone]. If
-	// events with the same key must be handled in order, set [OrderingKey].
+	// Ordering determines which events may be handled concurrently. Set [OrderingKey] if events with the same key
+	// must be handled in order. To change it for an existing group, call [Group.SetOrdering]. Default:
+	// [OrderingNone].
 	Ordering Ordering `json:"ordering"`
-	// MaxPerKey limits how many events with the same key are handled at the same time, in all processes together. So one customer cannot
-	// keep all handlers busy. It needs [OrderingNone]. If it is -1, there is no limit. Default: no limit.
+	// MaxPerKey limits how many events with the same key are handled at once across all processes, so that one
+	// customer cannot occupy every handler. It requires [OrderingNone]. Set it to -1 to remove the limit. Default:
+	// no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
-	// MaxConcurrent limits how many handlers run at the same time, in all processes together. Set it if the handler
-	// calls a service that takes only so many calls at once. A batch counts once, and an event of a [Receiver] until it
-	// is settled. Keys take turns, as under Rate. It may be up to 10,000, or -1 for no limit. Default: no limit.
+	// MaxConcurrent limits how many handlers run at once across all processes. Set it if your handler calls a
+	// service that accepts only so many concurrent requests. A batch takes one slot, and an event from a [Receiver]
+	// takes one until it is settled. Keys take turns, as they do under Rate. The maximum is 10,000, and -1 removes
+	// the limit. Default: no limit.
 	//
-	// A process that cannot reach the store for nine tenths of its LeaseDuration cancels the contexts of its handlers
-	// with [ErrStaleLease], because other processes may then begin theirs.
+	// A process that cannot reach the store for 90% of its LeaseDuration cancels its handlers' contexts with
+	// [ErrStaleLease], because other processes may be about to take over its slots.
 	MaxConcurrent int `json:"max_concurrent,omitempty"`
-	// Rate is a rate limit for the handlers of all processes together, retries included. Set it if the handler calls a
-	// service with a quota. Keys then take turns, so a small customer does not wait for the backlog of a large one. An
-	// event that waits occupies no handler and loses no attempt. To limit only one process, set
+	// Rate is a rate limit shared by all processes, which also counts retries. Set it if your handler calls a
+	// service with a quota. Keys take turns, so a small customer is not stuck behind a large one's backlog. A
+	// waiting event neither occupies a handler nor uses up an attempt. To limit a single process, set
 	// [ConsumerOptions].RateLimit instead. Default: no limit.
 	Rate Rate `json:"rate,omitzero"`
-	// RatePerKey is the same for each key. Events without a key are free. With [OrderingPartition], a key that waits stops its partition.
-	// Default: no limit.
+	// RatePerKey is like Rate, but applies to each key separately. Events without a key are exempt. With
+	// [OrderingPartition], a key that has to wait blocks its whole partition. Default: no limit.
 	RatePerKey Rate `json:"rate_per_key,omitzero"`
-	// MaxAttempts makes an event a dead letter after this many attempts that have failed. If the process ends before the handler does,
-	// that is no attempt. But if it ends each time, the event becomes a dead letter, too. If it is -1, there is no limit, also for an event
-	// that the handler cannot decode. Default: 25, which takes 10 to 13 hours.
+	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Set it to -1 to retry
+	// forever, even events that the handler cannot decode. Default: 25, which takes 10 to 13 hours.
+	//
+	// An attempt does not count if the process exits before the handler returns. However, a poison message that
+	// crashes the process every time still becomes a dead letter.
 	MaxAttempts int `json:"max_attempts"`
-	// MinRetryDelay is the first delay of the exponential backoff. It doubles with each failure, up to MaxRetryDelay, and starts again
-	// after [Continue]. Jitter shortens each delay by up to a quarter. Defaults: 1s and 1h.
+	// MinRetryDelay is the initial delay of the exponential backoff. The delay doubles with each failure, up to
+	// MaxRetryDelay, and is reset by [Continue]. Jitter shortens each delay by up to 25%. Defaults: 1s and 1h.
 	MinRetryDelay time.Duration `json:"min_retry_delay"`
 	MaxRetryDelay time.Duration `json:"max_retry_delay"`
-	// Filter selects the events that the group gets. All others are finished at once, which costs next to nothing. If you change the filter,
-	// the new one applies to the events that the group has not passed yet. You can replace a filter, but not remove it: to get all events
-	// again, set the condition sequence > 0. [FilterFor] derives a filter from your handlers. Default: all events.
+	// Filter selects the events that the group receives; the rest are skipped at almost no cost. [FilterFor]
+	// derives a filter from your handlers. A new filter applies only to events that the group has not yet finished
+	// or skipped. You can replace a filter but not remove it, so use the condition sequence > 0 to receive
+	// everything again. Default: all events.
 	//
-	// Handlers get only what their own program has asked for. If another program has stored a wider filter, the further
-	// events are retried for it, as [Route] does with an unknown type. A filter of an operator applies to all programs.
+	// Handlers receive only the events that their own program asked for. If another program has stored a wider
+	// filter, the extra events are retried so that it can pick them up, just as [Route] does with an unknown type.
+	// A filter set by an operator applies to all programs.
 	Filter Filter `json:"filter,omitzero"`
-	// Revision lets [Stream.EnsureGroup] apply these settings only once. Begin with 1, and raise it whenever you change a setting. A call
-	// with the stored revision or a lower one changes nothing, so an old process that restarts undoes neither a deploy nor an operator. If its
-	// settings differ, it logs a warning. Default: 0, with which the call applies its settings and keeps the stored revision.
+	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
+	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
+	// nothing, and logs a warning if its settings differ. This keeps an old process that restarts from reverting a
+	// deploy or an operator's change. Default: 0, which always applies the settings and leaves the stored revision
+	// unchanged.
 	//
-	// One exception keeps a forgotten revision from skipping events: with the stored revision, a Filter that covers the stored one is applied,
-	// unless a call without a revision has set the stored one.
+	// There is one exception, so that forgetting to increase the revision does not skip events: a Filter that
+	// widens the stored filter is applied even at the same revision, unless the stored filter was set by a call
+	// without a revision.
 	Revision int `json:"revision,omitempty"`
 }
 
-// Ordering says which events of a group may be handled at the same time.
+// Ordering determines which of a group's events may be handled concurrently.
 type Ordering string
 
-// These texts are stored. The consumer and the stores have copies of them, also in SQL and Lua.
+// The orderings that a group can use.
 const (
-	// OrderingKey handles events with the same key one after the other, in the order of the stream, even if several processes share the
-	// work. Other keys go on in parallel. If an event fails, the later ones of its key wait until it is finished or a dead letter. Events
-	// without a key are in no order.
+	// OrderingKey handles events with the same key one at a time and in stream order, even across processes.
+	// Different keys are handled in parallel, and events without a key are unordered. If an event fails, later
+	// events with its key wait until it succeeds or becomes a dead letter.
 	//
-	// A process that has stopped for longer than its lease, or a handler that ignores the end of its context, may still work on an event
-	// when another process has begun the next one. The store then refuses its results, also in a transaction.
+	// A process that stalls for longer than its lease, or a handler that ignores the cancellation of its context,
+	// may still be working on an event when another process starts the next one. The store rejects the late result,
+	// including an acknowledgement in a transaction.
 	OrderingKey Ordering = "key"
 	// OrderingPartition handles the events of each partition one after the other. If an event fails, the whole partition waits
 	// for it.
@@ -98,106 +109,119 @@ type GroupInfo struct {
 	Name      string      `json:"name"`
 	Config    GroupConfig `json:"config"`
 	CreatedAt time.Time   `json:"created_at"`
-	// ID tells the group from all others that have had its name, or will have it. It is empty if the store has no such IDs.
+	// ID distinguishes the group from any past or future group with the same name. It is empty if the store does
+	// not assign IDs.
 	ID string `json:"id,omitempty"`
-	// LastChange is the last change of Config. It is nil if there was none, or if the store or the process that made it keeps no such record.
+	// LastChange is the most recent change to Config. It is nil if there has been none, or if the store or the
+	// process that made the change did not record it.
 	LastChange *ConfigChange `json:"last_change,omitempty"`
-	// FilterSetBy says who has set Config.Filter: "program", or "operator" as in [Options].IsOperator. It is empty if that
-	// is not known. Such a filter applies to all programs, like that of an operator.
+	// FilterSetBy records who set Config.Filter: "program" or "operator" (see [Options].IsOperator). It is empty if
+	// that is unknown, in which case the filter applies to all programs, as an operator's does.
 	FilterSetBy string `json:"filter_set_by,omitempty"`
-	// Unfinished is the number of events that the group still has to handle. Each of them is in exactly one of the next five counts.
+	// Unfinished is the number of events that the group still has to handle. It is the sum of the next five fields.
 	Unfinished int64 `json:"unfinished"`
-	// NotReached is the number of events that no fetch has come to yet. It includes those that the filter will exclude.
+	// NotReached is the number of events that the group has not read yet, including those that its filter will skip.
 	NotReached int64 `json:"not_reached"`
-	// Ready is the number of events that a fetch has come to, and that wait only for a consumer: a retry is due, a lease has expired, or a
-	// consumer has given them back. A pause or a rate of the whole group does not change this count, but Claimable.
+	// Ready is the number of events that the group has read and that are waiting only for a consumer, because a
+	// retry is due, a lease has expired or a consumer has released them. A group-wide pause or rate limit affects
+	// Claimable, but not Ready.
 	Ready int64 `json:"ready"`
-	// InFlight is the number of events that a consumer works on now.
+	// InFlight is the number of events currently leased by consumers.
 	InFlight int64 `json:"in_flight"`
-	// WaitingForTime is the number of events whose own delay is not over: after a failure, [Release], or a [Hold].
+	// WaitingForTime is the number of events that are waiting out a delay caused by a failure, a [Release] or a [Hold].
 	WaitingForTime int64 `json:"waiting_for_time"`
-	// WaitingForKey is the number of events that wait behind another event of their key, or because the key is paused, throttled or at its
-	// limit. With [OrderingPartition], the partition is the key.
+	// WaitingForKey is the number of events that are queued behind another event with the same key, or whose key is
+	// paused, throttled or at its limit. With [OrderingPartition], the partition acts as the key.
 	WaitingForKey int64 `json:"waiting_for_key"`
-	// Estimated is true if the split between Ready, WaitingForTime and WaitingForKey is an estimate, because the exact one would need a
-	// read of each waiting event. Their sum is always exact.
+	// Estimated is true if the split between Ready, WaitingForTime and WaitingForKey is an estimate, because exact
+	// counts would require reading every waiting event. Their sum is always exact.
 	Estimated bool `json:"estimated,omitempty"`
-	// Claimable is the number of events that one more process could take, so it is the figure for an autoscaler. It is NotReached plus
-	// Ready, without the partitions that are busy under [OrderingPartition]. It is 0 while the whole group is paused or throttled, and at
-	// most what Config.Rate allows in a second. With Config.MaxConcurrent, it is at most that limit minus InFlight.
+	// Claimable is the number of events that an additional process could take, which makes it the figure to
+	// autoscale on. It is NotReached plus Ready, excluding partitions that are busy under [OrderingPartition]. It
+	// is 0 while the whole group is paused or throttled. If the group has limits, it is capped at one second's
+	// worth of Config.Rate, and at Config.MaxConcurrent minus InFlight.
 	Claimable int64 `json:"claimable"`
-	// Retrying is Ready plus WaitingForTime plus WaitingForKey, so it also counts events that have never failed. It includes Behind and
-	// PutOff. The others have failed, or their lease has expired.
+	// Retrying is the sum of Ready, WaitingForTime and WaitingForKey. Despite its name, it includes the events
+	// counted by Behind and PutOff, which have never failed. The remainder either failed or had their lease expire.
 	Retrying int64 `json:"retrying"`
-	// Behind is the number of events that have not failed and wait for their turn: behind events with the same key, or for a consumer
-	// after another one has given them back.
+	// Behind is the number of events that have not failed and are waiting their turn, either behind events with the
+	// same key or because a consumer released them.
 	Behind int64 `json:"behind,omitempty"`
-	// PutOff is the number of events that have not failed, and were released with a delay, as by [Release].
+	// PutOff is the number of events that have not failed but were postponed, for example by [Release].
 	PutOff int64 `json:"put_off,omitempty"`
 	// DeadLetters is the number of events that the group has given up on.
 	DeadLetters int64 `json:"dead_letters"`
-	// LastFailedAt is the latest FailedAt of the dead letters, or zero if there are none. A store looks only at the last ones of each partition,
-	// so it can miss an old event that has failed again behind 20 others. A store that is not part of Rheo may leave it zero.
+	// LastFailedAt is the latest FailedAt among the dead letters, or zero if there are none. Stores check only the
+	// last dead letters in each partition, so they can miss an old event that failed again if 20 others follow it.
+	// Third-party stores may leave it zero.
 	LastFailedAt time.Time `json:"last_failed_at,omitzero"`
 	// OldestUnfinished is the timestamp of the oldest event that is not finished. It is zero if there is none.
 	OldestUnfinished time.Time `json:"oldest_unfinished,omitzero"`
-	// Missed is the number of events that were removed before the group could read them: by [StreamConfig].AbandonedAfter, or by hand.
+	// Missed is the number of events that were removed before the group could read them, either because of
+	// [StreamConfig].AbandonedAfter or by hand.
 	Missed int64 `json:"missed,omitempty"`
 	// Paused is the reason that was given to [Group.Pause]. It is empty if the group is not paused.
 	Paused string `json:"paused,omitempty"`
 	// PausedUntil is the end of the pause. It is zero if there is no pause, or if it lasts until [Group.Resume].
 	PausedUntil time.Time `json:"paused_until,omitzero"`
-	// ThrottledUntil is the end of a wait that a handler has asked for the whole group, as with [ThrottleGroup]. It is zero if there is none.
-	// A store sets it to an announced [store.Limits].WaitsUntil that is still to come, and the client then looks up the true time.
+	// ThrottledUntil is when a group-wide throttle, such as one from [ThrottleGroup], ends. It is zero if there is
+	// none. A store implementation sets it to the announced [store.Limits].WaitsUntil if that is in the future, and
+	// the client then looks up the exact time.
 	ThrottledUntil time.Time `json:"throttled_until,omitzero"`
-	// Holds has the open circuit breakers of all processes. It is a few seconds old, and empty if the store is no
-	// [HoldKeeper].
+	// Holds lists the open circuit breakers of all processes, as of a few seconds ago. It is empty unless the store
+	// implements [HoldKeeper].
 	Holds []Hold `json:"holds,omitempty"`
-	// HasLimits is true if the group has a rate, or if a key may be paused or throttled. [Group.Limits] says what waits.
+	// HasLimits is true if the group has a rate limit, or may have a paused or throttled key. Call [Group.Limits]
+	// to see what is being limited.
 	HasLimits bool `json:"has_limits,omitempty"`
-	// Idle is the time since a consumer of the group last reported that it runs. While one runs, it is at most a few minutes.
+	// Idle is the time since one of the group's consumers last checked in. It stays within a few minutes while a
+	// consumer is running.
 	Idle time.Duration `json:"idle"`
-	// HasConsumers is true if a process runs the group. It becomes false at once when the last one stops, and within 45s if that is killed.
-	// If the store is no [store.HeartbeatKeeper], it takes two minutes, and a store that is not part of Rheo may leave it false.
+	// HasConsumers is true if any process is consuming the group. It becomes false as soon as the last one shuts
+	// down, or within 45s if that process is killed. This takes two minutes if the store does not implement
+	// [store.HeartbeatKeeper], and third-party stores may always leave it false.
 	HasConsumers bool `json:"has_consumers,omitempty"`
-	// Processes lists the processes that run the group, also idle ones, sorted by name. It is empty if the store is no [store.HeartbeatKeeper].
+	// Processes lists the processes that are consuming the group, including idle ones, sorted by name. It is empty
+	// unless the store implements [store.HeartbeatKeeper].
 	Processes []ProcessInfo `json:"processes,omitempty"`
-	// History says which events the group may have passed without a handler. [Group.StateOf] applies it to an event.
+	// History records which events the group may have skipped. [Group.StateOf] interprets it for a given event.
 	History store.History `json:"history,omitzero"`
 	// Lag is the sum of the partitions' lag.
 	Lag int64 `json:"lag"`
-	// Partitions has the details.
+	// Partitions describes the group's progress in each partition.
 	Partitions []PartitionInfo `json:"partitions"`
 }
 
 // PartitionInfo describes the progress of a group in one partition.
 type PartitionInfo struct {
 	Partition int `json:"partition"`
-	// Frontier is the committed offset: the group has finished every event up to it. Last is the sequence of the partition's last
-	// event.
+	// Frontier is the committed offset: the group has finished every event up to it. Last is the sequence number of
+	// the partition's last event.
 	Frontier int64 `json:"frontier"`
 	Last     int64 `json:"last"`
-	// Lag is Last minus Frontier. One event that fails keeps it high, so look at Unfinished first.
+	// Lag is Last minus Frontier. A single failing event keeps it high, so look at Unfinished first.
 	Lag        int64 `json:"lag"`
 	Unfinished int64 `json:"unfinished"`
 	InFlight   int64 `json:"in_flight"`
 	Retrying   int64 `json:"retrying"`
 	Behind     int64 `json:"behind,omitempty"`
 	PutOff     int64 `json:"put_off,omitempty"`
-	// These mean the same as in [GroupInfo]. A store may leave them zero: the client then estimates them from the counts above.
+	// These fields have the same meaning as in [GroupInfo]. If a store leaves them zero, the client estimates them
+	// from the counts above.
 	NotReached     int64 `json:"not_reached"`
 	Ready          int64 `json:"ready"`
 	WaitingForTime int64 `json:"waiting_for_time"`
 	WaitingForKey  int64 `json:"waiting_for_key"`
 	Estimated      bool  `json:"estimated,omitempty"`
-	// EstimatedByKey is for stores. It says that an estimate comes from a sample of the keys, so the client does not correct it by the ordering.
+	// EstimatedByKey is for store implementations. It indicates that the estimate is based on a sample of keys, so
+	// the client does not adjust it for the group's ordering.
 	EstimatedByKey bool `json:"-"`
 	// Missed is the number of events that were removed before the group could read them.
 	Missed int64 `json:"missed,omitempty"`
 	// OldestUnfinished is the timestamp of the event that follows Frontier. It is zero if there is none.
 	OldestUnfinished time.Time `json:"oldest_unfinished,omitzero"`
-	// Blocked says why the group gets no new events from this partition, for example because too many events wait for a retry.
-	// It is empty if all is well.
+	// Blocked explains why the group is receiving no new events from this partition, for example because too many
+	// are waiting for a retry. It is empty if the partition is not blocked.
 	Blocked string `json:"blocked,omitempty"`
 }
 
@@ -337,11 +361,12 @@ func checkOrdering(field string, o Ordering) error {
 	return nil
 }
 
-// SetOrdering changes the ordering of the group, and keeps its progress: no finished event comes again, and none is dropped. Running
-// consumers follow. The new ordering applies to all events that they fetch after SetOrdering has returned. These also wait for events
-// that are still in flight from before.
+// SetOrdering changes the group's ordering while preserving its progress: no finished event is redelivered, and no
+// event is dropped. Running consumers apply the new ordering to every event that they fetch after SetOrdering
+// returns, taking into account the events that are still in flight.
 //
-// [OrderingKey] and [OrderingPartition] remove [GroupConfig].MaxPerKey. If SetOrdering fails, call it again. It returns [ErrUnsupported] if the store is no [Reorderer].
+// Switching to [OrderingKey] or [OrderingPartition] clears [GroupConfig].MaxPerKey. If SetOrdering fails, call it
+// again. It returns [ErrUnsupported] if the store does not implement [Reorderer].
 func (g *Group) SetOrdering(ctx context.Context, ordering Ordering) error {
 	return g.wrapError("set the ordering of", g.storeOrdering(ctx, ordering))
 }
@@ -356,11 +381,11 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 	return err
 }
 
-// Delete removes the group with its progress and its dead letters. The events stay in the stream. Consumers that still run end with
-// [ErrNotFound], even if you create the group again. Delete logs a warning first if there are any.
+// Delete removes the group, along with its progress and dead letters. The events remain in the stream. If consumers
+// are still running, Delete first logs a warning, and they stop with [ErrNotFound] even if you recreate the group.
 //
-// A program that calls [Stream.EnsureGroup] creates the group again when it restarts, and handles all events once more. So first deploy
-// a version without the group.
+// Deploy a version of your program without the group before you delete it. Otherwise [Stream.EnsureGroup] recreates
+// the group at the next restart, and every event is handled again.
 func (g *Group) Delete(ctx context.Context) error {
 	err := g.checkCall(ctx)
 	if err == nil {

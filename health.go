@@ -13,28 +13,31 @@ import (
 
 // This file says whether the consumers and receivers of this process work. It does not ask the store.
 
-// Health describes a consumer or receiver of this process.
+// Health is the status of a consumer or receiver in this process.
 type Health struct {
 	Stream string `json:"stream"`
 	Group  string `json:"group"`
-	// Err is nil if the consumer runs and the store does what it asks. It is [ErrClosed] if the consumer does not run.
+	// Err is nil if the consumer is running and its calls to the store are succeeding. It is [ErrClosed] if the
+	// consumer is not running.
 	Err error `json:"-"`
 	// ErrText is the message of Err, for JSON.
 	ErrText string `json:"error,omitempty"`
-	// Since is the time since which Err has been nil, or not nil.
+	// Since is when Err last changed between nil and non-nil.
 	Since time.Time `json:"since"`
 	// InFlight is the number of events that this process has leased.
 	InFlight int `json:"in_flight"`
-	// HandlerTime is how long the handler works on one event, on average over the last few hundred. Handlers that still work add to it.
-	// It is 0 until the handler has returned once, and for a receiver.
+	// HandlerTime is the average time spent handling an event, over the last few hundred events, including handlers
+	// that are still running. It is 0 until the handler first returns, and always 0 for a receiver.
 	HandlerTime time.Duration `json:"handler_time,omitempty"`
 }
 
-// Ready returns nil if all consumers and receivers of the client run and reach the store. Use it for a readiness
-// probe; package rheohttp has a handler for that. Otherwise the error names each group that does not work, and why.
+// Ready returns nil if all of the client's consumers and receivers are running and can reach the store. Otherwise
+// the error names each affected group and the reason. Use it for a readiness probe; package rheohttp provides an
+// HTTP handler for one.
 //
-// It returns [ErrClosed] while none runs, and after [Consumer.Run] has ended with an error, until that group runs
-// again. A consumer that you have stopped does not count, nor one whose group was deleted while it ran.
+// Ready returns [ErrClosed] while nothing is running, and after [Consumer.Run] has failed, until that group is
+// running again. It ignores consumers that you stopped yourself, and those whose group was deleted while they were
+// running.
 func (c *Client) Ready() error {
 	c.runs.mu.Lock()
 	defer c.runs.mu.Unlock()
@@ -58,8 +61,8 @@ func checkHealth(r *consumer.Run) error {
 	return groupOf(r).wrapError("consume", r.Health.Status(r).Err)
 }
 
-// Consumers describes the consumers and receivers that run in this process, sorted by stream and group. Use it for a health
-// endpoint that shows all of them. For a readiness probe, use [Client.Ready].
+// Consumers describes the consumers and receivers running in this process, sorted by stream and group. Use it for a
+// health endpoint that shows all of them. For a readiness probe, use [Client.Ready].
 func (c *Client) Consumers() []Health {
 	c.runs.mu.Lock()
 	defer c.runs.mu.Unlock()

@@ -24,11 +24,12 @@ func (s *Stream) countKept(ctx context.Context) (n int64, isKnown bool, err erro
 	return n, err == nil, err
 }
 
-// KeptEvents returns the selected events that retention has removed from the log, and keeps for a group because they
-// wait or are dead letters. [Stream.Query] does not find them. They come partition by partition, in the order of the
-// log. An event can still be among them for up to two hours after it is finished.
+// KeptEvents returns the matching events that were trimmed from the log but are retained because a group still
+// needs them, as pending events or dead letters. [Stream.Query] does not find these events. They are ordered by
+// partition and sequence number, and may remain listed for up to two hours after they are finished.
 //
-// To miss no event, call Query first, because retention may move one meanwhile. That event can then come twice.
+// To be sure of seeing every event, call Query before KeptEvents, because retention may move an event between the
+// two calls. Such an event can appear in both results.
 func (s *Stream) KeptEvents(ctx context.Context, filter Filter) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for event, err := range s.readKept(ctx, filter) {

@@ -14,14 +14,16 @@ import (
 // in the store, whose fetches then return nothing. A circuit breaker that defers failing events is something
 // else; see [Hold].
 
-// Pause stops the delivery of events to this group, in all processes. Use it while you repair something that the handler needs.
-// Consumers keep running. No handler begins more than 5 seconds after Pause has returned, and those that work already go on. To wait
-// for them, watch [GroupInfo].InFlight.
+// Pause stops delivery to this group in all processes, for example while you repair a service that the handler
+// depends on. Consumers stay up and running handlers continue, but no handler starts more than 5 seconds after
+// Pause returns. To wait for running handlers to finish, watch [GroupInfo].InFlight.
 //
-// The pause ends at the time until, by the clock of the store. If until is zero, it lasts until you call [Group.Resume]. A second
-// pause replaces the first. People who look at the group see the reason. If it is empty, Pause returns [ErrInvalid].
+// The pause ends at until, according to the store's clock. If until is zero, it lasts until you call
+// [Group.Resume]. A second pause replaces the first. The reason is shown to anyone who inspects the group, and
+// Pause returns [ErrInvalid] if it is empty.
 //
-// Redis and MongoDB keep the pause in each partition. After [ErrAmbiguous], only some may be paused, so repeat the call.
+// Redis and MongoDB store the pause per partition, so retry after [ErrAmbiguous], which may leave only some
+// partitions paused.
 func (g *Group) Pause(ctx context.Context, reason string, until time.Time) error {
 	err := checkPause(reason, until)
 	if err == nil {
@@ -30,8 +32,8 @@ func (g *Group) Pause(ctx context.Context, reason string, until time.Time) error
 	return g.wrapError("pause", err)
 }
 
-// Resume ends a pause, and a wait of the whole group that a handler has asked for with [Throttle]. If there is neither, it does nothing. Paused
-// keys stay paused.
+// Resume ends a pause and lifts any group-wide [Throttle]. It does nothing if there is neither. Paused keys stay
+// paused.
 func (g *Group) Resume(ctx context.Context) error {
 	err := g.storePause(ctx, "", time.Time{})
 	if err == nil {
@@ -61,12 +63,13 @@ func checkPause(reason string, until time.Time) error {
 // an announcement, which comes with each fetch, and tells consumers that they must look at the records. The store may
 // still skip the key because of an earlier wait, so each call that can shorten its wait also calls openKeys.
 
-// PauseKey stops the delivery of the events with one key, in all processes. Use it to stop one customer while the others go on. The events wait in
-// the store and lose no attempt. Handlers that work already go on, and none begins more than 5 seconds after PauseKey has returned. With
-// [OrderingPartition], the events behind one with this key wait, too.
+// PauseKey stops the delivery of one key's events in all processes, for example to suspend one customer while the
+// others continue. The events wait in the store without using up attempts. Running handlers continue, but none
+// starts for this key more than 5 seconds after PauseKey returns. With [OrderingPartition], a paused event also
+// blocks the events behind it.
 //
-// Reason and until mean the same as for [Group.Pause], but it is [Group.ResumeKey] that ends the pause. If PauseKey fails, call it again. It returns
-// [ErrUnsupported] if the store is no [store.LimitKeeper].
+// The reason and until arguments work as in [Group.Pause], except that you end the pause with [Group.ResumeKey]. If
+// PauseKey fails, call it again. It returns [ErrUnsupported] if the store does not implement [store.LimitKeeper].
 func (g *Group) PauseKey(ctx context.Context, key, reason string, until time.Time) error {
 	return g.wrapError("pause a key of", g.pauseKey(ctx, key, reason, until))
 }
@@ -95,8 +98,8 @@ func (g *Group) pauseKey(ctx context.Context, key, reason string, until time.Tim
 	return markAmbiguous(err, true)
 }
 
-// ResumeKey ends the pause of a key, and a wait that a handler has asked for with [Throttle]. If there is neither, it does nothing. The rates of the
-// group still apply. If ResumeKey fails, call it again.
+// ResumeKey ends a key's pause and lifts any [Throttle] on it. It does nothing if there is neither. The group's
+// rate limits still apply. If ResumeKey fails, call it again.
 func (g *Group) ResumeKey(ctx context.Context, key string) error {
 	return g.wrapError("resume a key of", g.resumeKey(ctx, key))
 }

@@ -17,22 +17,24 @@ import (
 //
 // Users store these texts. The command rheo repeats the last form: cli/flags.go matches it, and cli/wait.go builds it.
 
-// Position is a place in a stream. It is text, so that you can keep it in a file, a column or a cookie. [Stream.Tail] sets it to the
-// sequence of each partition and the ID of the stream: "12.7@3k9x0c1mz8w2p".
-// The part from the @ on is optional, and Tail does not add it to a position that has only sequences.
+// Position is a point in a stream. It is a string, so you can save it in a file, a column or a cookie.
+// [Stream.Tail] sets it to a sequence number per partition followed by the stream's ID, as in "12.7@3k9x0c1mz8w2p".
+// The @ suffix is optional, and Tail does not add it to a position that consists only of sequence numbers.
 //
-// A position after the end of a partition is [ErrInvalid]. One of another stream, also with the same name, is [ErrNotFound].
+// Using a position beyond the end of a partition fails with [ErrInvalid]. Using one from a different stream, even
+// one with the same name, fails with [ErrNotFound].
 type Position string
 
 const (
-	// Beginning is before the first event. An empty text, such as a missing cookie, means this, too.
+	// Beginning is the position before the first event. It is the empty string, so a missing cookie, for example,
+	// also starts here.
 	Beginning Position = ""
-	// End is after the last event: only events that are appended from now on follow.
+	// End is the position after the last event. Reading from it returns only events appended from now on.
 	End Position = "end"
 )
 
-// PositionAt returns the position before the first event with this timestamp or a later one, in each partition. All events after
-// that one follow, even if their timestamps are earlier.
+// PositionAt returns the position just before each partition's first event with a timestamp at or after t. Reading
+// from there returns all subsequent events, even those with earlier timestamps.
 func PositionAt(t time.Time) Position {
 	return Position(storedTime(t).Format(time.RFC3339Nano)) // events have whole microseconds, too
 }
@@ -61,8 +63,8 @@ func positionAfter(sequences []int64, streamID string) Position {
 	return Position(text)
 }
 
-// ResolvePosition returns, for each partition, the sequence of the last event before the position, or 0. Use it to tell on which side of
-// [End] or of a time an event lies.
+// ResolvePosition returns, for each partition, the sequence number of the last event before the position, or 0 if
+// there is none. Use it to tell whether an event lies before or after [End] or a point in time.
 func (s *Stream) ResolvePosition(ctx context.Context, p Position) ([]int64, error) {
 	if err := s.checkCall(ctx); err != nil {
 		return nil, s.wrapError("resolve a position of", err)

@@ -9,15 +9,15 @@ import (
 // of each event is made from its time. So Every(time.Hour) means each full hour, and not an hour after the process has
 // started.
 
-// Recurrence gives the times of a recurring event. [Every], [Daily], [Weekly] and [Monthly] return one, and the schedules of cron
-// libraries fit.
+// Recurrence is the schedule of a recurring event. Get one from [Every], [Daily], [Weekly] or [Monthly], or use a
+// schedule from a cron library.
 type Recurrence interface {
 	// Next returns the first time that is later than t, or zero if there is none. Rheo passes t in UTC, so that all processes agree.
 	Next(t time.Time) time.Time
 }
 
-// Every returns the times that are a multiple of d: Every(time.Hour) is each full hour, and Every(24*time.Hour) is midnight in UTC. It
-// ignores daylight saving time. For a time of day in your time zone, use [Daily].
+// Every returns a schedule that fires at each multiple of d: Every(time.Hour) fires on the hour, and
+// Every(24*time.Hour) at midnight UTC. It ignores daylight saving time, so use [Daily] for a local time of day.
 func Every(d time.Duration) Recurrence { return interval(d) }
 
 type interval time.Duration
@@ -27,26 +27,29 @@ func (i interval) Next(t time.Time) time.Time {
 	return t.Truncate(time.Duration(i)).Add(time.Duration(i))
 }
 
-// Daily returns a time of day in a time zone. Each day has it exactly once, also when daylight saving time begins or ends:
-//   - If the clock shows the time twice, the first one counts.
-//   - If the clock skips it, the time moves as far as the clock: 2:30 becomes 3:30. If that would be on the next day, the time moves back
-//     instead: 23:30 becomes 22:30.
+// Daily returns a schedule that fires at the given time of day in zone. It fires exactly once per day, even when
+// daylight saving time starts or ends:
+//   - If the time occurs twice, it fires at the first occurrence.
+//   - If the time is skipped, it moves forward with the clock, so 2:30 becomes 3:30. If that would fall on the next
+//     day, it moves back instead, so 23:30 becomes 22:30.
 //
-// Get the zone from [time.LoadLocation]. With [time.Local], machines in different zones would each append their own events.
+// Get the zone from [time.LoadLocation]. With [time.Local], machines in different zones would each append their own
+// events.
 //
-// If an argument is out of range or the zone is nil, there are no times, and [Stream.Repeat] returns [ErrInvalid].
+// If an argument is out of range or zone is nil, the schedule never fires and [Stream.Repeat] returns [ErrInvalid].
 func Daily(hour, minute int, zone *time.Location) Recurrence {
 	return newCalendar(hour, minute, zone, func(time.Time) bool { return true })
 }
 
-// Weekly is like [Daily], on one day of the week.
+// Weekly is like [Daily], but fires on one day of the week.
 func Weekly(day time.Weekday, hour, minute int, zone *time.Location) Recurrence {
 	c := newCalendar(hour, minute, zone, func(date time.Time) bool { return date.Weekday() == day })
 	c.err = cmp.Or(checkRange("day of the week", int64(day), int64(time.Sunday), int64(time.Saturday)), c.err)
 	return c
 }
 
-// Monthly is like [Daily], on one day of the month. A shorter month has the time on its last day, so 31 is the end of each month.
+// Monthly is like [Daily], but fires on one day of the month. In a month that is too short it fires on the last
+// day, so 31 means the end of every month.
 func Monthly(day, hour, minute int, zone *time.Location) Recurrence {
 	c := newCalendar(hour, minute, zone, func(date time.Time) bool {
 		lastDay := time.Date(date.Year(), date.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day()

@@ -11,16 +11,17 @@ import (
 // There are two ways to deliver events again. Replay opens the selected events, and leaves the rest of the group's
 // progress as it is. Seek forgets that progress, and continues from a position.
 
-// Replay delivers the selected events to this group again, whether they were finished, failed or dead letters. Other groups do
-// not notice. Use it after you have fixed a bug. To see first what it will deliver, pass the same filter to [Stream.Query].
-// Replay also selects those of [Stream.KeptEvents] that are unfinished or dead letters in the group.
+// Replay redelivers the matching events to this group, whether they succeeded, failed or became dead letters. Other
+// groups are unaffected. Use it after you have fixed a bug. To preview the events, pass the same filter to
+// [Stream.Query]. Replay also covers any [Stream.KeptEvents] that are unfinished or dead letters in this group.
 //
-// Replay delivers only events that the filter of the group selects. It returns how many it will deliver again. Events that the group has never had do not count: they are still to
-// come. If the filter or one of its lists is empty, or a list has an empty string, Replay returns [ErrInvalid].
-// To start over from the beginning, use [Group.Seek].
+// Only events that also match the group's own filter are redelivered. Replay returns their number, not counting
+// events that the group has yet to receive for the first time. It returns [ErrInvalid] if the filter is empty, or
+// if one of its lists is empty or contains an empty string. To start over from the beginning, use [Group.Seek].
 //
-// Replay takes any number of events, in steps; see [WithProgress]. If it ends between two steps, it returns how many it has replayed, and
-// [ErrAmbiguous]. If you repeat the call, the group gets those events once more.
+// Replay works in batches, so it can handle any number of events; see [WithProgress]. If it is interrupted between
+// batches, it returns the number replayed so far and [ErrAmbiguous]. Retrying the call redelivers those events once
+// more.
 func (g *Group) Replay(ctx context.Context, filter Filter) (int64, error) {
 	n, err := g.replayEvents(ctx, filter)
 	return n, g.wrapError("replay", err)
@@ -69,12 +70,13 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 	})
 }
 
-// Seek moves the group to a position. Events after it are delivered, even if the group has finished them before. Events before
-// it are not. For example, Seek(ctx, [End]) skips the backlog, and Seek(ctx, [Beginning]) starts over.
+// Seek moves the group to a position. Events after the position are delivered, even if the group had already
+// finished them, and events before it are skipped. For example, seeking to [End] skips the backlog, and seeking to
+// [Beginning] starts over.
 //
-// Consumers that work on events of the group lose their leases. Dead letters after the position are removed, because their
-// events are delivered again. Of the events that retention has removed from the log, those after the position that the group has
-// not finished are still delivered.
+// The group's consumers lose their leases on any events in flight. Dead letters after the position are removed,
+// because their events will be redelivered. Unfinished events after the position are still delivered even if
+// retention has trimmed them from the log.
 func (g *Group) Seek(ctx context.Context, to Position) error {
 	return g.wrapError("seek", g.seekPosition(ctx, to))
 }

@@ -11,10 +11,11 @@ import (
 
 // This file retries or gives up all waiting events of one key.
 
-// RetryKeyNow is [Group.RetryNow] for the events with one key. It also ends a wait that a handler has asked for with [Throttle]. It returns how
-// many events have waited for either. The rates of the group still apply, and so does a pause of the key; see [Group.ResumeKey].
+// RetryKeyNow is like [Group.RetryNow] for a single key, and also lifts any [Throttle] on that key. It returns the
+// number of events that were waiting for a retry or for the throttle. The group's rate limits still apply, and a
+// paused key stays paused; see [Group.ResumeKey].
 //
-// RetryKeyNow reads all pending events of the group. If it fails, call it again.
+// RetryKeyNow scans all of the group's pending events. If it fails, call it again.
 func (g *Group) RetryKeyNow(ctx context.Context, key string) (int64, error) {
 	n, err := g.retryKeyNow(ctx, key)
 	return n, g.wrapError("retry a key of", err)
@@ -57,11 +58,12 @@ func (g *Group) endKeyThrottle(ctx context.Context, key string) (wasThrottled bo
 	return wasThrottled, err
 }
 
-// GiveUpKey makes dead letters of the pending events with one key, and returns how many. Use it if a customer is gone for good. It concerns
-// events that have failed, and those that wait because of a rate, a throttle or a pause. It ignores events in flight, and those that no consumer
-// has come to yet. Later events with the key are delivered as usual, unless the key is paused.
+// GiveUpKey moves one key's pending events to the dead-letter queue, and returns the number moved. Use it when a
+// customer is gone for good. It covers events that have failed or are held back by a rate limit, throttle or pause,
+// but not events that are in flight or that the group has not reached yet. Later events with the key are delivered
+// as usual unless the key is paused.
 //
-// GiveUpKey reads all pending events of the group. If it fails, call it again.
+// GiveUpKey scans all of the group's pending events. If it fails, call it again.
 func (g *Group) GiveUpKey(ctx context.Context, key string) (int64, error) {
 	var n int64
 	err := g.checkKeyCall(ctx, key)

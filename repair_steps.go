@@ -16,10 +16,10 @@ const repairStep = 1000
 
 type progressKey struct{}
 
-// WithProgress returns a context with which repairs of selected events, such as [Group.Replay], [Group.Redrive] and
-// [Group.GiveUp], call report after each of their steps. Report receives the number of events that the call has changed
-// so far, and runs on the goroutine of the call. For the progress of a search, use [WithSearchProgress], and for that
-// of a handler, [Continue].
+// WithProgress returns a context that makes bulk operations such as [Group.Replay], [Group.Redrive] and
+// [Group.GiveUp] call report after each batch. The callback runs on the caller's goroutine, and receives the number
+// of events changed so far. To follow a search, use [WithSearchProgress]; to save a handler's progress, use
+// [Continue].
 func WithProgress(ctx context.Context, report func(changed int64)) context.Context {
 	return context.WithValue(ctx, progressKey{}, report)
 }

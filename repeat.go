@@ -17,20 +17,21 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Repeat appends an event on a schedule, like cron. While it runs, it appends one event for each occurrence, deduplicated across all
-// processes that call it with the same name and key. If the store cannot be reached or the process stalls, the events come late. If
-// another process has another schedule, each gets its own events, and the log says so. Repeat returns nil when ctx is cancelled or
-// there are no more times.
+// Repeat appends an event on a schedule, like cron. It blocks until ctx is cancelled or the schedule ends, and then
+// returns nil. Each occurrence is appended once, however many processes call Repeat with the same name and key. If
+// the store is unreachable or the process stalls, the events are appended late. If processes use different
+// schedules, each schedule produces its own events, and the mismatch is logged.
 //
-// The timestamp of each event is its planned time, and its ID is the name and this time, such as "report/2030-01-07T08:00:00Z". So leave
-// both empty. If the event has a key, the ID ends with a hash of the key.
+// Leave the event's Timestamp and ID empty. Repeat sets the timestamp to the planned time, and builds the ID from
+// the name and that time, as in "report/2030-01-07T08:00:00Z". If the event has a key, the ID ends with a hash of
+// the key.
 //
-// The next event also waits as a scheduled event with the name. If nothing runs at its time, it is appended late, as soon as Repeat or a
-// consumer of the stream runs. Further times at which no Repeat ran are skipped. If you no longer call Repeat, the waiting event still
-// comes, unless you cancel it.
+// The next occurrence is also stored as a scheduled event under the same name. If nothing is running when it is
+// due, it is appended as soon as Repeat or one of the stream's consumers starts; any further missed occurrences are
+// skipped. When you stop calling Repeat, that last scheduled event is still appended unless you cancel it.
 //
-// If times only adds a duration to any time, as "@every 1h" of cron libraries does, Repeat uses [Every], so that all processes agree. A
-// cron schedule without a time zone runs in UTC, and Repeat logs a warning.
+// If the schedule is a plain interval, like "@every 1h" in cron libraries, Repeat uses [Every] instead so that all
+// processes agree on the times. A cron schedule without a time zone runs in UTC, and Repeat logs a warning.
 func (s *Stream) Repeat(ctx context.Context, name string, times Recurrence, event Event) error {
 	r, err := newRepetition(s, name, times, event)
 	if err == nil {

@@ -20,17 +20,19 @@ import (
 //
 // The SQL function append of pgstore repeats the defaults, the checks and the choice of the partition.
 
-// ScheduledEvent is an event that waits outside the log, and is appended when it is due. Until then, groups, queries and retention do
-// not see it. If its Timestamp is zero, it gets the time at which it is appended.
+// ScheduledEvent is an event that will be appended when it is due. Until then it is stored outside the log,
+// invisible to groups, queries and retention. A zero Timestamp is set to the time of the append.
 type ScheduledEvent struct {
 	Event
-	// At is the time when the event is due, by the clock of the store. If it has passed, the event is due at once. It can be at most
-	// 10 years ahead.
+	// At is when the event is due, according to the store's clock. A time in the past makes it due immediately. It
+	// may be at most 10 years ahead.
 	At time.Time `json:"at"`
-	// Name lets you replace or cancel the event. Each key has its own names, so every customer can have a "reminder". The name is free
-	// again once the event is appended. An event without a key goes to the partition of its name. Default: the ID.
+	// Name lets you replace or cancel the event. Names are scoped to the key, so every customer can have a
+	// "reminder", and can be reused once the event has been appended. An event without a key is partitioned by its
+	// name. Default: the ID.
 	Name string `json:"name"`
-	// Version changes each time the name is scheduled, and orders events that are due at the same time. Leave it to Rheo.
+	// Version is set by Rheo. It changes each time the name is scheduled, and orders events that are due at the
+	// same time.
 	Version string `json:"version,omitempty"`
 }
 
@@ -38,20 +40,22 @@ type ScheduledEvent struct {
 type ScheduleInfo struct {
 	// Waiting is the number of scheduled events.
 	Waiting int64 `json:"waiting"`
-	// Next is the time when the first of them is due, or was. It is zero if none waits.
+	// Next is the earliest due time, which may be in the past. It is zero if nothing is scheduled.
 	Next time.Time `json:"next,omitzero"`
-	// Late is how long the first of them has been due, by the clock of the store. It is below a second while a consumer of the stream runs.
+	// Late is how long the earliest event has been overdue, according to the store's clock. It stays under a second
+	// while the stream has a running consumer.
 	Late time.Duration `json:"late,omitempty"`
 }
 
-// Schedule stores events that are appended later: never before their time, and exactly once. Every process that runs a consumer or a
-// receiver of the stream appends those that are due.
+// Schedule stores events to be appended later, exactly once and never before they are due. Any process that runs a
+// consumer or receiver for the stream appends them when their time comes.
 //
-// If an event with the same key and name waits, the new one replaces it. So you can postpone an event, and repeat a call that has failed:
-// pass the returned events, which have their IDs and names.
+// An event replaces any scheduled event with the same key and name, which lets you postpone it. For the same
+// reason, you can safely retry a failed call with the events it returned, which have their IDs and names filled in.
 //
-// IDs work as in [Stream.Append]. If the log has the ID already, nothing is scheduled, and the returned event has its sequence. So if
-// you use a name again and again, leave the ID empty. The errors are those of Append, and [ErrUnsupported] if the store is no [Scheduler].
+// IDs work as in [Stream.Append]: if the log already contains the ID, nothing is scheduled and the returned event
+// has its sequence number set. Leave the ID empty if you reuse a name. Schedule returns the same errors as Append,
+// and [ErrUnsupported] if the store does not implement [Scheduler].
 func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]ScheduledEvent, error) {
 	scheduled, err := s.scheduleIn(ctx, s.client.store, events)
 	if err != nil && scheduled == nil {
@@ -60,8 +64,8 @@ func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]Sche
 	return scheduled, s.wrapError("schedule in", err)
 }
 
-// ScheduleTx is like [Stream.Schedule], in your transaction. The events are scheduled if and only if it commits. For tx see
-// [Stream.AppendTx].
+// ScheduleTx is like [Stream.Schedule], but runs in your transaction, so the events are scheduled if and only if it
+// commits. See [Stream.AppendTx] for how to obtain tx.
 func (s *Stream) ScheduleTx(ctx context.Context, tx Tx, events ...ScheduledEvent) error {
 	bound, err := s.client.bindTx(ctx, tx)
 	if err == nil {
@@ -178,17 +182,18 @@ func checkSameContent(logged, given *Event) error {
 	return nil
 }
 
-// Cancel removes the scheduled event with this key and name. The key is empty if the event has none.
+// Cancel removes the scheduled event with the given key and name. Pass an empty key if the event has none.
 //
-// If it returns true, the event is never appended. If it returns false, no such event waits: it has been appended, or was cancelled
-// before, or was never scheduled. After [ErrAmbiguous], call it again, and if that returns false, query the stream to see which.
+// If Cancel returns true, the event will never be appended. If it returns false, the event was already appended,
+// already cancelled or never scheduled. After [ErrAmbiguous], call it again; if that returns false, query the
+// stream to find out whether the event was appended.
 func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, err error) {
 	cancelled, err = s.cancelIn(ctx, s.client.store, key, name)
 	return cancelled, s.wrapError("cancel an event of", err)
 }
 
-// CancelTx is like [Stream.Cancel], in your transaction. If it returns true, the event is not appended while the transaction is open. If
-// the transaction rolls back, the event waits as before.
+// CancelTx is like [Stream.Cancel], but runs in your transaction. If it returns true, the event is not appended
+// while the transaction is open. If the transaction rolls back, the event remains scheduled.
 func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancelled bool, err error) {
 	bound, err := s.client.bindTx(ctx, tx)
 	if err == nil {
@@ -220,8 +225,9 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (b
 	return err == nil && len(logged) == 0, err
 }
 
-// Scheduled returns the selected events that wait, in the order in which they are due. For the filter, the timestamp of an event that has
-// none is its At. A condition on the sequence selects nothing. It reads page by page, so you may stop at any time.
+// Scheduled returns the scheduled events that match the filter, in order of due time. For filtering, At stands in
+// for a missing timestamp, and a condition on the sequence number matches nothing. It reads a page at a time, so
+// you can stop early.
 func (s *Stream) Scheduled(ctx context.Context, filter Filter) iter.Seq2[ScheduledEvent, error] {
 	return func(yield func(ScheduledEvent, error) bool) {
 		for page, err := range s.scheduledPages(ctx, filter) {
@@ -283,8 +289,8 @@ func (e *ScheduledEvent) setTimestamp(t time.Time) {
 	}
 }
 
-// ScheduleInfo says how many events are scheduled, and whether due ones are late. It counts them, so call it at most
-// every few seconds. For several streams, use [Client.ScheduleInfos].
+// ScheduleInfo reports how many events are scheduled and whether any are overdue. It has to count them, so call it
+// at most every few seconds. For several streams, use [Client.ScheduleInfos].
 func (s *Stream) ScheduleInfo(ctx context.Context) (ScheduleInfo, error) {
 	info, err := s.describeScheduled(ctx)
 	return info, s.wrapError("describe the scheduled events of", err)

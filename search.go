@@ -42,29 +42,32 @@ func (s *Stream) choosePages(ctx context.Context, r *store.QueryRequest) (readPa
 	return found.ReadPage, err
 }
 
-// WithSearchProgress returns a context with which a search says how far it has got. [Stream.Query], [Stream.Erase] and [Group.Replay] search
-// the log in steps, unless an index helps them. Before each step they call report, with the number of events that they have searched or
-// ruled out, and the number of all that come into question.
+// WithSearchProgress returns a context that makes searches report their progress. When no index applies,
+// [Stream.Query], [Stream.Erase] and [Group.Replay] scan the log in steps. Before each step they call report with
+// the number of events searched or ruled out so far, and the total number of candidates.
 func WithSearchProgress(ctx context.Context, report func(searched, total int64)) context.Context {
 	return search.WithProgress(ctx, report)
 }
 
-// Searcher is a [Store] that keeps time marks, and can search parts of a log. Then a query by time reads about as much as it returns, and a
-// query without an index works in small steps. Other stores get each query as it is.
+// Searcher is an optional interface for a [Store] that keeps time marks (a sparse timestamp index) and can search
+// ranges of a log. With it, a query by time reads about as many events as it returns, and an unindexed query runs
+// in small steps. Other stores receive each query unchanged.
 type Searcher interface {
-	// OpenLog returns the log of a stream. It needs no closing. If it returns [ErrUnsupported], Rheo does without.
+	// OpenLog returns a stream's log, which does not need to be closed. If it returns [ErrUnsupported], Rheo falls
+	// back to plain queries.
 	OpenLog(ctx context.Context, stream string) (SearchLog, error)
 }
 
 // SearchLog is the log of one stream. The rules for the methods of [Store] apply.
 type SearchLog interface {
 	store.TimeMarks
-	// StreamID returns the ID that [StreamInfo] has for the stream.
+	// StreamID returns the stream's ID, as reported in [StreamInfo].
 	StreamID() string
-	// MeasuresCheaply reports whether MeasureMarks takes at most a few percent of the time that appending the events took. Then appends
-	// make marks. Otherwise only searches and running consumers do.
+	// MeasuresCheaply reports whether MeasureMarks takes at most a few percent of the time it took to append the
+	// events. If so, appends create the marks; otherwise only searches and running consumers do.
 	MeasuresCheaply() bool
-	// HasIndexFor reports whether Query reads about as many events for the request as it returns. Then Rheo passes it no ranges.
+	// HasIndexFor reports whether Query reads about as many events for the request as it returns. If so, Rheo does
+	// not split the query into ranges.
 	HasIndexFor(ctx context.Context, r store.QueryRequest) (bool, error)
 	// Query is like [Store.Query]. Unless within is nil, it reads only the partitions in that map, and only that range of each.
 	Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []Event, more bool, err error)

@@ -25,28 +25,34 @@ type Stream struct {
 
 // StreamConfig is the configuration of a stream. It is kept in the store and applies to all processes.
 type StreamConfig struct {
-	// Partitions is the number of parts that the stream is split into. Events with the same key are in the same partition. With more
-	// partitions, the processes of a group wait less for each other. In a group with [OrderingPartition], it is also the number of
-	// events that can be handled at the same time. Begin with 16 if you may need that. It cannot be changed later, but package rheocopy
-	// can copy the stream to a new one. Default: 1. The largest is 1024.
+	// Partitions is the number of partitions, up to 1024. Events with the same key always go to the same partition.
+	// More partitions reduce contention between a group's processes. With [OrderingPartition], the number also
+	// limits how many events are handled at once, so start with 16 if you may need that ordering. It cannot be
+	// changed later, but package rheocopy can copy the stream to a new one. Default: 1.
 	Partitions int `json:"partitions"`
-	// MaxAge removes events whose timestamp is older. An event from the future is removed with the old events that follow it. Default:
-	// events are kept forever.
+	// MaxAge removes events whose timestamp is older than this. An event with a timestamp in the future is removed
+	// along with the expired events that follow it. Default: events are kept forever.
 	//
-	// MaxAge and MaxEvents remove events from the beginning of each partition, in small steps while consumers run. A group loses no event
-	// that it has not finished; see [StreamInfo].Kept. To have no limit again, set -1.
+	// Running consumers enforce MaxAge and MaxEvents by trimming the start of each partition in small batches. A
+	// group never loses an event that it has not finished; see [StreamInfo].Kept. To remove either limit, set it to
+	// -1.
 	MaxAge time.Duration `json:"max_age,omitempty"`
-	// MaxEvents removes the oldest events of the partitions that have the most, if the stream has more events than this. Default: no limit.
+	// MaxEvents limits the number of events in the stream. When it is exceeded, the oldest events are removed from
+	// the largest partitions. Default: no limit.
 	MaxEvents int64 `json:"max_events,omitempty"`
-	// AbandonedAfter lets MaxAge and MaxEvents ignore a group that has had no consumer for this long, so that a forgotten group cannot fill
-	// your disk. If it returns, it misses the removed events: its first consumer logs how many. At least 10m. Default: never.
+	// AbandonedAfter lets MaxAge and MaxEvents ignore a group that has had no consumer for this long, so that a
+	// forgotten group cannot fill your disk. If the group runs again, it misses the removed events, and its first
+	// consumer logs how many. The minimum is 10m. Default: never.
 	AbandonedAfter time.Duration `json:"abandoned_after,omitempty"`
-	// IndexKeys keeps an index by key. Then a query for up to 100 keys, and [Stream.AppendExpecting], read only the events of those keys. Set it
-	// if you load an account or an order from its events. Appends become slower. It cannot be changed later. Default: off.
+	// IndexKeys indexes events by key, so that [Stream.AppendExpecting] and queries for up to 100 keys read only
+	// the events with those keys. Set it if you rebuild entities, such as accounts, from their events. It slows
+	// down appends, and cannot be changed later. Default: off.
 	IndexKeys bool `json:"index_keys,omitempty"`
-	// Revision lets [Client.EnsureStream] apply these settings only once. Begin with 1, and raise it whenever you change a setting. A call
-	// with the stored revision or a lower one changes nothing, so an old process that restarts undoes neither a deploy nor an operator. If its
-	// settings differ, it logs a warning. Default: 0, with which the call applies its settings and keeps the stored revision.
+	// Revision is a version number that makes [Client.EnsureStream] apply these settings only once. Start at 1, and
+	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
+	// nothing, and logs a warning if its settings differ. This keeps an old process that restarts from reverting a
+	// deploy or an operator's change. Default: 0, which always applies the settings and leaves the stored revision
+	// unchanged.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -55,26 +61,30 @@ type StreamInfo struct {
 	Name      string       `json:"name"`
 	Config    StreamConfig `json:"config"`
 	CreatedAt time.Time    `json:"created_at"`
-	// ID tells the stream from all others that have had its name, or will have it. It is empty if the store has no such IDs.
+	// ID distinguishes the stream from any past or future stream with the same name. It is empty if the store does
+	// not assign IDs.
 	ID string `json:"id,omitempty"`
-	// LastChange is the last change of Config. It is nil if there was none, or if the store or the process that made it keeps no such record.
+	// LastChange is the most recent change to Config. It is nil if there has been none, or if the store or the
+	// process that made the change did not record it.
 	LastChange *ConfigChange `json:"last_change,omitempty"`
 	// Events is the number of events in the stream.
 	Events int64 `json:"events"`
-	// First and Last hold the sequence of the first and the last event of each partition. If a partition is empty, First is the sequence of
-	// its next event, and Last is the one before.
+	// First and Last are the sequence numbers of the first and last event in each partition. For an empty
+	// partition, First is the number that the next event will get, and Last is one less.
 	First []int64 `json:"first"`
 	Last  []int64 `json:"last"`
-	// Kept is the number of events that retention has removed from the log and keeps beside it, because a group still needs them: they wait, or
-	// are dead letters. Their group gets and lists them, and [Stream.Erase] reaches them. Events does not count them, and [Stream.Query] does not
-	// find them. A later trim removes each one that is finished. Only [Stream.Info] sets it.
+	// Kept is the number of events that were trimmed from the log but are retained because a group still needs
+	// them, as pending events or dead letters. That group can still receive and list them, and [Stream.Erase]
+	// covers them, but they are not counted in Events or found by [Stream.Query]. Once they are finished, a later
+	// trim removes them. Only [Stream.Info] sets this field.
 	Kept int64 `json:"kept,omitempty"`
-	// Overdue is the number of events that MaxAge and MaxEvents would remove if the groups did not need them: a group has not reached
-	// them, or more than a tenth of them wait. HeldBy is the group that holds most of them back. Only [Stream.Info] sets these fields.
+	// Overdue is the number of events that exceed MaxAge or MaxEvents but cannot be trimmed yet, because a group
+	// has not reached them or more than a tenth of them are still pending. HeldBy is the group that is holding back
+	// the most. Only [Stream.Info] sets these fields.
 	Overdue int64  `json:"overdue,omitempty"`
 	HeldBy  string `json:"held_by,omitempty"`
-	// Removable is the number of events that [Stream.Trim] would remove now. While consumers run, these are the events of a few seconds. Only
-	// [Stream.Info] sets it.
+	// Removable is the number of events that [Stream.Trim] would remove now. While consumers are running, it is
+	// only a few seconds' worth. Only [Stream.Info] sets it.
 	Removable int64 `json:"removable,omitempty"`
 }
 
@@ -127,8 +137,9 @@ func (c *StreamConfig) checkLimits() error {
 	return checkRange("StreamConfig.Revision", int64(c.Revision), 0, maxRevision)
 }
 
-// Delete removes the stream with its events and groups. Consumers and calls of Tail that still run end with [ErrNotFound], even if you create
-// the stream again. Appends go to the new stream then. Delete first logs a warning for each group that has consumers.
+// Delete removes the stream along with its events and groups, after logging a warning for each group that has
+// consumers. Running consumers and calls to Tail stop with [ErrNotFound], even if you recreate the stream, whereas
+// appends go to the new stream.
 func (s *Stream) Delete(ctx context.Context) error {
 	err := s.checkCall(ctx)
 	if err == nil {
@@ -180,12 +191,15 @@ func (s *Stream) PartitionOf(ctx context.Context, key string) (int, error) {
 // partitionOf must never change its results: the order of a key, and the lookup of stored IDs, depend on them.
 func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 
-// EnsureGroup creates the group if it does not exist, and otherwise changes it to fit config. Call it when your program starts; many processes
-// may do so at the same time. Fields of config that are zero mean the default for a new group, and the present value for an existing one.
-// It logs each change, and running consumers notice it within a minute or two. To keep an old process from undoing it, set
-// [GroupConfig].Revision. For a new group, it logs how many events lie ahead of it, and how many retention has already removed.
+// EnsureGroup creates the group if it does not exist, and otherwise updates it to match config. Call it at startup;
+// it is safe for many processes to do so at once. When it creates a group, it logs the size of the backlog and how
+// many events retention has already removed.
 //
-// It returns [ErrConflict] if it would have to change the Ordering. Only [Group.SetOrdering] does that.
+// A zero field in config means the default for a new group, and leaves the setting unchanged for an existing one.
+// Every change is logged, and running consumers pick it up within a minute or two. Set [GroupConfig].Revision to
+// keep an old process from reverting it.
+//
+// EnsureGroup returns [ErrConflict] if config would change the Ordering. Use [Group.SetOrdering] for that.
 func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConfig) (*Group, error) {
 	g := s.Group(name)
 	if err := g.ensureExists(ctx, config); err != nil {
@@ -194,8 +208,8 @@ func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConf
 	return g, nil
 }
 
-// Group returns the group with this name, without asking the store. If the group does not exist, calls on it return
-// [ErrNotFound].
+// Group returns a handle for the named group without contacting the store. If the group does not exist, calls on
+// the handle return [ErrNotFound].
 func (s *Stream) Group(name string) *Group {
 	return &Group{stream: s, name: name}
 }

@@ -11,8 +11,8 @@ import (
 // A service with a stream for each tenant has thousands of streams. If the dashboard asked for each of them, a database with 10 ms of latency
 // would need a minute for its first page. The calls in this file describe any number of streams with a few round trips.
 
-// Surveyor is a [Store] that can describe many streams with a fixed number of round trips. Without it, the client asks for one stream after
-// the other, which is good enough for a store in the same process.
+// Surveyor is an optional interface for a [Store] that can describe many streams in a fixed number of round trips.
+// Without it, the client queries one stream at a time, which is good enough for an in-process store.
 type Surveyor interface {
 	// GroupsOf describes all groups of the named streams, or of all streams if there are no names, sorted by stream and name. It leaves out
 	// names that do not exist.
@@ -21,9 +21,9 @@ type Surveyor interface {
 	CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error)
 }
 
-// Groups describes all groups of the named streams, or of all streams if there are no names, sorted by stream and name. It leaves out
-// streams that do not exist. Use it in place of a loop over [Stream.Groups]: it needs the same few round trips for any number of streams,
-// and one more for each group that has a throttle, or a key that is paused until a time.
+// Groups describes the groups of the named streams, or of all streams if no names are given, sorted by stream and
+// name. Unknown streams are omitted. Prefer it to calling [Stream.Groups] in a loop: it takes a few round trips
+// regardless of the number of streams, plus one for each group that has a throttle or a temporarily paused key.
 func (c *Client) Groups(ctx context.Context, streams ...string) ([]GroupInfo, error) {
 	askedAt := time.Now()
 	infos, err := c.describeGroups(ctx, streams)
@@ -45,8 +45,8 @@ func (c *Client) describeGroups(ctx context.Context, names []string) ([]GroupInf
 	return c.store.GroupsOf(ctx, names...)
 }
 
-// ScheduleInfos is [Stream.ScheduleInfo] for any number of streams, with a few round trips. The result leaves out streams that have no
-// scheduled events, or do not exist.
+// ScheduleInfos is like [Stream.ScheduleInfo], but covers any number of streams in a few round trips. The result
+// omits streams that do not exist or have nothing scheduled.
 func (c *Client) ScheduleInfos(ctx context.Context, streams ...string) (map[string]ScheduleInfo, error) {
 	infos, err := c.describeSchedules(ctx, streams)
 	if err != nil {

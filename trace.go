@@ -18,32 +18,32 @@ import (
 // trace_links.go adds their causes and effects, trace_scheduled.go the scheduled events, and trace_read.go what each
 // group has done with each event. trace_search.go has the searches that they use, and trace_notes.go the notes.
 
-// Trace has events with their causes and effects, and what each group has done with them.
+// Trace is a tree of events, linked by cause and effect, that shows each event's state in every group.
 type Trace struct {
-	// Events has the first causes, the oldest first. The other events are among their effects.
+	// Events lists the root causes, oldest first. All other events are nested in their Effects.
 	Events []*TracedEvent `json:"events"`
-	// Scheduled has the events that are not due yet, the next one first: those that match, have the key of a match, or
-	// follow from one.
+	// Scheduled lists related events that are not due yet, soonest first. They either match, share a key with a
+	// match, or were caused by one.
 	Scheduled []ScheduledEvent `json:"scheduled,omitempty"`
-	// IsCut is true if more events match than [TraceOptions].Limit allows, if a match has more than 20 generations of
-	// causes, or if there are more than 500 events in all.
+	// IsCut is true if the trace was truncated, which happens if more events match than [TraceOptions].Limit
+	// allows, if a match has more than 20 generations of causes, or if there are more than 500 events in all.
 	IsCut bool `json:"cut,omitempty"`
-	// NotSearched lists what the searches have left out because of MaxSearched or Timeout.
+	// NotSearched lists what the searches skipped because of MaxSearched or Timeout.
 	NotSearched []TraceGap `json:"not_searched,omitempty"`
-	// Notes says in sentences what the trace may lack.
+	// Notes contains human-readable explanations of what may be missing from the trace.
 	Notes []string `json:"notes,omitempty"`
 }
 
 // TracedEvent is an event in a [Trace].
 type TracedEvent struct {
 	Event
-	// IsMatch is true if the trace was asked for this event, or for its ID or key.
+	// IsMatch is true if this is an event that you asked for, either directly or by its ID or key.
 	IsMatch bool `json:"match,omitempty"`
 	// IsErased is true if the event was erased. It then has no key, metadata or payload, and so no known cause.
 	IsErased bool `json:"erased,omitempty"`
-	// Groups has its state in each group of its stream, sorted by name.
+	// Groups lists the event's state in each of its stream's groups, sorted by name.
 	Groups []EventState `json:"groups"`
-	// Effects has the events that name it as their cause, the oldest first; see [Event.CausedBy].
+	// Effects lists the events that this one caused, oldest first; see [Event.CausedBy].
 	Effects []*TracedEvent `json:"effects,omitempty"`
 	// OtherEffects is the number of its effects that the trace leaves out, because they do not lead to a match. To see
 	// them, trace this event.
@@ -52,7 +52,7 @@ type TracedEvent struct {
 	cause *TracedEvent // the found event that it names as its cause, or nil
 }
 
-// TraceGap says how many events of a stream a search has left out.
+// TraceGap reports how many of a stream's events a search skipped.
 type TraceGap struct {
 	Stream string `json:"stream"`
 	// For says what the search was for: "IDs", "the key", "effects" or "scheduled events".
@@ -64,27 +64,28 @@ type TraceGap struct {
 type TraceOptions struct {
 	// Streams limits the trace to these streams. Set it if you have thousands. Default: all streams.
 	Streams []string
-	// Limit is how many events with the key are traced. They are the latest ones. It may be 1 to 500. Default: 20.
+	// Limit is how many of a key's most recent events to trace, from 1 to 500. Default: 20.
 	Limit int
-	// MaxSearched is how many events each search may read where no index helps. A trace makes about four searches. Each stream counts
-	// as at least 1,000 events, and each scheduled event as 20. Default: 1000000.
+	// MaxSearched is how many events each unindexed search may scan. A trace makes about four searches. Each stream
+	// counts as at least 1,000 events, and each scheduled event as 20. Default: 1000000.
 	MaxSearched int64
-	// Timeout ends the searches after about this time, and the trace has what they have found. Default: no limit.
+	// Timeout stops the searches after roughly this long, and returns what they have found so far. Default: no limit.
 	Timeout time.Duration
 }
 
 // maxTraced is the largest number of events in a trace.
 const maxTraced = 500
 
-// Trace finds the events that have text as their ID, key or correlation ID, in all streams. It returns them with their causes and
-// effects, and with their state in each group. If it finds nothing, the trace has no events. It includes the siblings
-// of these events only if they are few; see [TracedEvent].OtherEffects.
+// Trace searches all streams for events whose ID, key or correlation ID equals text. It returns them with their
+// causes, their effects and their state in each group, or an empty trace if nothing matches. Sibling events are
+// included only if there are few of them; see [TracedEvent].OtherEffects.
 //
 //	trace, err := client.Trace(ctx, "order-4711", nil)
 //
-// Metadata has no index, and keys have one only with [StreamConfig].IndexKeys. So Trace searches in steps, the latest events first, and says in
-// [Trace].NotSearched what it has left out. To see its progress, use [WithSearchProgress]. In a stream with more than 20,000 events, it looks
-// for effects only from a minute before the timestamp of their first cause.
+// Because metadata is not indexed, and keys are indexed only with [StreamConfig].IndexKeys, Trace scans in steps
+// from the newest events backwards, and reports what it skipped in [Trace].NotSearched. Use [WithSearchProgress] to
+// follow its progress. In a stream with more than 20,000 events, the search for effects goes back only to one
+// minute before the root cause's timestamp.
 func (c *Client) Trace(ctx context.Context, text string, options *TraceOptions) (*Trace, error) {
 	return c.runTrace(ctx, text, options, func(ctx context.Context, t *tracer) (*Trace, error) {
 		if err := t.findMatches(ctx, text); err != nil {
@@ -94,7 +95,7 @@ func (c *Client) Trace(ctx context.Context, text string, options *TraceOptions) 
 	})
 }
 
-// TraceEvent is like [Client.Trace] for one event that a query, an append or a consumer has given you.
+// TraceEvent is like [Client.Trace], but starts from an event that you got from a query, an append or a consumer.
 func (c *Client) TraceEvent(ctx context.Context, event Event, options *TraceOptions) (*Trace, error) {
 	return c.runTrace(ctx, event.ID, options, func(ctx context.Context, t *tracer) (*Trace, error) {
 		stream := c.Stream(event.Stream)

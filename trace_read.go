@@ -13,8 +13,9 @@ import (
 // This file reads what a group has stored about some events, for Group.StateOf and for a trace. It changes nothing, and
 // passes the facts to trace_state.go, which concludes the states.
 
-// StateOf says what the group has done with an event. Like [Group.Wait], it finds an event without a sequence by its key and its ID. It
-// returns [ErrNotFound] if the stream has never had the event, or no longer knows its ID.
+// StateOf returns the status of an event in this group. Like [Group.Wait], it looks the event up by key and ID if
+// it has no sequence number. It returns [ErrNotFound] if the stream never contained the event, or no longer
+// remembers its ID.
 func (g *Group) StateOf(ctx context.Context, event Event) (EventState, error) {
 	state, err := g.readState(ctx, &event)
 	return state, g.wrapError("trace an event of", err)

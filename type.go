@@ -16,15 +16,15 @@ import (
 // compiler check both. It also reads older versions of its payload: it has a reader for its own name, and one for each
 // name that it upgrades.
 
-// Type ties the name of an event type to the Go type of its payload. So the code that appends an event and the code that handles it
-// cannot disagree. Declare each type once, in a package that both import:
+// Type ties the name of an event type to the Go type of its payload, so that producers and consumers cannot
+// disagree. Declare each type once, in a package that both import:
 //
 //	var Placed = rheo.NewType[Order]("order.placed")
 //
 //	orders.Append(ctx, Placed.New(order.Customer, order))
 //	consumer := rheo.NewConsumer(billing, rheo.Route(Placed.Handle(bill)), nil)
 //
-// A Type is registered nowhere, and its events are ordinary events. It is safe for concurrent use.
+// A Type needs no registration, and its events are ordinary events. It is safe for concurrent use.
 type Type[T any] struct {
 	name    string
 	encode  func(T) ([]byte, error)
@@ -49,10 +49,11 @@ type TypeOption[T any] struct {
 	err    error
 }
 
-// NewType returns the type with this name, whose payload is a T as JSON. The name is stored with each event, so never change it. If
-// the payload changes in a way that old events do not fit, declare a new type with an [Upgrade].
+// NewType returns an event type with the given name, whose payload is a JSON-encoded T. The name is stored with
+// each event, so never change it. To make an incompatible change to the payload, declare a new type with an
+// [Upgrade].
 //
-// If the name or an option is wrong, appending, decoding or checking an event of the type returns [ErrInvalid].
+// If the name or an option is invalid, appending, decoding or checking an event of this type returns [ErrInvalid].
 func NewType[T any](name string, options ...TypeOption[T]) *Type[T] {
 	t := &Type[T]{name: name, encode: encodeJSON[T], err: checkName("name", name)}
 	decode := decodeStrictNull[T]
@@ -106,13 +107,14 @@ func decodeStrictNull[T any](payload []byte) (value T, err error) {
 	return value, err
 }
 
-// Upgrade lets a type read the events of an older one. They stay in the log as they are, and convert is called each time one is read.
+// Upgrade lets a type read events of an older type, which is known as upcasting. The stored events are not
+// modified, and convert is called each time one is read.
 //
 //	var PlacedV1 = rheo.NewType[OrderV1]("order.placed")
 //	var Placed = rheo.NewType[Order]("order.placed.v2", rheo.Upgrade(PlacedV1, toV2))
 //
-// The upgrades of the older type apply, too, so a third version needs only an upgrade from the second. If convert returns an error, the
-// event counts as one that cannot be decoded.
+// Upgrades are chained, so a third version needs only an upgrade from the second. If convert returns an error, the
+// event is treated as undecodable.
 func Upgrade[Old, New any](old *Type[Old], convert func(Old) (New, error)) TypeOption[New] {
 	if old == nil || convert == nil {
 		return TypeOption[New]{err: invalidf("Upgrade", "needs a type and a function, but one of them is nil")}
@@ -135,8 +137,8 @@ func Upgrade[Old, New any](old *Type[Old], convert func(Old) (New, error)) TypeO
 	return option
 }
 
-// Codec replaces package json for a type. Use it for Protobuf messages, with protojson. What encode returns must be
-// JSON. Prefer it to [HandleDecoded], which is for a handler without a [Type].
+// Codec makes a type use your functions instead of encoding/json, for example protojson for Protobuf messages. The
+// output of encode must be JSON. Prefer Codec to [HandleDecoded], which is meant for handlers without a [Type].
 func Codec[T any](encode func(T) ([]byte, error), decode func(payload []byte) (T, error)) TypeOption[T] {
 	if encode == nil || decode == nil {
 		return TypeOption[T]{err: invalidf("Codec", "needs two functions, but one of them is nil")}
@@ -144,7 +146,7 @@ func Codec[T any](encode func(T) ([]byte, error), decode func(payload []byte) (T
 	return TypeOption[T]{encode: encode, decode: decode}
 }
 
-// Name returns the name that new events get.
+// Name returns the type name under which new events are stored.
 func (t *Type[T]) Name() string { return t.name }
 
 // Names returns the name of the type, and those of the older types that it upgrades. Use it for [Filter].Types in a query.
@@ -157,8 +159,8 @@ func (t *Type[T]) Names() []string {
 	return names
 }
 
-// New returns an event of this type. You can set its ID and its other fields before you append or schedule it. If the payload cannot be
-// encoded, that call returns the error.
+// New returns an event of this type. You can set its ID and its other fields before you append or schedule it. If
+// the payload cannot be encoded, the call that appends or schedules it returns the error.
 func (t *Type[T]) New(key string, payload T) Event {
 	encoded, err := t.encode(payload)
 	err = cmp.Or(t.err, err)
@@ -168,8 +170,8 @@ func (t *Type[T]) New(key string, payload T) Event {
 	return Event{Type: t.name, Key: key, Payload: encoded}
 }
 
-// Decode returns the payload of an event, upgraded if it is of an older type. Use it for the results of a query, and in a [BatchHandler].
-// If the event has another type or cannot be decoded, the error is [ErrInvalid].
+// Decode returns the payload of an event, upgraded if it is of an older type. Use it for the results of a query,
+// and in a [BatchHandler]. If the event has a different type or cannot be decoded, the error is [ErrInvalid].
 func (t *Type[T]) Decode(event Event) (payload T, err error) {
 	reader := t.findReader(event.Type)
 	switch {
@@ -201,8 +203,9 @@ type TypeHandler struct {
 	handlers map[string]Handler // by this name, and by the older ones
 }
 
-// Handle returns a handler for the events of this type, and of the older types that it upgrades. It decodes the payload before it calls
-// handle, as [HandleJSON] does. The delivery has the type and the payload as they are stored.
+// Handle returns a handler for the events of this type, and of the older types that it upgrades. It decodes the
+// payload before it calls handle, as [HandleJSON] does. The delivery still carries the original type and payload,
+// as stored.
 func (t *Type[T]) Handle(handle func(ctx context.Context, d *Delivery, payload T) error) TypeHandler {
 	h := TypeHandler{name: t.name, handlers: make(map[string]Handler)}
 	for _, reader := range t.readers {
@@ -215,13 +218,13 @@ func (t *Type[T]) Handle(handle func(ctx context.Context, d *Delivery, payload T
 	return h
 }
 
-// HandleWith is like [Type.Handle], for a handler that takes a payload already, such as one that runs in a transaction:
+// HandleWith is like [Type.Handle], but takes a [Handler] that does its own decoding, such as an inbox handler:
 //
 //	Placed.HandleWith(inbox.HandleSQLTx(db, writeInvoice))
 //
-// If the handler is built on [HandleJSON] or [HandleDecoded], it gets the payload that this type has decoded and upgraded. If it takes
-// another Go type than T, each event fails with [ErrInvalid]. On a SQL store, prefer [Type.Handle] with [InTx], where that
-// mistake does not compile.
+// If the handler is built on [HandleJSON] or [HandleDecoded], it receives the payload as decoded and upgraded by
+// this type. If it expects a Go type other than T, every event fails with [ErrInvalid]. On a SQL store, prefer
+// [Type.Handle] with [InTx], which catches that mistake at compile time.
 func (t *Type[T]) HandleWith(handler Handler) TypeHandler {
 	return t.Handle(func(ctx context.Context, d *Delivery, payload T) error {
 		withPayload := *d
@@ -230,21 +233,21 @@ func (t *Type[T]) HandleWith(handler Handler) TypeHandler {
 	})
 }
 
-// OtherTypes gives [Route] a handler for the events of all types that have none of their own.
+// OtherTypes gives [Route] a fallback for event types that have no handler of their own.
 func OtherTypes(handler Handler) TypeHandler {
 	return TypeHandler{name: otherTypes, handlers: map[string]Handler{otherTypes: handler}}
 }
 
-// Route returns a handler that passes each event to the handler of its type. Prefer it to [HandleTypes], which is for
-// events without a [Type].
+// Route returns a handler that passes each event to the handler for its type. Prefer it to [HandleTypes], which is
+// for events without a [Type].
 //
 //	handler := rheo.Route(Placed.Handle(bill), Refunded.Handle(refund))
 //
-// Without [OtherTypes], an event of another type is retried for about 8 minutes, so that a newer process can handle it during a rolling
-// deployment. Then it becomes a dead letter, unless MaxAttempts of the group is -1.
+// Without [OtherTypes], an event of an unknown type is retried for about 8 minutes, so that a newer process can
+// handle it during a rolling deployment. Then it becomes a dead letter, unless the group's MaxAttempts is -1.
 //
-// If an old type has a handler of its own, its events go there, and not through an [Upgrade]. If two handlers have the same claim to an
-// event, it fails with [ErrInvalid].
+// If an old type has a handler of its own, its events go to that handler instead of through an [Upgrade]. If two
+// handlers match an event equally well, the event fails with [ErrInvalid].
 func Route(handlers ...TypeHandler) Handler {
 	own := make(map[string]Handler)
 	all := make(map[string]Handler)

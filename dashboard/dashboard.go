@@ -1,13 +1,20 @@
-// Package dashboard shows streams and groups in a browser: what needs attention, how far behind each group is, what it has done and not
-// done, why events fail, and the events themselves. Mount it in your own server, behind your own login:
+// Package dashboard is a web UI for your streams and groups. It shows what needs attention, how far behind each
+// group is, which events it has finished, why events are failing, and the events themselves. Mount it in your own
+// server, behind your own authentication:
 //
 //	pages := dashboard.New(client, nil)
+//	defer pages.Close()
 //	http.Handle("/rheo/", requireLogin(pages))
 //
-// By default people can only look. If [Options.User] names them, they can also pause groups, and redrive, discard, retry and replay events.
+// To reach it under a host name other than localhost, list that name in [Options].Hosts.
 //
-// The pages ask your store only while somebody looks at them, and once a minute for the charts. Many open pages cost as much as one.
+// The dashboard is read-only by default. People identified by [Options].User can also pause groups, and redrive,
+// discard, retry and replay events.
 //
+// It queries your store only while someone has a page open, plus once a minute for the charts. Viewers share these
+// queries, so many open pages cost no more than one.
+package dashboard
+
 // # Changing the source
 //
 // A view is one request for a page. A function such as loadGroup returns the data of a page, and a template such as
@@ -18,7 +25,6 @@
 // A live page is rendered each second, so it must share its reads of the store (reads.go). Texts from events pass
 // formatLine or showControls. Routes must keep working, because people link to them. Verdicts about groups belong in
 // package diagnosis. internal/tests/browsertest checks the pages in a browser.
-package dashboard
 
 import (
 	"cmp"
@@ -47,29 +53,31 @@ type Dashboard struct {
 
 // Options configures a [Dashboard].
 type Options struct {
-	// Name stands at the top of each page, for example "shop, production". Optional.
+	// Name is shown at the top of each page, for example "shop, production". Optional.
 	Name string
-	// User names the person who sends a request, as your login knows them. If it returns a name, the pages have buttons that change what
-	// becomes of events, and the logger notes who has used them. If it returns "", the pages show commands to copy instead. Default: nobody
-	// has a name.
+	// User returns the name of the authenticated user who sent a request. Named users get buttons to act on groups
+	// and events, and their actions are logged. If it returns "", the pages show commands to copy instead. Default:
+	// the dashboard is read-only for everyone.
 	User func(r *http.Request) string
-	// Hosts has the names under which people reach the pages, for example "admin.example.com". Requests for other names are refused, so that
-	// no other website can read your events through the browser of a colleague. Localhost and IP addresses always work.
+	// Hosts lists the host names under which the dashboard is served, such as "admin.example.com". Requests for
+	// other names are refused, so that a malicious website cannot use DNS rebinding to read your events through a
+	// colleague's browser. Localhost and IP addresses are always allowed.
 	Hosts []string
-	// ShowPayload returns the payload of an event as people may see it. Use it to mask personal data, or to decode Protobuf. The pages show
-	// and search only its result, which is JSON or else plain text. It must not change the event, and must be safe for concurrent use.
-	// Keys, metadata and errors are shown as they are. Default: the stored payload.
+	// ShowPayload transforms an event's payload for display, for example to mask personal data or decode Protobuf.
+	// The dashboard shows and searches only the result, which may be JSON or plain text. The function must not
+	// modify the event, and must be safe for concurrent use. Keys, metadata and errors are not masked. Default: the
+	// stored payload.
 	ShowPayload func(e rheo.Event) []byte
-	// Command is how the commands to copy begin. Default: "rheo".
+	// Command is the prefix of the commands that the dashboard suggests. Default: "rheo".
 	Command string
-	// Logger receives who has changed what. Default: [slog.Default].
+	// Logger receives an audit log of who changed what. Default: [slog.Default].
 	Logger *slog.Logger
 }
 
-// New returns a dashboard for the store of the client. Mount it under a path that ends with a slash. You need not remove the path from the
-// requests.
+// New returns a dashboard for the client's store. Mount it under a path that ends with a slash; there is no need
+// for [http.StripPrefix].
 //
-// Its charts begin now: it notes the progress of all groups once a minute, until you call Close.
+// From now until you call Close, the dashboard samples every group's progress once a minute for its charts.
 func New(client *rheo.Client, options *Options) *Dashboard {
 	d := &Dashboard{client: client}
 	if options != nil {
@@ -81,8 +89,8 @@ func New(client *rheo.Client, options *Options) *Dashboard {
 	return d
 }
 
-// Close ends the pages that are open, and stops to note the progress of groups. A server waits in Shutdown until all responses have ended,
-// so pass Close to [http.Server.RegisterOnShutdown].
+// Close disconnects open pages and stops sampling. Pass it to [http.Server.RegisterOnShutdown], because Shutdown
+// would otherwise wait for the live updates of open pages to end.
 func (d *Dashboard) Close() { d.lifetime.Close() }
 
 // noteProgress reads the progress of all groups once a minute, for the charts. It returns when ctx ends.

@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// The dashboard is a part of your server, behind your login.
+// Mount the dashboard in your own server, behind your login.
 func Example() {
 	ctx := context.Background()
 	client := rheo.New(memstore.New(nil), nil)

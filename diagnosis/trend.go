@@ -12,7 +12,7 @@ import (
 // A trend needs two samples, from the timeline in the store or from a History. If the log has grown by 900 events between them, and 300
 // more are unfinished, the group has finished 600.
 
-// Trend says what has happened in a group during the last Span. The zero value means that this is not known.
+// Trend describes a group's activity over the last Span. The zero value means that it is unknown.
 type Trend struct {
 	Span time.Duration
 	// Arrived counts appended events, and those that a replay has reopened. Finished includes dead letters, and events that the group's
@@ -50,7 +50,8 @@ const (
 	readingInterval = 2 * time.Second
 )
 
-// History remembers the last minute of groups, and a sample a minute of their last hour. The zero value is ready, and safe for concurrent use.
+// History remembers each group's readings from the last minute, and one sample per minute for the last hour. The
+// zero value is ready to use, and it is safe for concurrent use.
 type History struct {
 	mu       sync.Mutex
 	readings map[groupKey][]rheo.Sample // the oldest first
@@ -66,7 +67,7 @@ func trendBetween(before, after rheo.Sample) Trend {
 	return Trend{Span: after.At.Sub(before.At), Arrived: max(0, finished+growth), Finished: finished}
 }
 
-// Add notes how far a group is at a time, and returns its trend up to then.
+// Add records a group's progress at the given time, and returns its trend up to that point.
 func (h *History) Add(g *rheo.GroupInfo, at time.Time) Trend {
 	now := g.Sample(at)
 	h.mu.Lock()

@@ -1,25 +1,27 @@
-// Package inbox makes the effect of an event in your SQL database happen exactly once, if the events are in another place: in Redis, in
-// files, or in another database. If they are in the same database, you do not need this package; use [rheo.InTx].
+// Package inbox gives your handlers exactly-once effects in a SQL database when the events are stored elsewhere,
+// such as in Redis, in files or in another database. It works with PostgreSQL, MySQL, MariaDB, and SQLite 3.35 or
+// later. If the events are in the same database as your data, use [rheo.InTx] instead.
 //
 //	err := inbox.EnsureTable(ctx, db)
 //	...
 //	consumer := rheo.NewConsumer(billing, inbox.HandleSQLTx(db, writeInvoice), nil)
 //
-// The transaction that has the effect also notes the event in the table rheo_inbox. The consumer acknowledges the event after the
-// commit. If the process is killed in between, the event is delivered again. The note then makes the transaction roll back, and the
-// consumer finishes the event.
+// Your handler's transaction also records the event in the rheo_inbox table, and the consumer acknowledges the
+// event after the commit. If the process is killed in between, the event is redelivered. The second transaction
+// then finds the record and rolls back, and the consumer acknowledges the event. Call [RemoveOld] regularly to keep
+// the table small.
 //
 // # Replay
 //
-// A replay delivers events again, but the inbox prevents a second effect. If you want the effect again, delete the notes before the
-// replay:
+// The inbox also treats replayed events as duplicates. If you want them to take effect again, delete their records
+// before the replay:
 //
 //	DELETE FROM rheo_inbox WHERE stream = 'orders' AND consumer_group = 'billing'
 //
-// Add a condition on event_id or handled_at to select events. Events that are not delivered again are not affected.
-//
-// It works with PostgreSQL, MySQL and MariaDB, and with SQLite 3.35 or later.
-//
+// Add a condition on event_id or handled_at to select particular events. Deleting a record has no effect unless its
+// event is redelivered.
+package inbox
+
 // # Changing the source
 //
 // A note is a row of the table rheo_inbox. The folder sql has the statements, and statements.go passes their parameters
@@ -31,7 +33,6 @@
 //	note_mysql         inserts them with a random token, and must leave existing notes unchanged
 //	noted_mysql        follows it in your transaction, and finds the new notes by that token
 //	remove_old         serves RemoveOld in a transaction of its own; $1 is in seconds, and becomes ? on MySQL
-package inbox
 
 import (
 	"context"
@@ -47,8 +48,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// EnsureTable creates the table rheo_inbox if it does not exist. Call it when your program starts. If your role cannot create tables and
-// the table is missing, the error has the statement that creates it.
+// EnsureTable creates the rheo_inbox table if it does not exist. Call it at startup. If the table is missing and
+// your role cannot create it, the error includes the statement to run.
 func EnsureTable(ctx context.Context, db *sql.DB) error {
 	d, err := findDialect(ctx, db)
 	if err != nil {
@@ -67,8 +68,9 @@ func EnsureTable(ctx context.Context, db *sql.DB) error {
 	return nil
 }
 
-// RemoveOld removes notes that are older than age, and returns how many. Call it once a day. Choose an age that is longer than any
-// outage of your consumers, for example 30 days: an event that is delivered again after that has its effect again.
+// RemoveOld deletes inbox records older than age, and returns the number deleted. Call it once a day. Choose an age
+// that exceeds any plausible consumer outage, such as 30 days, because an event that is redelivered after its
+// record is gone takes effect again.
 func RemoveOld(ctx context.Context, db *sql.DB, age time.Duration) (int64, error) {
 	n, err := removeBefore(ctx, db, time.Now().Add(-age))
 	if err != nil {
@@ -103,11 +105,12 @@ func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, err
 	return result.RowsAffected()
 }
 
-// HandleSQLTx returns a handler that runs handle in a transaction, and notes the event in it. If the event was handled before, it does
-// not call handle. Like [rheo.HandleJSON], it decodes the payload first.
+// HandleSQLTx returns a handler that runs handle in a transaction and records the event in the same transaction. It
+// skips handle if the event has already been handled. Like [rheo.HandleJSON], it decodes the payload first.
 //
-// If handle returns an error, everything rolls back. The error means the same as that of any [rheo.Handler]. Do not commit or roll back
-// in handle. For other libraries or a [rheo.BatchHandler], call [rheo.AckTx] yourself.
+// If handle returns an error, everything rolls back and the error is treated like that of any [rheo.Handler]. Do
+// not commit or roll back in handle. With other database libraries or a [rheo.BatchHandler], call [rheo.AckTx]
+// yourself; see [SQLTx].
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	known := new(knownDialect)
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
@@ -127,20 +130,21 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 	})
 }
 
-// SQLTx makes your transaction usable for [rheo.AckTx]. It takes the same transactions as SQLTx of package pgstore:
+// SQLTx adapts your transaction for use with [rheo.AckTx]. It accepts transactions from database/sql and the
+// libraries built on it:
 //
 //	inbox.SQLTx(tx)                    // *sql.Tx, sqlx, sqlc
 //	inbox.SQLTx(tx.Statement.ConnPool) // GORM
 //	inbox.SQLTx(tx.Tx)                 // bun
 //
-// Call AckTx at the beginning of the transaction. If the event was handled before, AckTx returns an error. Return it from your handler,
-// so that the transaction rolls back and the consumer finishes the event.
+// Call AckTx at the beginning of the transaction. If the event has already been handled, AckTx returns an error.
+// Return it from your handler, so that the transaction rolls back and the consumer acknowledges the event.
 //
 // [rheo.Stream.AppendTx] returns [rheo.ErrUnsupported], because the stream is not in your database.
 func SQLTx(tx SQLExecutor) rheo.Tx { return inboxTx{tx, new(knownDialect)} }
 
-// SQLExecutor runs a statement in your transaction. It must also have the method Commit, so that a database is not mistaken for a
-// transaction.
+// SQLExecutor runs statements in your transaction. The value must also have a Commit method, so that you cannot
+// pass a connection pool by mistake.
 type SQLExecutor interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }

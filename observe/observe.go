@@ -1,8 +1,8 @@
-// Package observe lets you measure what Rheo does, although Rheo depends on no library for metrics or traces. Rheo tells an
-// [Observer] about each operation, and the observer passes that on to the library of your choice.
+// Package observe defines the hooks for instrumenting Rheo, which does not itself depend on any metrics or tracing
+// library. Rheo reports each operation to an [Observer], which passes it on to the library of your choice.
 //
-// If you use OpenTelemetry, package rheootel has a ready observer. To write your own, implement [Observer] and set it in
-// rheo.Options. For example, this method of an observer logs slow handlers:
+// If you use OpenTelemetry, package rheootel provides a ready-made observer. To write your own, implement
+// [Observer] and set it in rheo.Options. For example, this End method logs slow handlers:
 //
 //	func (slowLog) End(ctx context.Context, operation observe.Operation, result observe.Result) {
 //		if operation.Name == observe.OperationHandle && result.Duration > time.Second {
@@ -16,40 +16,43 @@ import (
 	"time"
 )
 
-// Observer receives a call of Start and End around each operation, and a call of Notice for everything else that happens.
+// Observer is notified of what a client does. Start and End are called around each operation, and Notice is called
+// for everything else.
 //
-// Rheo calls it from many goroutines and waits for it, so it must be fast. It must not call the client that it observes, and
-// it must not change the slices and maps that it receives. It never receives payloads.
+// The methods are called synchronously from many goroutines, so they must be fast and safe for concurrent use. They
+// must not call the client that they observe, or modify the slices and maps that they receive. Payloads are never
+// passed to an observer.
 type Observer interface {
 	// Start returns the context for the operation: ctx, or one derived from it.
 	Start(ctx context.Context, operation Operation) context.Context
 	// End receives the context that Start returned.
 	End(ctx context.Context, operation Operation, result Result)
-	// Notice receives what happened to a consumer or an event.
+	// Notice reports something that happened to a consumer or an event.
 	Notice(ctx context.Context, notice Notice)
 }
 
-// Injector is an [Observer] that adds metadata to events when they are appended, such as the ID of the current trace. If an
-// event has an entry with the same name, the event keeps its own.
+// Injector is an [Observer] that adds metadata to events when they are appended, such as the ID of the current
+// trace. Injected entries never overwrite the event's own.
 type Injector interface {
 	Inject(ctx context.Context) map[string]string
 }
 
 // The names of operations that are not calls to the store.
 const (
-	OperationAppend   = "append"    // includes the checks before the call to the store
+	OperationAppend   = "append"    // includes validation before the call to the store
 	OperationAppendTx = "append_tx" // your transaction may still roll back
-	OperationHandle   = "handle"    // a handler runs
+	OperationHandle   = "handle"    // one handler call
 )
 
-// Operation is something that takes time.
+// Operation describes a timed unit of work, such as an append or a handler call.
 type Operation struct {
-	// Name is one of the constants above, or "store." and the name of a method of the store, such as "store.fetch". If the method
-	// runs in your transaction, which may still roll back, the name ends in "_tx", such as "store.settle_tx".
+	// Name is a constant such as [OperationHandle], or "store." followed by the name of a store method, such as
+	// "store.fetch". If the method runs in your transaction, which may still roll back, the name ends in "_tx",
+	// such as "store.settle_tx".
 	Name string
 	// Stream, Group and Consumer are empty if they do not apply.
 	Stream, Group, Consumer string
-	// Count is the number of events that were asked for: to append, to settle, or to return at most.
+	// Count is the number of events to append or settle, or the maximum number to return.
 	Count int
 	// Events describes the events that a handler gets.
 	Events []Event
@@ -70,12 +73,12 @@ type Result struct {
 	Duration time.Duration
 	// Count is the number of events that were appended, read, fetched or settled.
 	Count int
-	// Duplicates is the number of events of an append that the log already had.
+	// Duplicates is the number of appended events that were already in the log.
 	Duplicates int
-	// Lost is the number of leases that had passed to another consumer.
+	// Lost is the number of leases that another consumer had taken over.
 	Lost int
-	// Outcomes says for each event what the handler decided: "acknowledge", "retry", "reject" or "release". It is empty for an
-	// event whose lease was lost while the handler worked.
+	// Outcomes lists the handler's result for each event: "acknowledge", "retry", "reject" or "release". An entry
+	// is empty if the event's lease was lost while the handler was running.
 	Outcomes []string
 	Err      error
 	// Reason is a short name for the kind of Err, such as "unavailable". Use it as a label. It is empty if Err is nil. For a
@@ -88,27 +91,30 @@ type Kind string
 
 // The kinds of notices.
 const (
-	// Started, Stopping and Stopped follow the life of a consumer or receiver.
+	// Started, Stopping and Stopped mark the lifecycle of a consumer or receiver.
 	Started  Kind = "started"
 	Stopping Kind = "stopping"
 	Stopped  Kind = "stopped"
-	// StoreUnavailable means that the consumer cannot reach the store, and StoreAvailable that it can again.
+	// StoreUnavailable means that the consumer cannot reach the store, and StoreAvailable means that it has
+	// reconnected.
 	StoreUnavailable Kind = "store_unavailable"
 	StoreAvailable   Kind = "store_available"
-	// LeasesLost means that the consumer no longer holds some events, for example because another one has got them.
+	// LeasesLost means that the consumer lost its leases on some events, for example because another consumer took
+	// them over.
 	LeasesLost Kind = "leases_lost"
 	// DeadLetter means that the group has given up on events.
 	DeadLetter Kind = "dead_letter"
-	// Paused means that the last events of a consumer have all failed, probably because of an outage. It tries a few events from time to
-	// time. Resumed means that one has succeeded.
+	// Paused means that the circuit breaker opened because all of a consumer's recent events failed, probably due
+	// to an outage. The consumer periodically probes with a few events, and Resumed means that one of them
+	// succeeded.
 	Paused  Kind = "paused"
 	Resumed Kind = "resumed"
-	// PartitionsBlocked means that the group gets no new events from some partitions, because too many of the earlier ones wait for a
-	// retry. Consumers look for it once a minute.
+	// PartitionsBlocked means that the group is receiving no new events from some partitions because too many
+	// earlier ones are waiting for a retry. Consumers check for this once a minute.
 	PartitionsBlocked   Kind = "partitions_blocked"
 	PartitionsUnblocked Kind = "partitions_unblocked"
-	// EventDropped means that a transaction has appended an event, and meanwhile another one has stored an event with the same ID and
-	// different content. It has no group and no consumer.
+	// EventDropped means that an event appended in a transaction was dropped, because a concurrent transaction
+	// stored different content under the same ID. The notice has no group or consumer.
 	EventDropped Kind = "event_dropped"
 )
 
@@ -118,8 +124,8 @@ type Notice struct {
 	Stream, Group, Consumer string
 	// Count is the number of leases, dead letters, partitions or dropped events.
 	Count int
-	// Event is the event that became a dead letter or was dropped, or the first of them. It has no ID if the store has made the dead
-	// letter, because each process that handled the event has ended.
+	// Event is the event that became a dead letter or was dropped, or the first of them. It has no ID if the store
+	// dead-lettered it as a poison message, because every process that handled it died.
 	Event Event
 	Err   error
 }

@@ -16,9 +16,10 @@ import (
 // Events are compared in the order in which they were copied. Everything else is a set, such as the dead letters of a
 // group, and is compared by a digest: a sum of hashes, in which the order does not matter.
 
-// Compare reads both sides of a copy, and changes nothing. Call it after [Copy], and before you start your service. It compares each event and
-// its order, the erased IDs, the scheduled events, and the configuration, unfinished events and dead letters of each group. If they differ, it
-// returns [rheo.ErrConflict] with the first difference.
+// Compare verifies a copy without changing either side. Call it after [Copy] and before you start your service. It
+// compares the events and their order, the erased IDs, the scheduled events, and each group's configuration,
+// unfinished events and dead letters. If anything differs, it returns [rheo.ErrConflict] describing the first
+// difference.
 func Compare(ctx context.Context, from, to rheo.Store, stream string, options *Options) (Result, error) {
 	c := newCopier(from, to, stream, options)
 	err := c.compareAll(ctx)

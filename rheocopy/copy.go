@@ -1,16 +1,19 @@
-// Package rheocopy is for a stream that has outgrown its store or its number of partitions. To append its events elsewhere is not
-// enough, because each group must go on where it was. This package moves a stream with its groups to another store, to another
-// name, or to another number of partitions. For example, this copies the stream orders from one store to another:
+// Package rheocopy copies a stream to another store, a new name or a different number of partitions. It also copies
+// the stream's groups, so that each one continues where it left off. For example, to move the orders stream to a
+// new store:
 //
 //	result, err := rheocopy.Copy(ctx, oldStore, newStore, "orders", nil)
 //
-// It also writes and reads exports. The commands rheo copy, rheo export and rheo import use it.
+// To keep downtime short, first run [Follow] while your service is still up. Then stop the service, call [Copy],
+// and restart the service on the new stream. You can interrupt either call at any time, even by killing the
+// process, and call it again to resume.
 //
-// To move a stream with a short stop, run [Follow] while your service works. Then stop the service, call [Copy], and start the service with
-// the new stream. You can end both at any time, also with a kill, and call them again.
+// A copy records its progress in the target store, in a small stream named rheo-copy-NAME, which you should delete
+// after the move. If the source has MaxAge or MaxEvents, a paused group whose name starts with rheo-copy- protects
+// its events from retention until Copy succeeds.
 //
-// A copy notes its progress in the target store, in a small stream named rheo-copy-NAME. Delete that stream when you have moved. If the
-// source has MaxAge or MaxEvents, a paused group whose name begins with rheo-copy- keeps its events until Copy has succeeded.
+// [Export] and [Import] write and read a stream as JSON Lines. The rheo copy, rheo export and rheo import commands
+// are built on this package.
 package rheocopy
 
 import (
@@ -32,14 +35,15 @@ import (
 // After a kill, the next run repeats that round, and the IDs of the events keep it from storing any twice. When the
 // events are complete, it adds the erased IDs (erased.go), the scheduled events, and the groups (groups.go).
 
-// Options has the settings of a copy. Pass the same ones to each call for the same copy.
+// Options configures a copy. Pass the same options to every call that belongs to the same copy.
 type Options struct {
 	// As is the name of the new stream. Default: the name of the source.
 	As string
-	// Partitions is the number of partitions of the new stream. With another number than the source has, the key or the ID of an event
-	// decides about its partition. Default: that of the target if it exists, or else that of the source.
+	// Partitions is the number of partitions in the new stream. If it differs from the source's, events are
+	// repartitioned by key, or by ID if they have no key. Default: the target's number if the target exists, and
+	// otherwise the source's.
 	Partitions int
-	// Progress is called from time to time with the number of events that are done, and of all events. Optional.
+	// Progress is called periodically with the number of events processed so far and the total. Optional.
 	Progress func(done, total int64)
 	// Logger receives warnings. Default: [slog.Default].
 	Logger *slog.Logger
@@ -48,7 +52,7 @@ type Options struct {
 // Result counts what one call has copied, compared, exported or imported.
 type Result struct {
 	Events int64 `json:"events"`
-	// Duplicates is the number of further events that the target had already.
+	// Duplicates is the number of events that were skipped because the target already had them.
 	Duplicates int64 `json:"duplicates"`
 	// Erased is the number of IDs of erased events.
 	Erased      int64 `json:"erased"`
@@ -57,22 +61,24 @@ type Result struct {
 	DeadLetters int64 `json:"dead_letters"`
 }
 
-// ErrSourceChanged means that somebody has used the source during [Copy]. Stop your service, and call Copy again. It wraps
-// [rheo.ErrConflict].
+// ErrSourceChanged means that the source was still in use during [Copy]. Stop your service, and call Copy again. It
+// wraps [rheo.ErrConflict].
 var ErrSourceChanged = fmt.Errorf("%w: the source has changed during the copy; stop everything that uses it, and copy again", rheo.ErrConflict)
 
-// Copy makes the target equal to the source: its events, erased IDs, scheduled events and configuration, and its groups with their
-// unfinished events and dead letters. It continues where an earlier call or [Follow] has stopped, and removes nothing from the source.
+// Copy brings the target up to date with the source. It copies the events, erased IDs, scheduled events and
+// configuration, as well as the groups with their unfinished events and dead letters. It resumes where an earlier
+// Copy or [Follow] stopped, and removes nothing from the source.
 //
-// The events of a key keep their order, and get new sequences. Dead letters keep their reason, and events that wait keep
-// their time. Their number of attempts is not copied: an event that has failed five times in the source has failed at most
-// once in the target. Groups of the target that have the name of a source group are replaced.
+// Events get new sequence numbers, but each key's events stay in order. Dead letters keep their reason, and delayed
+// events keep their due time. Attempt counts are not copied, so an event that failed five times in the source has
+// at most one failure in the target. A target group with the same name as a source group is replaced.
 //
-// After any error, the target keeps what was copied up to there. The errors are those of the stores, and:
-//   - [rheo.ErrAmbiguous]: the copy was interrupted. Call it again.
-//   - [ErrSourceChanged]: the copy is not complete.
-//   - [rheo.ErrConflict]: the target is in use or has other events, or two events with the same ID would be in the same partition.
-//   - [rheo.ErrUnsupported]: the source has scheduled events, and the target cannot keep them.
+// After an error, the target keeps whatever was copied so far. In addition to the stores' errors, Copy can return:
+//   - [rheo.ErrAmbiguous]: the copy was interrupted. Call Copy again.
+//   - [ErrSourceChanged]: the source was still in use, so the copy is incomplete.
+//   - [rheo.ErrConflict]: the target is in use or contains other events, or two events with the same ID would end
+//     up in the same partition.
+//   - [rheo.ErrUnsupported]: the source has scheduled events, but the target does not support them.
 func Copy(ctx context.Context, from, to rheo.Store, stream string, options *Options) (Result, error) {
 	c := newCopier(from, to, stream, options)
 	err := c.open(ctx)
@@ -92,8 +98,8 @@ func markAmbiguous(err error, mayHaveWritten bool) error {
 	return fmt.Errorf("%w: a part may have been stored: %w", rheo.ErrAmbiguous, err)
 }
 
-// Follow copies events as they are appended, until ctx is cancelled. Then it returns nil. Once it has begun, it waits for a store that cannot be
-// reached. The target is not complete until [Copy] has succeeded, so nobody must use it before.
+// Follow copies events as they are appended, and returns nil when ctx is cancelled. Once started, it waits out any
+// outage of either store. Do not use the target until [Copy] has succeeded, because it is incomplete until then.
 func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Options) (Result, error) {
 	const interval = 250 * time.Millisecond
 	c := newCopier(from, to, stream, options)

@@ -36,19 +36,20 @@ type erasedID struct {
 	Partitions int `json:"partitions"`
 }
 
-// ExportOptions has the settings of [Export].
+// ExportOptions configures [Export].
 type ExportOptions struct {
-	// Filter selects what is exported. An erased event has only its ID, type, time and place. Default: everything.
+	// Filter selects what to export. An erased event can be matched only by its ID, type, timestamp and position.
+	// Default: everything.
 	Filter rheo.Filter
 	// Logger receives warnings. Default: [slog.Default].
 	Logger *slog.Logger
 }
 
-// Export writes a stream as lines of JSON, for [Import]. Most lines are events. Others have only the field "scheduled" with a scheduled
-// event, or "erased" with the ID of an erased event. Groups are not exported.
+// Export writes a stream as JSON Lines for [Import] to read. Most lines are events. The rest have a single field:
+// "scheduled" for a scheduled event, or "erased" for the ID of an erased one. Groups are not exported.
 //
-// It includes the events of [rheo.Stream.KeptEvents]. If the ID of such an event was used again, Export leaves it out
-// and logs a warning, because no stream can import both.
+// The export includes [rheo.Stream.KeptEvents]. If such an event's ID has since been reused, Export omits it and
+// logs a warning, because a stream could not import both events.
 func Export(ctx context.Context, from rheo.Store, stream string, to io.Writer, options *ExportOptions) (Result, error) {
 	var o ExportOptions
 	if options != nil {

@@ -18,19 +18,22 @@ import (
 // An import collects lines of the same kind until it has a page, and stores them with one call. Each event keeps its
 // ID, so an import that is repeated stores nothing twice.
 
-// ImportOptions has the settings of [Import].
+// ImportOptions configures [Import].
 type ImportOptions struct {
-	// KeepPartitions appends each event to the partition that it had. Set it if your program chooses partitions itself. Default: the key
-	// or the ID decides.
+	// KeepPartitions appends each event to its original partition. Set it if your program assigns partitions
+	// itself. Default: events are partitioned by key, or by ID if they have no key.
 	KeepPartitions bool
 }
 
-// Import adds the lines that [Export] has written to a stream that exists. It stores nothing twice, so you can repeat it after an error.
-// If the stream has an event that the export lists as erased, Import erases it. While it adds erased IDs, it pauses the groups for a moment.
-// If it fails or is killed just then, they stay paused until you repeat it, for at most 10 minutes.
+// Import adds the lines written by [Export] to an existing stream. It is idempotent, so you can retry it after an
+// error. The iterator may reuse its buffer from one line to the next.
 //
-// It returns [rheo.ErrInvalid] for a line that is not from an export, and [rheo.ErrAmbiguous] if it was interrupted. After any error, the stream
-// keeps what was imported up to there. Each line must stay unchanged only until the next one is read.
+// If the stream contains an event that the export lists as erased, Import erases it. Import briefly pauses the
+// stream's groups while it adds erased IDs. If it fails or is killed at that moment, they stay paused until you run
+// it again, but for no more than 10 minutes.
+//
+// It returns [rheo.ErrInvalid] for a line that is not in the export format, and [rheo.ErrAmbiguous] if it was
+// interrupted. After an error, the stream keeps whatever was imported so far.
 func Import(ctx context.Context, to rheo.Store, stream string, lines iter.Seq2[[]byte, error], options *ImportOptions) (Result, error) {
 	im := &importer{to: newSide(to, stream, slog.Default())}
 	if options != nil {

@@ -50,7 +50,7 @@ const namePrefix = "rheo-copy-"
 // markType is the type of a few steps that are spread over the copy. Reading only these is enough to find events.
 const markType = "mark"
 
-// JournalName returns the name of the stream in which a copy to this target notes its progress.
+// JournalName returns the name of the stream in which a copy to this target records its progress.
 func JournalName(target string) string {
 	if len(namePrefix+target) > store.MaxNameBytes {
 		return namePrefix + shortHash(target)

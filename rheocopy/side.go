@@ -60,7 +60,8 @@ func (s *countingStore) OpenLog(ctx context.Context, stream string) (rheo.Search
 	return searcher.OpenLog(ctx, stream)
 }
 
-// MaxPayload is the size of the largest payload that [Import] accepts. That is the most that any client can have appended.
+// MaxPayload is the size of the largest payload that [Import] accepts, which is also the largest that any client
+// can append.
 const MaxPayload = 1 << 30
 
 // A page has at most so many events, and about so many bytes.

@@ -12,7 +12,8 @@ import (
 // requests there on the customer's behalf. This file decides which addresses are on the internet, and checks each
 // connection just before it is opened.
 
-// ErrAddressRefused means that the host of an endpoint has an address to which [NewWebhooks] must not connect.
+// ErrAddressRefused means that an endpoint's host resolved to an address that [NewWebhooks] is not allowed to
+// connect to.
 var ErrAddressRefused = errors.New("the address is not allowed")
 
 var (
@@ -47,9 +48,9 @@ var (
 	nat64 = netip.MustParsePrefix("64:ff9b::/96")
 )
 
-// IsPublic reports whether an address is on the internet. It is false for loopback, private, link-local, multicast and reserved addresses,
-// and for those that Azure, Google Cloud and IBM Cloud use for internal services, such as 168.63.129.16. It is also false if an IPv6 address
-// stands for such an IPv4 address.
+// IsPublic reports whether an address is on the public internet. It is false for loopback, private, link-local,
+// multicast and reserved addresses, and for those that Azure, Google Cloud and IBM Cloud use for internal services,
+// such as 168.63.129.16. It is also false for an IPv6 address that embeds such an IPv4 address.
 func IsPublic(address netip.Addr) bool {
 	address = address.Unmap()
 	if nat64.Contains(address) {

@@ -14,13 +14,15 @@ import (
 
 // CloudEventsOptions configures [NewCloudEventsHandler].
 type CloudEventsOptions struct {
-	// MaxBytes limits the body of a request. The limit of the client for payloads applies, too. Default: 2 MiB.
-	// If it is negative, the handler logs an error and answers 503, so that senders keep their events until you correct it.
+	// MaxBytes limits the size of a request body. The client's MaxPayload also applies. Default: 2 MiB. If MaxBytes
+	// is negative, the handler logs an error and responds with 503, so that senders keep their events until you
+	// correct it.
 	MaxBytes int64
-	// Logger receives the errors of the store, which senders do not see. Default: [slog.Default].
+	// Logger receives store errors, which are not revealed to senders. Default: [slog.Default].
 	Logger *slog.Logger
-	// AllowedOrigins has the senders whose OPTIONS handshake the handler accepts, with spaces between them, or "*" for all. Azure Event Grid
-	// needs it: its origin is "eventgrid.azure.net". Anybody can claim an origin, so this is no login. Default: none.
+	// AllowedOrigins is a space-separated list of the senders whose OPTIONS handshake is accepted, or "*" for all.
+	// Azure Event Grid requires it, with the origin "eventgrid.azure.net". Anyone can claim an origin, so this is
+	// not authentication. Default: none.
 	AllowedOrigins string
 }
 
@@ -30,18 +32,21 @@ type cloudEventsHandler struct {
 	invalid error // why the options cannot be used
 }
 
-// NewCloudEventsHandler returns a handler that appends CloudEvents 1.0 to a stream, in binary mode or as structured JSON. It has no login:
-// mount it behind yours.
+// NewCloudEventsHandler returns a handler that accepts CloudEvents 1.0, in binary or structured JSON mode, and
+// appends them to a stream. It does not authenticate requests, so mount it behind your own middleware.
 //
-//   - The ID of the event is SOURCE#ID, so a repeated request stores one event. If that is no valid ID, or the source contains
-//     a #, it is a hash of both.
-//   - The key is the attribute partitionkey, or else subject. Type and timestamp are the attributes type and time.
-//   - The metadata has all attributes, with "ce_" before their names. Traceparent and tracestate keep their names.
-//   - JSON data is the payload. Text becomes a JSON string. Other data becomes a JSON string in base64, and the metadata [MetadataEncoding]
-//     says so.
+// A CloudEvent is converted as follows:
+//   - The ID is SOURCE#ID, so a repeated request stores only one event. If that is not a valid ID, or the source
+//     contains a #, a hash of the two is used instead.
+//   - The key comes from the partitionkey attribute, falling back to subject. The type and timestamp come from the
+//     type and time attributes.
+//   - All attributes are copied to the metadata with a "ce_" prefix, except that traceparent and tracestate keep
+//     their names.
+//   - JSON data becomes the payload, and text becomes a JSON string. Any other data becomes a base64-encoded JSON
+//     string, marked by the [MetadataEncoding] entry.
 //
-// The status is 204 when the event is stored, and 5xx if the sender should try again. A 4xx status means that nothing was stored, and its
-// body says why.
+// The handler responds with 204 once the event is stored, and with 5xx if the sender should retry. A 4xx response
+// means that nothing was stored, and its body explains why.
 func NewCloudEventsHandler(stream *rheo.Stream, options *CloudEventsOptions) http.Handler {
 	h := &cloudEventsHandler{stream: stream}
 	if options != nil {

@@ -25,7 +25,7 @@ import (
 // the data. In structured mode the body is one JSON object with both. This file reads either into a cloudEvent, and
 // turns that into an event of Rheo.
 
-// MetadataEncoding names the metadata that is "base64" if the data of a CloudEvent was neither JSON nor text.
+// MetadataEncoding is the metadata entry that is set to "base64" when a CloudEvent's data is neither JSON nor text.
 const MetadataEncoding = "rheo_http_encoding"
 
 // cloudEvent is a CloudEvent in either mode.

@@ -1,8 +1,9 @@
-// Package rheohttp is for services that cannot import Rheo, because they are written in another language or belong to your
-// customers. It connects them to streams over HTTP. [NewWebhook] delivers the events of a group as signed requests to a service of
-// yours, and [NewWebhooks] to the endpoints of your customers. [NewCloudEventsHandler] appends the events that it receives.
+// Package rheohttp connects streams over HTTP to services that cannot import Rheo, because they are written in
+// another language or belong to your customers. [NewWebhook] delivers a group's events as signed requests to one of
+// your own services, and [NewWebhooks] delivers them to your customers' endpoints. [NewCloudEventsHandler] appends
+// the events that it receives, and [NewReadinessHandler] serves a readiness probe.
 //
-// For example, this posts each event of the group billing to a service, with the retries and the order of that group:
+// For example, this posts the billing group's events to a service, following the group's retry policy and ordering:
 //
 //	handler, err := rheohttp.NewWebhook("https://billing.example.com/events", secret, nil)
 //	if err != nil {

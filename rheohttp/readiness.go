@@ -6,12 +6,13 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// NewReadinessHandler answers a readiness probe for all consumers and receivers of the client:
+// NewReadinessHandler returns a readiness probe that covers all of the client's consumers and receivers:
 //
 //	mux.Handle("GET /readyz", rheohttp.NewReadinessHandler(client))
 //
-// The status is 200, or 503 with the error of [rheo.Client.Ready]. That can name your database, so serve it only in
-// your own network. Do not use it as a liveness probe: consumers reconnect by themselves.
+// It responds with 200, or with 503 and the error from [rheo.Client.Ready]. That error may reveal details of your
+// database, so expose the endpoint only internally. Do not use it as a liveness probe, because consumers reconnect
+// on their own.
 func NewReadinessHandler(client *rheo.Client) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if err := client.Ready(); err != nil {

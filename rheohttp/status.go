@@ -16,22 +16,25 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// StatusError is the error of a webhook whose reply has another status than 2xx.
+// StatusError is returned when a webhook endpoint responds with a status other than 2xx.
 //
-// A 4xx status rejects the event, so it becomes a dead letter at once. Exceptions are those that blame the login, the address or the moment,
-// and not the event: 401, 403, 404, 405, 407, 408, 409, 410, 421, 423, 425 and 429. They retry the event, as all other statuses do.
+// Most 4xx statuses reject the event, making it a dead letter immediately. The exceptions are those that point to
+// the credentials, the URL or bad timing rather than to the event: 401, 403, 404, 405, 407, 408, 409, 410, 421,
+// 423, 425 and 429. These, like all other statuses, cause a retry.
 //
-// Some of these replies concern the whole endpoint. It then gets no requests for a while, and no event loses an attempt; see [rheo.Throttle].
-//   - With the header Retry-After, that is as long as it says, up to a day.
-//   - After 429 without that header, it is 5 seconds.
-//   - After 410 (Gone), it is at least 10 minutes. The events wait until the endpoint is back, or until you decide about them.
+// Some of the retried responses throttle the whole endpoint, so that it receives no requests for a while and no
+// attempts are used up; see [rheo.Throttle]:
+//   - A Retry-After header throttles it for the requested time, up to a day.
+//   - A 429 without that header throttles it for 5 seconds.
+//   - A 410 (Gone) throttles it for at least 10 minutes. Its events wait until the endpoint is back or you
+//     intervene.
 //
-// Such waits can follow each other forever, unless you use [LimitWaits].
+// An endpoint can keep asking for delays forever, unless you use [LimitWaits].
 type StatusError struct {
 	Status int
-	// Reply is the beginning of the body, as one line. Words that come from the path or the query of the URL are replaced by ***.
+	// Reply is the start of the response body, on one line. Any words from the URL's path or query are masked with ***.
 	Reply string
-	// RetryAfter is the wait in the header Retry-After, but at least a second and at most a day. It is 0 without the header.
+	// RetryAfter is the value of the Retry-After header, clamped to between a second and a day, or 0 if there was none.
 	RetryAfter time.Duration
 }
 

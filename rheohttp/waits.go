@@ -70,16 +70,18 @@ func (w longWait) throttleKey(status *StatusError) error {
 	return &quietError{status: status, throttle: rheo.Throttle(delay), note: note}
 }
 
-// ErrWaitedTooLong means that an endpoint has asked for a wait, and the event is older than [LimitWaits] allows. It comes together
-// with a [StatusError].
+// ErrWaitedTooLong means that an endpoint asked to delay an event that is already older than [LimitWaits] allows.
+// The error also wraps a [StatusError].
 var ErrWaitedTooLong = errors.New("the event is too old to wait without using an attempt")
 
-// LimitWaits returns a handler that lets an endpoint defer an event for free only until the event is maxAge old, by its Timestamp. Send is
-// a handler of [NewWebhooks] or [NewWebhook]. Without the limit, a maintenance page that answers 503 with Retry-After keeps its events forever.
+// LimitWaits wraps a handler from [NewWebhooks] or [NewWebhook] so that an endpoint cannot postpone an event
+// indefinitely. Without it, a maintenance page that responds with 503 and Retry-After keeps its events waiting
+// forever.
 //
-// For an older event, such a reply is a failed attempt with [ErrWaitedTooLong], so the event becomes a dead letter after MaxAttempts. Only this
-// event waits then: as long as the endpoint has asked, but at most an hour, and at least a time that doubles from a second with each attempt.
-// An old event that the endpoint accepts is sent as usual.
+// Once an event's Timestamp is older than maxAge, such a response counts as a failed attempt with
+// [ErrWaitedTooLong], so the event becomes a dead letter after MaxAttempts. The delay then applies only to that
+// event. It is the longer of the requested time and an exponential backoff that starts at one second, capped at an
+// hour. Old events are still sent, and succeed as usual if the endpoint accepts them.
 //
 // If maxAge is 0 or less, there is no limit.
 func LimitWaits(send rheo.Handler, maxAge time.Duration) rheo.Handler {

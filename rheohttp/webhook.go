@@ -14,32 +14,35 @@ import (
 
 // WebhookOptions configures [NewWebhook].
 type WebhookOptions struct {
-	// Client sends the requests. Set it for a proxy, for certificates, or to add headers in its transport. Its CheckRedirect is ignored. If it
-	// uses HTTP/2, set SendPingTimeout in the field HTTP2 of its transport, so that it gives up a connection that has become silent.
-	// Default: a client that keeps a connection open for each handler.
+	// Client sends the requests. Set it to use a proxy or custom certificates, or to add headers in its transport.
+	// Its CheckRedirect is ignored. If it uses HTTP/2, set HTTP2.SendPingTimeout on the transport so that dead
+	// connections are detected. Default: a client that keeps one connection open per handler.
 	Client *http.Client
-	// Timeout limits a request together with its reply. Default: 30s.
+	// Timeout limits each request, including reading the response. Default: 30s.
 	Timeout time.Duration
-	// UserAgent names the sender in each request, so that a firewall can allow it. Set it to the name of your product, such as
-	// "Acme-Webhooks/1.0". Default: "Rheo-Webhooks".
+	// UserAgent is the User-Agent header, which lets recipients allow your requests through their firewall. Set it
+	// to your product's name, such as "Acme-Webhooks/1.0". Default: "Rheo-Webhooks".
 	UserAgent string
-	// Logger receives a warning if an endpoint answers 410. Default: [slog.Default].
+	// Logger receives a warning when an endpoint responds with 410 (Gone). Default: [slog.Default].
 	Logger *slog.Logger
 }
 
-// NewWebhook returns a handler that posts each event to a URL, signed as Standard Webhooks specifies (https://www.standardwebhooks.com).
-// Run it in a [rheo.Consumer]. The service behind the URL then gets the retries and the order of the group.
+// NewWebhook returns a handler that posts each event to a URL, signed according to Standard Webhooks
+// (https://www.standardwebhooks.com). Run it in a [rheo.Consumer], and deliveries follow the group's retry policy
+// and ordering.
 //
-// It is made for your own services: it connects to any address, and shows all about an event. For URLs of customers, use [NewWebhooks].
+// It is meant for your own services, because it connects to any address and sends every field of the event. For
+// URLs supplied by customers, use [NewWebhooks].
 //
-// The secret is "whsec_" and 24 to 64 random bytes in base64. To replace a secret without an interruption, pass the old
-// and the new one with a space between them.
+// The secret is "whsec_" followed by 24 to 64 random bytes in base64. To rotate it without downtime, pass the old
+// and new secrets separated by a space.
 //
-// The body is a JSON object with type, timestamp, data (the payload), id, key, metadata, stream, partition, sequence and attempt. The header
-// webhook-id is the same for each delivery of an event. It is a hash, so no text of the event is in a header.
+// The request body is a JSON object with the fields type, timestamp, data (the payload), id, key, metadata, stream,
+// partition, sequence and attempt. The webhook-id header is the same for every delivery of an event. It is a hash,
+// so none of the event's content appears in a header.
 //
-// The status of the reply decides what becomes of the event; see [StatusError]. If the service asks for a pause, the whole group waits, in all
-// processes. So give each URL a group of its own. Redirects are not followed.
+// The response status determines what happens to the event; see [StatusError]. If the service asks for a delay, the
+// whole group waits in all processes, so give each URL its own group. Redirects are not followed.
 func NewWebhook(address, secret string, options *WebhookOptions) (rheo.Handler, error) {
 	var o WebhookOptions
 	if options != nil {

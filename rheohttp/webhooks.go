@@ -18,15 +18,16 @@ import (
 
 // Endpoint is where one customer receives webhooks.
 type Endpoint struct {
-	// URL begins with https:// or http://.
+	// URL must start with https:// or http://.
 	URL string
-	// Secrets sign the requests; [NewSecret] makes one. There is usually one. While a customer changes it, pass the old and the new one.
+	// Secrets are used to sign the requests; generate them with [NewSecret]. There is usually just one, but during
+	// a rotation you pass both the old and the new secret.
 	Secrets []string
 }
 
-// Check returns [rheo.ErrInvalid] if a secret has the wrong form, or if no request can be sent to the URL, as with a space in its query or the
-// port 99999. Call it before you store what a customer has entered. It does not look up the host,
-// because the address is checked with each connection.
+// Check returns [rheo.ErrInvalid] if a secret is malformed or the URL is unusable, for example because its query
+// contains a space or its port is 99999. Call it before you save a customer's input. It does not resolve the host,
+// because the address is checked on every connection.
 func (e Endpoint) Check() error {
 	_, err := parseTarget(e.URL, e.Secrets)
 	return err
@@ -39,39 +40,44 @@ func NewSecret() string {
 	return secretPrefix + base64.StdEncoding.EncodeToString(key)
 }
 
-// ErrDisabled says that an endpoint wants no events. Return it from the function that you pass to [NewWebhooks].
+// ErrDisabled means that an endpoint should not receive events. Return it from the function that you pass to
+// [NewWebhooks].
 var ErrDisabled = errors.New("the endpoint is disabled")
 
 // WebhooksOptions configures [NewWebhooks].
 type WebhooksOptions struct {
-	// Timeout limits a request together with its reply. A customer who does not answer occupies a handler for so long. Default: 15s.
+	// Timeout limits each request, including reading the response. An unresponsive endpoint occupies a handler for
+	// this long. Default: 15s.
 	Timeout time.Duration
 	// AllowAddress reports whether a connection to the address may be opened. Set it for tests on your own machine, or if customers are in
 	// your private network. Default: [IsPublic].
 	AllowAddress func(netip.Addr) bool
-	// Transport gets the transport that checks the addresses, and returns the one to use. Change it for certificates or a proxy, or wrap it
-	// for traces or more headers. With a proxy, only the address of the proxy is checked, so the proxy must check the others. Optional.
+	// Transport receives the default transport, which checks addresses, and returns the one to use. Modify it to
+	// configure certificates or a proxy, or wrap it to add tracing or headers. With a proxy, only the proxy's own
+	// address is checked, so the proxy must block private destinations. Optional.
 	Transport func(*http.Transport) http.RoundTripper
-	// UserAgent names the sender in each request, so that a firewall can allow it. Set it to the name of your product, such as
-	// "Acme-Webhooks/1.0". Default: "Rheo-Webhooks".
+	// UserAgent is the User-Agent header, which lets recipients allow your requests through their firewall. Set it
+	// to your product's name, such as "Acme-Webhooks/1.0". Default: "Rheo-Webhooks".
 	UserAgent string
-	// Logger receives a warning if an endpoint answers 410. Default: [slog.Default].
+	// Logger receives a warning when an endpoint responds with 410 (Gone). Default: [slog.Default].
 	Logger *slog.Logger
 }
 
-// NewWebhooks returns a handler that posts each event to the endpoint of its key, signed as Standard Webhooks specifies. Use it for URLs
-// that your customers choose. Append a copy of an event for each endpoint, with your name or ID for the endpoint as the key. Then order,
-// rates, pauses and replays of a key apply to one endpoint. The guide docs/guides/webhooks.md shows each step.
+// NewWebhooks returns a handler that posts each event to the endpoint for its key, signed according to Standard
+// Webhooks. Use it for URLs that your customers choose. Append one copy of an event per endpoint, with the
+// endpoint's ID as the key, so that per-key ordering, rate limits, pauses and replays each apply to one endpoint.
+// See docs/guides/webhooks.md for a walkthrough.
 //
-// The handler calls find for each attempt, and every 10 minutes while an endpoint has asked for a wait. So a new URL does not wait for
-// the old one. If find returns [ErrDisabled], the event is finished without a request.
-// Any other error means the same as that of a [rheo.Handler]. An event without a key is rejected.
+// The handler calls find before each attempt, and every 10 minutes while an endpoint is throttled, so that a new
+// URL is not held up by a delay that the old one requested. If find returns [ErrDisabled], the event is
+// acknowledged without a request. Any other error is treated like an error from a [rheo.Handler]. Events without a
+// key are rejected.
 //
-// The body is a JSON object with only id, type, timestamp and data (the payload). The status of the reply decides what becomes of the event;
-// see [StatusError]. Redirects are not followed.
+// The request body is a JSON object with only the fields id, type, timestamp and data (the payload). The response
+// status determines what happens to the event; see [StatusError]. Redirects are not followed.
 //
-// A URL could point into your own network. So the handler connects only to public addresses, and ignores the proxy of the environment. For
-// other addresses the attempt fails with [ErrAddressRefused].
+// To prevent server-side request forgery (SSRF), the handler connects only to public addresses and ignores proxy
+// environment variables. An attempt to reach any other address fails with [ErrAddressRefused].
 func NewWebhooks(find func(ctx context.Context, key string) (Endpoint, error), options *WebhooksOptions) (rheo.Handler, error) {
 	var o WebhooksOptions
 	if options != nil {

@@ -1,16 +1,17 @@
-// Package rheootel makes OpenTelemetry traces and metrics of what Rheo does in your program:
+// Package rheootel instruments Rheo with OpenTelemetry traces and metrics:
 //
 //	observer := rheootel.New(nil)
 //	client := rheo.New(store, &rheo.Options{Observer: observer})
 //	gauges, err := observer.RegisterGauges(client, &rheootel.GaugeOptions{Groups: []*rheo.Group{billing}})
 //
-// An append has a span, and so has each call of a handler. The metadata of an event carries the trace from one to the other, also
-// if another process handles the event.
+// Each append and each handler call gets a span. The trace context travels in the event's metadata, so the spans
+// are connected even across processes.
 //
-// Metrics count events, lost leases and dead letters, and measure handlers and calls to the store. [Observer.RegisterGauges]
-// adds the progress of your groups. The guide docs/guides/observability.md sets up alerts and a dashboard, and
-// docs/reference/metrics.md lists all metrics.
+// Metrics count events, lost leases and dead letters, and measure handlers and calls to the store.
+// [Observer.RegisterGauges] adds the progress of your groups. See docs/guides/observability.md to set up alerts and
+// a dashboard, and docs/reference/metrics.md for a list of all metrics.
 //
-// Spans and metrics never contain keys or payloads. The attributes of metrics have few values: names of streams and groups that
-// exist, and fixed words.
+// Spans and metrics never contain payloads, and contain keys only if you ask for them in [GaugeOptions]. By
+// default, metric attributes have low cardinality: their values are either constants or the names of existing
+// streams and groups.
 package rheootel

@@ -13,7 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// An append and its handler are one trace. Your program exports spans to a collector. This example keeps them in memory.
+// An append and its handler belong to the same trace. This example keeps the spans in memory, whereas your program
+// would export them to a collector.
 func Example() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -21,23 +21,24 @@ type Options struct {
 	TracerProvider trace.TracerProvider
 	// MeterProvider receives the metrics. Default: [otel.GetMeterProvider].
 	MeterProvider metric.MeterProvider
-	// Propagator writes the trace into the metadata of events, and reads it from there. All programs that share a stream need the
-	// same one. Default: [propagation.TraceContext], the format of the W3C.
+	// Propagator injects the trace context into event metadata and extracts it again. All programs that share a
+	// stream must use the same one. Default: [propagation.TraceContext], the W3C format.
 	Propagator propagation.TextMapPropagator
-	// SeparateTraces gives each call of a handler a trace of its own, with a link to the append. Set it if many groups read your
-	// events, or if they are handled hours later. Default: the handler belongs to the trace of the append.
+	// SeparateTraces starts a new trace for each handler call, with a link to the append. Set it if many groups
+	// read your events, or if they are handled hours later. Default: the handler joins the append's trace.
 	SeparateTraces bool
-	// StoreSpans adds a span for each call to the store. These are many: an idle consumer asks for events about once per second.
+	// StoreSpans adds a span for each call to the store. Expect a lot of them, because even an idle consumer polls
+	// about once per second.
 	StoreSpans bool
-	// ErrorText adds the text of errors to spans. The error of a handler may contain data of your customers. Default: only the kind
-	// of error.
+	// ErrorText adds error messages to spans. Note that a handler's errors may contain customer data. Default: only
+	// the kind of error is recorded.
 	ErrorText bool
-	// Attributes are added to every metric, for example to tell two clients of one process apart.
+	// Attributes are added to every metric, for example to tell apart two clients in the same process.
 	Attributes []attribute.KeyValue
 }
 
-// Observer makes traces and metrics. Create one with [New] and set it in rheo.Options. Several clients can share it. It is safe
-// for concurrent use.
+// Observer records traces and metrics. Create one with [New] and set it in rheo.Options. Several clients can share
+// it. It is safe for concurrent use.
 type Observer struct {
 	options    Options // with defaults
 	tracer     trace.Tracer

@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Service makes a consumer a service of your own suture supervisor. The supervisor starts it again when it fails, unless its store
-// was closed or one of its options is wrong.
+// Service adapts a consumer to run under your own suture supervisor. The supervisor restarts it when it fails,
+// unless its store was closed or one of its options is invalid.
 func Service(consumer *rheo.Consumer) suture.Service { return &service{consumer: consumer} }
 
 // service runs a consumer by the rules of suture.

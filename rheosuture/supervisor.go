@@ -1,6 +1,6 @@
-// Package rheosuture is for programs whose consumers come and go, such as one for each tenant. Something must start each of them,
-// start it again when it fails, and let all finish their work when the program stops. A [Supervisor] does that with suture
-// (github.com/thejerf/suture/v4):
+// Package rheosuture supervises consumers that come and go at run time, such as one per tenant. A [Supervisor]
+// starts them, restarts them when they fail, and shuts them down gracefully when your program stops. It is built on
+// suture (github.com/thejerf/suture/v4):
 //
 //	supervisor := rheosuture.New(nil)
 //	if err := supervisor.Start(consumer); err != nil { // also works while Serve runs
@@ -8,7 +8,7 @@
 //	}
 //	return supervisor.Serve(ctx)
 //
-// If you know your consumers beforehand and have a suture supervisor already, add each with [Service].
+// For a fixed set of consumers, use [rheo.RunAll], or add each one to your own suture supervisor with [Service].
 package rheosuture
 
 import (
@@ -29,13 +29,13 @@ import (
 
 // Options configures a [Supervisor].
 type Options struct {
-	// Logger receives what happens to the consumers. Default: [slog.Default].
+	// Logger receives the supervisor's messages about its consumers. Default: [slog.Default].
 	Logger *slog.Logger
 	// StopTimeout limits how long Stop, or the end of Serve, waits for a consumer. It should be longer than the consumer's own
 	// StopTimeout. Default: 30s.
 	StopTimeout time.Duration
-	// FailureBackoff is the delay before the next start of a consumer that has failed five times in a short time.
-	// Default: 15s.
+	// FailureBackoff is how long to wait before restarting a consumer that has failed five times in quick
+	// succession. Default: 15s.
 	FailureBackoff time.Duration
 }
 
@@ -73,12 +73,12 @@ func (s *Supervisor) newSpec(timeout time.Duration) suture.Spec {
 	}
 }
 
-// Serve runs the consumers until ctx is cancelled, and returns when each has finished its work. Consumers that were started before wait for
-// Serve.
+// Serve runs the consumers until ctx is cancelled, and returns once they have all shut down. Consumers that were
+// added earlier with Start do not run until Serve is called.
 func (s *Supervisor) Serve(ctx context.Context) error { return s.root.Serve(ctx) }
 
-// Start runs a consumer from now on. It returns [rheo.ErrInvalid] if the supervisor has it already, and [rheo.ErrClosed] if Serve has
-// ended.
+// Start adds a consumer to the supervisor. It returns [rheo.ErrInvalid] if the consumer was already added, and
+// [rheo.ErrClosed] if Serve has returned.
 func (s *Supervisor) Start(consumer *rheo.Consumer) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,8 +98,8 @@ func (s *Supervisor) Start(consumer *rheo.Consumer) error {
 	return nil
 }
 
-// Stop stops a consumer and returns when it has finished its work. It waits until the deadline of ctx, or StopTimeout if there is
-// none. If the supervisor does not have the consumer, Stop returns [rheo.ErrNotFound].
+// Stop shuts a consumer down gracefully. It waits until the context's deadline at most, or for StopTimeout if there
+// is no deadline. It returns [rheo.ErrNotFound] if the consumer does not belong to this supervisor.
 func (s *Supervisor) Stop(ctx context.Context, consumer *rheo.Consumer) error {
 	s.mu.Lock()
 	service := s.services[consumer]

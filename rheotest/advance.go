@@ -10,10 +10,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Advance lets d pass at once for the scheduled events of all streams. Those that are due by then are in the log when it returns, in their
-// order. The others are due earlier by d. It works with any store, and also outside of [testing/synctest.Test].
+// Advance fast-forwards the scheduled events of all streams by d. Events that become due are appended in order
+// before it returns, and the rest become due d sooner. It works with any store, inside or outside
+// [testing/synctest.Test].
 //
-// It changes no clock. To let time pass for retries and for [rheo.Stream.Repeat], too, call time.Sleep inside synctest.Test.
+// Advance does not change any clock. To also fast-forward retries and [rheo.Stream.Repeat], call time.Sleep inside
+// synctest.Test.
 func Advance(tb testing.TB, client *rheo.Client, d time.Duration) {
 	tb.Helper()
 	infos, err := client.Streams(tb.Context())

@@ -17,37 +17,41 @@ import (
 // A test could call a handler directly, but it would have to build a delivery and interpret the result as a consumer
 // does. The functions here run a real consumer instead, and record what the handler decides in each call.
 
-// Handle calls the handler once with the event, as a consumer would, and returns what it decided. It does not wait for a retry.
+// Handle calls the handler once with the event, as a consumer would, and returns the result. It does not wait for a
+// retry.
 //
-// The event is in a stream of its own, whose name is event.Stream, or else "events". The name of the group is "test". The stream is in
-// memory, so use [HandleIn] for a handler that finishes its event in a transaction.
+// The event is stored in a new in-memory stream, named after event.Stream or "events" by default, and delivered to
+// a group named "test". For a handler that acknowledges its event in a transaction, use [HandleIn].
 func Handle(tb testing.TB, handler rheo.Handler, event rheo.Event) Result {
 	tb.Helper()
 	return HandleWith(tb, handler, event, nil)
 }
 
-// HandleIn is like [Handle], but the event is in the store of the client. So the handler can finish it in a transaction
-// of that database. It is short for [HandleWith] with [Options].Client; use that if you need other options, too.
+// HandleIn is like [Handle], but stores the event in the client's store, so that the handler can acknowledge it in
+// a transaction on that database. It is shorthand for [HandleWith] with [Options].Client.
 //
-// Each call creates a stream for its event, whose name begins with "rheotest-". Your own streams get only what the handler appends, and you
-// can pass the same event twice.
+// Each call creates a separate stream for its event, with a name that starts with "rheotest-". Your own streams
+// therefore contain only what the handler appends, and you can pass the same event twice.
 func HandleIn(tb testing.TB, client *rheo.Client, handler rheo.Handler, event rheo.Event) Result {
 	tb.Helper()
 	return HandleWith(tb, handler, event, &Options{Client: client})
 }
 
-// Options puts a call of [HandleWith] into a state that would take several calls to reach, or a fault.
+// Options lets [HandleWith] simulate a situation that would otherwise take several deliveries or a fault to reach.
 type Options struct {
-	// Client has the store of the event, as for [HandleIn]. Default: a new one in memory.
+	// Client determines where the event is stored, as in [HandleIn]. Default: a new in-memory client.
 	Client *rheo.Client
-	// Attempt, LastError and Progress are those of the [rheo.Delivery]. Defaults: 1, and no texts.
+	// Attempt, LastError and Progress set the corresponding fields of the [rheo.Delivery]. Attempt defaults to 1,
+	// and the others are empty by default.
 	Attempt             int
 	LastError, Progress string
-	// Interruption ends the context of the handler before it begins, with the cause that a consumer would give. Optional.
+	// Interruption cancels the handler's context before it starts, with the same cause that a consumer would use.
+	// Optional.
 	Interruption Interruption
 }
 
-// HandleWith is like [Handle], with options. For example, it tests the third step of an export, or what a handler does if it is cancelled:
+// HandleWith is like [Handle], with options. Use it to test, for example, how a handler reacts to cancellation, or
+// a later step of an export:
 //
 //	result := rheotest.HandleWith(t, export, event, &rheotest.Options{Progress: "page 2"})
 func HandleWith(tb testing.TB, handler rheo.Handler, event rheo.Event, options *Options) Result {
@@ -170,13 +174,13 @@ func callBatch(ctx context.Context, handler rheo.BatchHandler, batch []*rheo.Del
 // maxCalls ends a test whose handler never finishes an event.
 const maxCalls = 10_000
 
-// Consume runs a consumer until the group has no unfinished events. It returns one result for each call of the handler. The group can
-// be in any store. The handler gets one event at a time, so your test needs no locks. Scheduled events count if they are due when
-// Consume begins; see [Advance].
+// Consume runs a consumer until the group has no unfinished events, and returns one result per handler call. It
+// works with any store. Events are handled one at a time, so your test needs no locks. Scheduled events are
+// included if they are due when Consume starts; see [Advance].
 //
-// Consume waits while the group is paused. It also waits for retries, which take hours with the defaults of a group. So call it inside
-// [testing/synctest.Test] if the handler may fail. With a real database, give the group a small MaxAttempts instead. If an event is not
-// finished after 10,000 calls, the test ends.
+// Consume waits while the group is paused. It also waits for retries, which take hours with the default settings,
+// so call it inside [testing/synctest.Test] if the handler may fail. With a real database, give the group a small
+// MaxAttempts instead. The test fails if an event is still unfinished after 10,000 calls.
 func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 	tb.Helper()
 	appendDue(tb, group.Stream())

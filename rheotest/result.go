@@ -10,44 +10,48 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Result says what a handler decided about an event.
+// Result describes the outcome of one handler call.
 type Result struct {
-	// Event is the event that the handler got, with its ID and sequence.
+	// Event is the event that the handler received, with its ID and sequence number.
 	Event rheo.Event
 	// Outcome is "acknowledge", "retry", "reject" or "release". If the last attempt fails, it is "retry", although the event becomes a
 	// dead letter.
 	Outcome store.Outcome
-	// Delay is the time that the handler has passed to [rheo.RetryAfter], [rheo.Release], [rheo.Throttle] or [rheo.ThrottleGroup].
+	// Delay is the duration that the handler passed to [rheo.RetryAfter], [rheo.Release], [rheo.Throttle] or
+	// [rheo.ThrottleGroup].
 	Delay time.Duration
-	// Err is the error that the handler returned. A panic is an error, too.
+	// Err is the error that the handler returned. A panic is also reported as an error.
 	Err error
 	// Attempt is 1 for the first attempt.
 	Attempt int
-	// Continues is true if the handler has returned [rheo.Continue], with the text Progress. The outcome is then "release".
+	// Continues is true if the handler returned [rheo.Continue], and Progress is the value that it passed. The
+	// outcome is then "release".
 	Continues bool
 	Progress  string
 	// ThrottlesKey is true after [rheo.Throttle], and ThrottlesGroup after [rheo.ThrottleGroup]. The outcome is then "release".
 	ThrottlesKey, ThrottlesGroup bool
-	// Panicked is true if the handler has panicked.
+	// Panicked is true if the handler panicked.
 	Panicked bool
-	// IsLastAttempt is true if the group has no attempt left for the event, so that the outcome "retry" makes a dead letter.
+	// IsLastAttempt is true if the event has no attempts left, so that a "retry" outcome makes it a dead letter.
 	IsLastAttempt bool
-	// Interruption says why the context of the handler had ended when it returned. It is empty if it had not. Outcome is what the consumer then
-	// makes of the handler's result.
+	// Interruption is the reason why the handler's context was cancelled before it returned, or empty if it was
+	// not. Outcome reflects how the consumer treats the handler's result in that situation.
 	Interruption Interruption
 }
 
-// Interruption is a reason for which a consumer ends the context of a handler.
+// Interruption is a reason for a consumer to cancel a handler's context.
 type Interruption string
 
 const (
-	// GivenUp means that somebody has called [rheo.Group.GiveUpInFlight]. The event is rejected, whatever the handler returns.
+	// GivenUp means that [rheo.Group.GiveUpInFlight] was called. The event is rejected, whatever the handler returns.
 	GivenUp Interruption = "given up"
-	// TimedOut means that HandlerTimeout is over. The result of the handler counts as usual.
+	// TimedOut means that HandlerTimeout expired. The handler's result is treated as usual.
 	TimedOut Interruption = "timed out"
-	// Stopped means that the consumer stops, and its StopTimeout is over. An error releases the event, and uses no attempt.
+	// Stopped means that StopTimeout expired during a shutdown. An error releases the event without using up an
+	// attempt.
 	Stopped Interruption = "stopped"
-	// LeaseLost means that another consumer has got the event. The result of the handler does not count, so the outcome is empty.
+	// LeaseLost means that another consumer took over the event. The handler's result is ignored, so the outcome is
+	// empty.
 	LeaseLost Interruption = "lease lost"
 )
 

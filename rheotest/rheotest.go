@@ -1,14 +1,21 @@
-// Package rheotest helps you to test your own handlers, without a database and without waiting.
+// Package rheotest helps you test your handlers without a database and without waiting.
 //
-// To test one call of a handler, use [Handle], [HandleWith] or [HandleBatch]. To test retries, order or several handlers together, use [New] and [Consume] inside
-// [testing/synctest.Test]. Time jumps there, so hours of retries pass in less than a second. [Events] and [RequireAppended] show what
+// To test a single handler call, use [Handle], [HandleWith] or [HandleBatch]:
+//
+//	result := rheotest.Handle(t, handler, Placed.New("alice", order))
+//	if result.Outcome != "acknowledge" {
+//		t.Errorf("got %v", result)
+//	}
+//
+// To test retries, ordering or several handlers together, use [New] and [Consume] inside [testing/synctest.Test],
+// whose fake clock gets through hours of retries in less than a second. [Events] and [RequireAppended] check what
 // your code has appended.
 //
-// Code with transactions needs a real database. Get its client from the package pgstoretest, mysqlstoretest or sqlitestoretest, and use
-// [HandleIn] in place of Handle. All other functions work with every store.
+// Transactional code needs a real database. Get a client from pgstoretest, mysqlstoretest or sqlitestoretest, and
+// use [HandleIn] instead of Handle. Every function that takes a client, stream or group works with any store.
 //
-// Your handler runs in a real consumer, so it behaves as in production. If a call of Rheo fails, these functions end the test with
-// t.Fatalf. Call them from the goroutine of the test.
+// Your handler runs in a real consumer, so it behaves as it would in production. These functions call t.Fatalf if a
+// Rheo call fails, so call them from the test's own goroutine.
 package rheotest
 
 import (
@@ -21,8 +28,8 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// New returns a client that keeps its events in memory, and has the given streams, each with one partition. It logs to the output of the
-// test. There is nothing to close.
+// New returns an in-memory client and creates the given streams, each with one partition. The client logs to the
+// test's output and needs no cleanup.
 //
 // If you use [testing/synctest.Test], call New inside it.
 func New(tb testing.TB, streams ...string) *rheo.Client {
@@ -42,7 +49,8 @@ func NewClient(tb testing.TB, store rheo.Store, streams ...string) *rheo.Client 
 	return client
 }
 
-// Events returns the selected events of a stream, partition by partition, in the order of the log. The empty filter selects all of them.
+// Events returns the stream's events that match the filter, ordered by partition and sequence number. An empty
+// filter matches all of them.
 func Events(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) []rheo.Event {
 	tb.Helper()
 	events, err := rheo.Collect(stream.Query(tb.Context(), filter, nil))
@@ -50,7 +58,7 @@ func Events(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) []rheo.Event
 	return events
 }
 
-// Payloads returns the payloads of the stream's events of one type, decoded and upgraded, in the order of [Events].
+// Payloads returns the decoded and upgraded payloads of the stream's events of one type, in the same order as [Events].
 func Payloads[T any](tb testing.TB, stream *rheo.Stream, eventType *rheo.Type[T]) []T {
 	tb.Helper()
 	var payloads []T
@@ -62,8 +70,8 @@ func Payloads[T any](tb testing.TB, stream *rheo.Stream, eventType *rheo.Type[T]
 	return payloads
 }
 
-// RequireAppended returns the one event of the stream that the filter selects. If there is none, or more than one, it ends the test and
-// lists the events of the stream. If you expect another number of events, use [Events].
+// RequireAppended returns the single event in the stream that matches the filter. If there is not exactly one, it
+// fails the test and lists the stream's events. To check for any other number, use [Events].
 func RequireAppended(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) rheo.Event {
 	tb.Helper()
 	selected := Events(tb, stream, filter)

@@ -12,25 +12,27 @@ import (
 
 // ForwardConfig configures [Forward].
 type ForwardConfig struct {
-	// KeyMetadata names the metadata that gets the key of the event. Default: "key".
+	// KeyMetadata is the metadata entry that receives the event's key. Default: "key".
 	KeyMetadata string
-	// TypeMetadata names the metadata that gets the type of the event. Default: "type".
+	// TypeMetadata is the metadata entry that receives the event's type. Default: "type".
 	TypeMetadata string
-	// Topic returns the topic for an event, in place of the one that you pass to Forward. Optional.
+	// Topic chooses the topic for each event, overriding the one passed to Forward. Optional.
 	Topic func(e rheo.Event) string
 }
 
-// Forward returns a handler that passes events to any publisher of Watermill. So Rheo can be the outbox before Kafka or NATS:
+// Forward returns a handler that relays events to any Watermill publisher, which lets you use Rheo as an outbox for
+// Kafka or NATS:
 //
 //	options := &rheo.ConsumerOptions{HandlerTimeout: 30 * time.Second}
 //	rheo.NewConsumer(group, rheowatermill.Forward(publisher, "orders", nil), options).Run(ctx)
 //
-// The UUID of a message is the ID of its event. Its metadata has that of the event, the key and the type. An event is finished when Publish
-// has returned nil, so use a publisher that waits for its broker. After an error or a crash, a message can be published twice.
+// Each message has the event's ID as its UUID, and carries the event's metadata, key and type. An event is
+// acknowledged when Publish returns nil, so use a publisher that waits for the broker's confirmation. After an
+// error or a crash, a message can be published twice.
 //
-// Messages are published in the order that the group keeps: create it with [rheo.OrderingKey] or [rheo.OrderingPartition].
-// If the broker is down for longer than the group's attempts last, events become dead letters. The group then goes on with
-// later events, so a dead letter that you redrive is published after them, out of order. To prevent that, set
+// To publish messages in order, create the group with [rheo.OrderingKey] or [rheo.OrderingPartition]. If the broker
+// is down long enough for events to run out of attempts, they become dead letters. The group then continues with
+// later events, so a dead letter that you redrive is published out of order. To prevent that, set
 // [rheo.GroupConfig].MaxAttempts to -1.
 func Forward(publisher message.Publisher, topic string, config *ForwardConfig) rheo.Handler {
 	var c ForwardConfig

@@ -44,8 +44,9 @@ func newMessage(ctx context.Context, e *rheo.Event) (*message.Message, error) {
 	return msg, nil
 }
 
-// Delivery returns the event behind the message that has this context, with its attempt, partition, sequence and key. It returns nil if
-// the message does not come from a [Subscriber]. Do not settle the delivery: acknowledge or nack the message.
+// Delivery returns the delivery behind a message, given the message's context, so that you can read its attempt,
+// partition, sequence number and key. It returns nil if the message did not come from a [Subscriber]. Ack or nack
+// the message as usual instead of settling the delivery.
 func Delivery(ctx context.Context) *rheo.Delivery {
 	if h, ok := ctx.Value(heldKey{}).(*heldEvent); ok {
 		return h.delivery
@@ -53,13 +54,14 @@ func Delivery(ctx context.Context) *rheo.Delivery {
 	return nil
 }
 
-// Reject nacks the message and makes it a dead letter, with err as the reason. It returns false if the message was acknowledged before,
-// or if it does not come from a [Subscriber].
+// Reject nacks the message and makes it a dead letter, with err as the reason. It returns false if the message was
+// already acked or did not come from a [Subscriber].
 func Reject(msg *message.Message, err error) bool {
 	return nackWith(msg, rheo.Reject(reasonFor(err)))
 }
 
-// RetryAfter nacks the message and has it delivered again after delay, with err as the reason. It returns the same as [Reject].
+// RetryAfter nacks the message so that it is redelivered after delay, with err as the reason. It returns false in
+// the same cases as [Reject].
 func RetryAfter(msg *message.Message, delay time.Duration, err error) bool {
 	return nackWith(msg, rheo.RetryAfter(delay, reasonFor(err)))
 }

@@ -18,8 +18,9 @@ import (
 //	hello             "hello", with the encoding "text"
 //	bytes FF 00       "/wA=", with the encoding "base64"
 
-// MetadataEncoding names the metadata of an event that says how its payload is encoded, if the payload of the message was not JSON or has to
-// come back byte for byte: "text" is a JSON string, "base64" is a JSON string in base64. Messages do not have this metadata.
+// MetadataEncoding is the event metadata entry that records how a payload was encoded when it was not JSON or must
+// be preserved byte for byte. It is "text" for a plain JSON string, or "base64" for a base64-encoded one.
+// Subscribers do not see this entry.
 const MetadataEncoding = "rheo_watermill_encoding"
 
 const (

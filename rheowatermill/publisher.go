@@ -14,21 +14,21 @@ import (
 
 // PublisherConfig configures a [Publisher].
 type PublisherConfig struct {
-	// KeyMetadata names the metadata that has the key of a message. Messages with the same key are in the same partition of the topic,
-	// in order. Default: "key".
+	// KeyMetadata is the metadata entry that contains a message's key. Messages with the same key are stored in
+	// order in the same partition. Default: "key".
 	KeyMetadata string
-	// TypeMetadata names the metadata that has the type of the event. Default: "type".
+	// TypeMetadata is the metadata entry that contains the event type. Default: "type".
 	TypeMetadata string
 	// Topic configures topics that do not exist yet. Default: one partition.
 	Topic *rheo.StreamConfig
 	// ExistingTopics makes Publish return [rheo.ErrNotFound] for a topic that does not exist. Default: Publish creates it.
 	ExistingTopics bool
-	// ExactPayload makes JSON payloads come back byte for byte. You can then no longer query their fields. Default: they come back as
-	// the same JSON value.
+	// ExactPayload preserves JSON payloads byte for byte, but you can then no longer query their fields. Default:
+	// subscribers receive an equivalent JSON value.
 	ExactPayload bool
 }
 
-// Publisher appends messages to streams. Make one with [NewPublisher]. It is safe for concurrent use.
+// Publisher appends messages to streams. Create one with [NewPublisher]. It is safe for concurrent use.
 type Publisher struct {
 	client *rheo.Client
 	config PublisherConfig
@@ -40,7 +40,7 @@ type Publisher struct {
 
 var _ message.Publisher = (*Publisher)(nil)
 
-// NewPublisher returns a publisher. Closing it does not close the store of the client.
+// NewPublisher returns a publisher. Closing it does not close the client's store.
 func NewPublisher(client *rheo.Client, config *PublisherConfig) *Publisher {
 	p := &Publisher{client: client}
 	if config != nil {
@@ -51,9 +51,9 @@ func NewPublisher(client *rheo.Client, config *PublisherConfig) *Publisher {
 	return p
 }
 
-// Publish appends the messages to the topic, in order, with the context of the first one. In each partition it stores all of them or
-// none. If it fails, publish the same messages again: none of them is stored twice. The errors are those of
-// [rheo.Stream.Append].
+// Publish appends the messages to the topic in order, using the first message's context. The append is atomic
+// within each partition. If it fails, you can publish the same messages again without creating duplicates. It
+// returns the same errors as [rheo.Stream.Append].
 func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -106,7 +106,7 @@ func (p *Publisher) newEvent(topic string, m *message.Message) rheo.Event {
 	return e
 }
 
-// Close waits until all calls of Publish have returned. Later ones return [rheo.ErrClosed].
+// Close waits for Publish calls in progress. Later calls return [rheo.ErrClosed].
 func (p *Publisher) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

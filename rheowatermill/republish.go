@@ -15,11 +15,11 @@ import (
 // publishes the same message again on purpose, for example when its requeuer takes it out of the poison queue. That
 // must not be dropped as a duplicate. This file recognizes such a message, and gives its event another ID.
 
-// The metadata of events that messages do not have, beside [MetadataEncoding].
+// Like [MetadataEncoding], these metadata entries are stored on events but hidden from subscribers.
 const (
-	// MetadataUUID has the UUID of the message, if the event has another ID.
+	// MetadataUUID contains the message's UUID if it differs from the event's ID.
 	MetadataUUID = "rheo_watermill_uuid"
-	// MetadataTopics has the topics through which handlers have passed the message before, one in a line.
+	// MetadataTopics lists the topics that the message has already passed through, one per line.
 	MetadataTopics = "rheo_watermill_topics"
 )
 

@@ -17,30 +17,32 @@ import (
 type SubscriberConfig struct {
 	// Group is the name of the group. Subscribers of a group share the messages of a topic, and each group gets all of them.
 	Group string
-	// GroupConfig configures groups that do not exist yet, for example where they start and whether they keep the order.
+	// GroupConfig configures groups that do not exist yet, for example where they start and whether they are ordered.
 	GroupConfig *rheo.GroupConfig
 	// Topic configures topics that do not exist yet. Default: one partition.
 	Topic *rheo.StreamConfig
 	// ExistingTopics makes Subscribe return [rheo.ErrNotFound] for a topic or a group that does not exist. Default: Subscribe creates
 	// them.
 	ExistingTopics bool
-	// OnNack says what a nack means, like the result of a [rheo.Handler]. It applies unless [Reject] or [RetryAfter] was called for the
-	// message. Default: the message comes again at once after its first three nacks, as users of Watermill expect. After that it waits
-	// for the retry delays of the group, so that an outage makes no dead letters.
+	// OnNack decides what happens to a nacked message, and its result is treated like a [rheo.Handler]'s. It is not
+	// used if [Reject] or [RetryAfter] was called for the message. Default: the first three nacks redeliver the
+	// message immediately, as Watermill users expect. Later ones follow the group's backoff, so that an outage does
+	// not fill the dead-letter queue.
 	OnNack func(d *rheo.Delivery) error
-	// Prefetch is the largest number of messages that a subscription keeps ready, so that it need not wait for the store after each
-	// message. It keeps only those that it will pass within 100ms, and leaves the others to other subscriptions. Default: 128.
+	// Prefetch is the maximum number of messages that a subscription buffers to avoid a round trip per message. It
+	// buffers only what it expects to deliver within 100ms, leaving the rest to other subscriptions. Default: 128.
 	Prefetch int
 	// CloseTimeout limits how long Close waits for the store to accept the last acknowledgements. Default: 30s.
 	CloseTimeout time.Duration
-	// Logger receives what goes wrong. Default: [slog.Default].
+	// Logger receives errors and warnings. Default: [slog.Default].
 	Logger *slog.Logger
 }
 
 // maxPrefetch is the largest Prefetch.
 const maxPrefetch = 5000
 
-// Subscriber passes the messages of topics to your handlers. Make one with [NewSubscriber]. It is safe for concurrent use.
+// Subscriber passes the messages of topics to your handlers. Create one with [NewSubscriber]. It is safe for
+// concurrent use.
 type Subscriber struct {
 	client *rheo.Client
 	config SubscriberConfig
@@ -58,7 +60,7 @@ var (
 	_ message.SubscribeInitializer = (*Subscriber)(nil)
 )
 
-// NewSubscriber returns a subscriber. Closing it does not close the store of the client.
+// NewSubscriber returns a subscriber. Closing it does not close the client's store.
 func NewSubscriber(client *rheo.Client, config SubscriberConfig) *Subscriber {
 	config.Prefetch = cmp.Or(config.Prefetch, 128)
 	config.CloseTimeout = cmp.Or(config.CloseTimeout, 30*time.Second)
@@ -113,9 +115,11 @@ func (s *Subscriber) ensureGroup(ctx context.Context, topic string) (*rheo.Group
 	return stream.EnsureGroup(ctx, s.config.Group, s.config.GroupConfig)
 }
 
-// Subscribe implements [message.Subscriber]. The channel is closed when ctx is cancelled, when the subscriber is closed, or when the
-// topic or its group no longer exists, which is logged. The context of a message has the values of ctx and the event (see [Delivery]).
-// It ends with ctx, when the message is acknowledged or nacked, and when another subscriber has got the message.
+// Subscribe implements [message.Subscriber]. The channel is closed when ctx is cancelled or the subscriber is
+// closed. It is also closed, with a log message, if the topic or group is deleted.
+//
+// Each message's context is derived from ctx and carries the event; see [Delivery]. It is cancelled when the
+// message is acked or nacked, or when another subscriber takes the message over.
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	if !s.addSubscription() {
 		return nil, fmt.Errorf("subscribe to topic %q: %w: the subscriber was closed", topic, rheo.ErrClosed)
@@ -149,8 +153,8 @@ func (s *Subscriber) addSubscription() bool {
 	return !s.closed
 }
 
-// Close ends all subscriptions. It waits until their channels are closed and the store has accepted the acknowledgements, at most for
-// CloseTimeout. Messages that were neither acknowledged nor nacked will be delivered again, and this attempt does not count.
+// Close ends all subscriptions, and waits up to CloseTimeout for their channels to close and their acknowledgements
+// to be stored. Messages that were neither acked nor nacked are redelivered without using up an attempt.
 func (s *Subscriber) Close() error {
 	s.mu.Lock()
 	s.closed = true

@@ -3,13 +3,14 @@ package store
 // A database can lose parts of Rheo's schema without any call failing: a restore leaves out a trigger, or somebody
 // drops an index. A store that finds such a difference describes it as a Defect, which `rheo doctor` prints.
 
-// Defect is a difference between the schema that a store has created and the one that it finds. For example, a restore has lost a trigger.
+// Defect is a difference between the schema that a store created and the one that it finds, such as a trigger lost
+// in a restore.
 type Defect struct {
 	Severity Severity
 	// Text says what was found, and why it matters. Remedy says what to do. Both are whole sentences.
 	Text   string
 	Remedy string
-	// Command follows the remedy. It is a line to copy, or empty.
+	// Command is a line to copy and run, displayed after the remedy. It may be empty.
 	Command string
 }
 
@@ -18,9 +19,9 @@ type Severity string
 
 // The severities.
 const (
-	SeverityNote    Severity = "note"    // the store works, but there is something to know
-	SeverityWarning Severity = "warning" // somebody should look at it
-	SeverityProblem Severity = "problem" // the store cannot keep its promises
+	SeverityNote    Severity = "note"    // informational; the store works
+	SeverityWarning Severity = "warning" // needs attention
+	SeverityProblem Severity = "problem" // the store cannot uphold its guarantees
 )
 
 // String returns the text, the remedy and the command in one line.

@@ -5,20 +5,21 @@ import (
 	"time"
 )
 
-// HeartbeatKeeper is a store that keeps one record for each process that runs consumers, so that rheo.GroupInfo can list them. Without it,
-// a store knows only when some consumer of a group has last called KeepAlive. The rules for the methods of rheo.Store apply.
+// HeartbeatKeeper is an optional interface for a store that keeps one record per consumer process, so that
+// rheo.GroupInfo can list the processes. Without it, a store knows only when KeepAlive was last called for each
+// group. The rules for rheo.Store's methods apply.
 type HeartbeatKeeper interface {
-	// SaveHeartbeat adds or replaces the record with this ID, which is positive. The value is a text of up to [MaxHeartbeatBytes]. It also
-	// removes records that are older than [HeartbeatRetention], or at least 100 of them.
+	// SaveHeartbeat inserts or replaces the record with the given positive ID. The value is at most
+	// [MaxHeartbeatBytes] long. It also removes records older than [HeartbeatRetention], but may stop after 100.
 	SaveHeartbeat(ctx context.Context, id int64, value string) error
-	// Heartbeats returns the records in any order, and the time of the store. If there are more than [MaxHeartbeats], it may return only
-	// that many of the latest. It may return records that are older than [HeartbeatRetention].
+	// Heartbeats returns the records in any order, along with the store's current time. It may limit the result to
+	// the newest [MaxHeartbeats], and may include records older than [HeartbeatRetention].
 	Heartbeats(ctx context.Context) (records []Heartbeat, now time.Time, err error)
 }
 
 // Heartbeat is the record of one process.
 type Heartbeat struct {
-	// SavedAt is the time of the store's clock at the last SaveHeartbeat.
+	// SavedAt is the time of the last SaveHeartbeat, according to the store's clock.
 	SavedAt time.Time
 	Value   string
 }

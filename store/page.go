@@ -5,14 +5,15 @@ import "context"
 // A limit of 500 events does not bound the memory of a page: with payloads of 1 MiB, it would be 500 MiB. So pages also
 // have a limit in bytes.
 
-// MaxPageBytes limits a page of Query: it ends with the event that makes the payloads, keys and metadata of all so large. It has at least
-// two events, if there are so many. See storekit.PageSize.
+// MaxPageBytes limits the size of a Query page. A page ends with the event that brings the total size of its
+// payloads, keys and metadata to this limit, but contains at least two events if that many match. See
+// storekit.PageSize.
 const MaxPageBytes = 8 << 20
 
 type shortPageKey struct{}
 
-// AllowShortPage marks a call of Read whose result may end at [MaxPageBytes], like a page of Query. It also needs no events that Trim has
-// removed. A store may ignore the mark.
+// AllowShortPage returns a context that allows Read to stop at [MaxPageBytes], like Query, and to omit trimmed
+// events. A store may ignore it.
 func AllowShortPage(ctx context.Context) context.Context {
 	return context.WithValue(ctx, shortPageKey{}, true)
 }

@@ -11,8 +11,9 @@ import "context"
 
 type pendingKey struct{}
 
-// AllowPending marks a call that need not show the events of transactions that have just committed. A store that gives these events their
-// sequences after the commit can then answer without waiting for a backlog. Other stores ignore the mark.
+// AllowPending returns a context that allows a call to omit events from transactions that have only just committed.
+// A store that assigns sequence numbers after the commit can then respond without first working through that
+// backlog. Other stores ignore it.
 func AllowPending(ctx context.Context) context.Context {
 	return context.WithValue(ctx, pendingKey{}, true)
 }

@@ -1,4 +1,5 @@
-// Command rheo shows, repairs and uses event streams from a shell. Start with `rheo demo`. `rheo help` lists the commands.
+// Command rheo lets you inspect, repair, publish to and consume event streams from a shell. Run `rheo demo` for a
+// tour, or `rheo help` for a list of commands.
 package main
 
 import (

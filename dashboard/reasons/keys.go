@@ -9,13 +9,14 @@ import (
 type Key struct {
 	Key            string
 	Failed, Others int64
-	Reason         string // of the last failed event
+	Reason         string // the error of the last failed event
 }
 
-// Keys finds the keys whose events fail, as any process can see them. The zero value is ready.
+// Keys identifies failing keys from a group's pending events, which any process can read. The zero value is ready
+// to use.
 type Keys struct{ all map[string]*Key }
 
-// Add counts an event that waits, after so many attempts that have failed.
+// Add records a waiting event and its number of failed attempts.
 func (k *Keys) Add(key string, attempts int, reason string) {
 	if key == "" {
 		return
@@ -36,7 +37,7 @@ func (k *Keys) Add(key string, attempts int, reason string) {
 	one.Reason = reason
 }
 
-// Failing returns a few keys that have a failure and several waiting events, those with the most first.
+// Failing returns the top few keys that have a failure and several waiting events, largest backlog first.
 func (k *Keys) Failing() []Key {
 	const (
 		several = 5

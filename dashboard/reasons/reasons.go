@@ -1,8 +1,9 @@
-// Package reasons finds out which errors of handlers have the same cause. The dashboard and the command line use it, so that both show
-// the same reasons.
+// Package reasons groups handler errors that have the same cause. The dashboard and the rheo command both use it,
+// so that they show the same reasons.
 //
-// The reason of "order 1041 has no address" and its many relatives is "order … has no address". Statuses such as 404 and 429, and the
-// places of panics, always stay: they need different repairs.
+// For example, "order 1041 has no address" and similar errors are reduced to the reason "order … has no address".
+// Status codes such as 404 and 429 and the locations of panics are always preserved, because they call for
+// different fixes.
 package reasons
 
 import (
@@ -14,11 +15,11 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// Anything stands for the part of a reason that differs between its errors.
+// Anything is the placeholder for the part of a reason that varies between errors.
 const Anything = "…"
 
-// Group returns the reason of each error. Errors have the same reason if they differ only in quoted text or in words with a digit, and if
-// they have more than three different values there.
+// Group maps each error to its reason. Errors share a reason if they differ only in quoted text or in words that
+// contain a digit, and the varying part has more than three distinct values.
 func Group(errors iter.Seq[string]) map[string]string {
 	type place struct {
 		pattern string // the error without its variable parts
@@ -81,8 +82,8 @@ func (v *values) areCauses() bool {
 	return n <= few || n <= maxCodes && (v.isCode || 4*v.statuses >= 3*n)
 }
 
-// Match reports whether an error has a reason that [Group] has returned. If so, it also returns what the error has in place of each
-// [Anything].
+// Match reports whether an error matches a reason returned by [Group]. If so, it also returns the text that each
+// [Anything] matched.
 func Match(text, reason string) (differs []string, ok bool) {
 	for i, part := range splitVariable(Headline(text)) {
 		reason, ok = strings.CutPrefix(reason, part)
@@ -97,7 +98,7 @@ func Match(text, reason string) (differs []string, ok bool) {
 	return differs, reason == ""
 }
 
-// Contains reports whether an error contains what a person has typed or copied from a reason. [Anything] stands for any text.
+// Contains reports whether an error contains the search text, in which [Anything] acts as a wildcard.
 func Contains(text, typed string) bool {
 	contains := func(text string) (found bool) {
 		for part := range strings.SplitSeq(typed, Anything) {
@@ -111,8 +112,9 @@ func Contains(text, typed string) bool {
 	return contains(wording.JoinLines(text)) || contains(Headline(text))
 }
 
-// Headline returns an error as one line. Of the stack of a panic it keeps only the place.
+// Headline returns an error as a single line, reducing a panic's stack trace to its location.
 func Headline(text string) string { return wording.Headline(text) }
 
-// SplitStack separates the error of a handler that has panicked from its stack. Other errors have no stack.
+// SplitStack splits the error from a panicking handler into its message and stack trace. For other errors, stack is
+// empty.
 func SplitStack(text string) (message, stack string) { return wording.SplitStack(text) }

@@ -35,7 +35,7 @@ var (
 	isoDuration   = regexp.MustCompile(`^P((?:\d+Y)?(?:\d+M)?(?:\d+W)?(?:\d+D)?)(?:T((?:\d+H)?(?:\d+M)?(?:[\d.]+S)?))?$`)
 )
 
-// ParseDuration is the reader for all durations. It reads 90s, 1d12h, 4w, "3 days", "1 day 02:30:00" and P7D.
+// ParseDuration parses a duration such as "90s", "1d12h", "4w", "3 days", "1 day 02:30:00" or "P7D".
 func ParseDuration(s string) (time.Duration, error) {
 	text := strings.TrimSpace(s)
 	if d, err := time.ParseDuration(text); err == nil {

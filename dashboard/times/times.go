@@ -1,5 +1,5 @@
-// Package times reads times and durations as people and other programs write them. People paste a time from a log, a database or a
-// spreadsheet, and each has its own format. For example, [Reader.Parse] reads all of these as the same time:
+// Package times parses times and durations in the many formats that people type, or paste from logs, databases and
+// spreadsheets. For example, [Reader.Parse] reads all of these as the same time:
 //
 //	2018-02-01T12:00:00Z
 //	2018-02-01 13:00:00+01
@@ -21,17 +21,18 @@ import (
 	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
-// Reader is the reader for all points in time. It reads RFC 3339, what Rheo, Go, PostgreSQL, MySQL and spreadsheets print, and
-// numbers. It refuses what has two meanings, unless its fields decide.
+// Reader parses timestamps. It accepts RFC 3339, Unix timestamps, and the formats printed by Rheo, Go, PostgreSQL,
+// MySQL and spreadsheets. It rejects ambiguous input unless its fields resolve the ambiguity.
 type Reader struct {
-	Unit     string         // of numbers: s, ms, us or ns
-	Order    string         // of dates such as 01/02/2026: dmy or mdy
+	Unit     string         // the unit of Unix timestamps: s, ms, us or ns
+	Order    string         // the field order of dates such as 01/02/2026: dmy or mdy
 	HasFlags bool           // the command has flags for these fields
-	Zone     *time.Location // of a time that names none; default: UTC
+	Zone     *time.Location // the zone for times that do not specify one; default: UTC
 }
 
-// ParseNear reads what [Reader.Parse] reads, and times that depend on now: "now", "5m ago", "in 5m", a duration, and the time of
-// a day as the log has it. The last two lie ahead if isAhead is true, and otherwise in the past.
+// ParseNear is like [Reader.Parse], but also accepts times relative to now: "now", "5m ago", "in 5m", a bare
+// duration, or a time of day as printed in the log. The last two refer to the future if isAhead is true, and to the
+// past otherwise.
 func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, error) {
 	text := strings.TrimSpace(s)
 	now = now.UTC()
@@ -87,7 +88,7 @@ var dateLayouts = []string{
 	"Mon, 2 Jan 2006", "Mon 2 Jan 2006", "Mon Jan 2 2006",
 }
 
-// Parse reads a point in time, and returns it in UTC. An error continues a sentence that names the text.
+// Parse parses a timestamp and returns it in UTC. Its error messages are worded to follow the quoted input.
 func (r Reader) Parse(text string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil {

@@ -17,10 +17,11 @@ import (
 // Stores of other modules use the exported names, so add to them and change none. Other processes change the same ledgers, so
 // correctness must not depend on a new field of memory: it may be stale or lost.
 
-// Finder returns a group of a store. It may answer from a cache, unless fresh is true.
+// Finder looks up one of a store's groups. It may use a cache unless fresh is true.
 type Finder func(ctx context.Context, stream, name string, fresh bool) (*Group, error)
 
-// Engine has the methods Fetch, Renew, Settle, Repair, Seek and Pending of [rheo.Store]. Embed it in your store. It is safe for concurrent use.
+// Engine implements the Fetch, Renew, Settle, Repair, Seek and Pending methods of [rheo.Store]. Embed it in your
+// store. It is safe for concurrent use.
 type Engine struct {
 	find     Finder
 	eviction evictionQueue // limits how many ledgers all groups cache together
@@ -58,23 +59,23 @@ func (e *Engine) changeGroup(ctx context.Context, stream, group string, use func
 // Options describes a group and its storage.
 type Options struct {
 	Name       string
-	ID         string // of [rheo.GroupInfo]
+	ID         string // as reported in [rheo.GroupInfo]
 	Partitions int
 	Config     string // the group's configuration: a [storekit.StoredGroup] as JSON
 	// LateKeys saves a round trip for each fetch of a group with [rheo.OrderingKey] or MaxPerKey. Without it, a fetch first reads the keys
 	// of the new events, and then leases those whose key is free. With it, the fetch leases them at once, learns their keys "late", when it reads
 	// the events, and releases those whose key is busy. The order of events is the same. Set it if your database is across a network.
 	LateKeys bool
-	// Appended has the last sequence that this process has appended to each partition, or is nil. It spares a fetch the read of the log's end.
-	// Set it only if your [Swapper] checks [Change].Passed, and so refuses a write that counts on more events than the log has.
+	// Appended is the last sequence number that this process appended to each partition, or nil. It saves a fetch
+	// from reading the end of the log. Set it only if your [Swapper] checks [Change].Passed, and so rejects a write
+	// that assumes more events than the log contains.
 	Appended []atomic.Int64
-	// Clock times the reliance on cached ledgers, and the grace period of expired leases. If your store has a clock for
-	// tests, pass it here.
-	// Default: the clock of the machine.
+	// Clock measures how long cached ledgers are trusted, and the grace period for expired leases. If your store
+	// has a test clock, pass it here. Default: the system clock.
 	Clock storekit.Clock
 }
 
-// Group is a group with all that this process remembers of it. Keep it as long as the group exists.
+// Group holds this process's cached state for a group. Keep it for as long as the group exists.
 type Group struct {
 	*memory
 	storage Storage

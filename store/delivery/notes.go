@@ -46,11 +46,12 @@ func (e *Engine) FinishTx(ctx context.Context, stream, group string, leases []st
 	return e.finishNotes(ctx, stream, group, Query{Notes: joined})
 }
 
-// FinishNotes moves all notes of the partitions into their ledgers. The partitions are ascending. To describe a group,
-// use [NewChange] instead, which writes nothing.
+// FinishNotes applies all notes in the given partitions, which must be ascending, to their ledgers. If you only
+// want to describe a group, use [NewChange], which writes nothing.
 //
-// FinishNotes sets [Query].TakesLeases, because a handler whose note it removes may still be running. While the note exists, it
-// keeps that handler from acknowledging the event in a second transaction. Without the note, only a new check of the lease does, which the flag forces.
+// FinishNotes sets [Query].TakesLeases because a handler may still be running when its note is removed. The note
+// keeps that handler from acknowledging the event in a second transaction; once it is gone, the flag forces a fresh
+// lease check that serves the same purpose.
 func (e *Engine) FinishNotes(ctx context.Context, stream, group string, partitions []int) error {
 	return e.finishNotes(ctx, stream, group, Query{Notes: allOf(partitions), TakesLeases: true})
 }

@@ -2,11 +2,12 @@ package delivery
 
 import "context"
 
-// RewriteLedgers writes all ledgers of a group again with the same progress, and makes the next fetch look at their waiting rows.
+// RewriteLedgers rewrites all of a group's ledgers without changing their progress, and makes the next fetch
+// re-examine their waiting rows.
 //
-// Call it after a change of the ordering, if your store has waiting rows or stores the result of [ledger.Ledger.Held] (until when an ordered
-// partition is blocked). Otherwise events could go on waiting because of the old ordering. An error is marked as [rheo.ErrAmbiguous], because
-// the new ordering is stored already.
+// Call it after changing the ordering if your store has waiting rows or saves the result of [ledger.Ledger.Held],
+// because events could otherwise remain blocked by the old ordering. Any error wraps [rheo.ErrAmbiguous], since the
+// new ordering has already been stored.
 func (e *Engine) RewriteLedgers(ctx context.Context, stream, group string) error {
 	err := e.changeGroup(ctx, stream, group, func(g *Group) error {
 		return g.updateLedgers(ctx, Query{Partitions: g.allPartitions, WithConfig: true}, func(_ context.Context, s *step) error {

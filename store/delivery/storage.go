@@ -34,28 +34,30 @@ type Storage interface {
 	Now(ctx context.Context) (time.Time, error)
 	// Load reads ledgers without locks.
 	Load(ctx context.Context, q *Query) (Snapshot, error)
-	// Select compares the events of each range with a filter, and returns a selection for each range. It may stop in a range after it has
-	// looked at limit events. It must see all events of the ranges. [SelectEach] does it for a store that can walk through its events.
+	// Select applies a filter to each range, and returns one selection per range. It may stop partway through a
+	// range after examining limit events. Every event in the ranges must be visible to it. A store that can iterate
+	// over its events can use [SelectEach].
 	Select(ctx context.Context, where []store.Predicate, ranges []Range, limit int) ([]*ledger.Selection, error)
 }
 
 // Reader reads events.
 type Reader interface {
-	// Read passes on the events of the ranges, also those that are erased, and those that Trim (retention) has kept because a group needs them. It may
-	// stop early, for example at a limit of the server, and the engine asks again for the rest. But if the ranges have any
-	// event, it must pass on at least one.
+	// Read passes the events in the ranges to r.Receive, including erased events and trimmed events that are
+	// retained for a group. It may stop early, for example at a server limit, and the engine then asks for the
+	// rest. However, it must deliver at least one event if the ranges contain any.
 	Read(ctx context.Context, r ReadRequest) error
 }
 
-// WaitingReader is a [Storage] that keeps waiting events, such as retries, in rows outside the ledger, so that any number of them can wait; see
-// package waiting. These waiting rows are not the type [Row], which holds a ledger. Without a WaitingReader, a partition
-// offers no new events while 10,000 wait.
+// WaitingReader is a [Storage] that keeps waiting events, such as retries, in rows outside the ledger, so that any
+// number of them can wait; see package waiting. These waiting rows are unrelated to the [Row] type, which holds a
+// ledger. Without a WaitingReader, a partition offers no new events while 10,000 are waiting.
 //
 // The [Snapshot].Reader of such a storage must be a WaitingReader, too. The store must also:
 //
-//   - store [Change].Waiting together with the ledger of the change, or neither;
-//   - remove the rows whose set number ([ledger.Rows].Set) no ledger has any more, as after a seek;
-//   - use [waiting.OpenIn] to find the open events that Trim must keep, and [waiting.Finish] to finish erased events, because these also see the rows;
+//   - store [Change].Waiting atomically with the change's ledger;
+//   - remove the rows whose set number ([ledger.Rows].Set) no ledger refers to any more, as after a seek;
+//   - use [waiting.OpenIn] to find the open events that Trim must keep, and [waiting.Finish] to finish erased
+//     events, because these also see the rows;
 //   - call [Engine.RewriteLedgers] after a change of the ordering.
 type WaitingReader interface {
 	// Waiting returns the rows of the group in a partition. It needs no round trip.
@@ -64,23 +66,23 @@ type WaitingReader interface {
 
 // Locker is a [Storage] that can lock ledgers.
 type Locker interface {
-	// Lock locks the ledgers of the query, calls plan, and stores the write completely or not at all. The write is nil if nothing has changed.
-	// After a rollback, Lock may begin again.
+	// Lock locks the ledgers selected by the query, calls plan, and stores the resulting write atomically. The
+	// write is nil if nothing changed. Lock may start over after a rollback.
 	Lock(ctx context.Context, q *Query, plan Plan) error
 }
 
-// Plan changes locked ledgers. If it returns an error, it has changed none.
+// Plan modifies locked ledgers. If it returns an error, it has left them unchanged.
 type Plan func(ctx context.Context, s Snapshot) (*Write, error)
 
 // Swapper is a [Storage] that can write without locks.
 type Swapper interface {
-	// Swap stores those changes whose ledger still has its version, each together with its dead letters, and sets Written for
-	// them. It may also leave out a change whose version is right. The engine treats that like a failed compare-and-swap, and tries again.
-	// After an error, the engine ignores Written.
+	// Swap stores each change whose ledger version still matches, together with its dead letters, and sets its
+	// Written field. It may skip a change even if the version matches; the engine treats that as a failed
+	// compare-and-swap and retries. The engine ignores Written if Swap returns an error.
 	Swap(ctx context.Context, w *Write) error
 }
 
-// Range is a range of sequences in a partition. It includes both ends. Lists of them are sorted, and do not overlap.
+// Range is an inclusive range of sequence numbers in a partition. Lists of ranges are sorted and do not overlap.
 type Range struct {
 	Partition int
 	From, To  int64
@@ -91,11 +93,11 @@ type ReadRequest struct {
 	Ranges []Range
 	// KeysOnly says that the type, the metadata and the payload are not needed.
 	KeysOnly bool
-	// MaxBytes says after how many bytes Receive will want no more events, so that a server need not send them. 0 means
-	// no limit. A reader may ignore it.
+	// MaxBytes is the size after which Receive will stop accepting events, so that the server need not send more.
+	// Zero means no limit, and a reader may ignore it.
 	MaxBytes int
-	// Receive gets the events. Any order works, and ascending is fastest. It copies the struct but not the payload or the
-	// metadata, so do not use their memory again. If it returns false, it wants no more events.
+	// Receive is called for each event until it returns false. Any order works, but ascending is fastest. It copies
+	// the struct but not the payload or metadata, so do not reuse their memory.
 	Receive func(*rheo.Event) bool
 }
 
@@ -109,8 +111,9 @@ type Query struct {
 	// Notes asks for the notes in these ranges, if the store keeps any. A [Note] is an acknowledgement that a user's transaction has stored
 	// outside the ledger.
 	Notes []Range
-	// TakesLeases says that the step may end leases without their handlers, as a seek does. A store with notes must then make sure that
-	// a transaction with such a lease either has its note in the snapshot, or cannot commit. Otherwise an acknowledged event would come again.
+	// TakesLeases indicates that the step may revoke leases, as a seek does. A store with notes must then make sure
+	// that a transaction with such a lease either has its note in the snapshot, or cannot commit. Otherwise an
+	// acknowledged event would be redelivered.
 	TakesLeases bool
 	// Dead asks for the dead letters in these ranges.
 	Dead []Range
@@ -126,21 +129,23 @@ type Query struct {
 type Due struct {
 	Start int // the partition to begin with; the lower ones come last
 	Max   int // how many events the fetch wants
-	// Ahead is 0, unless the fetch asks for a suspect. Then it wants no new events, only open ones that are due within
-	// Ahead microseconds, because an earlier fetch has delayed the suspect to hide it from other processes.
+	// Ahead is non-zero only when fetching a suspect. Such a fetch ignores new events and wants open ones that are
+	// due within Ahead microseconds, because an earlier fetch delayed the suspect to hide it from other processes.
 	Ahead int64
 	// HasFilter says that the group has a filter, so the fetch may skip events without reading them.
 	HasFilter bool
-	// Cached has the versions of large ledgers in the engine's cache. Load need not send them again; see [Row].IsOmitted.
+	// Cached lists the versions of large ledgers in the engine's cache. Load need not send them again; see
+	// [Row].IsOmitted.
 	Cached []int64
 }
 
-// MaxDue is how many partitions a fetch works on at once. The limit is there because other calls that need one of these
-// partitions wait until the step has ended.
+// MaxDue limits how many partitions a fetch works on at once, because other calls that need those partitions must
+// wait for the step to finish.
 const MaxDue = 64
 
-// InTurn yields the partitions in the order in which a fetch tries them. For other steps, it is the ascending order.
-// The engine's sortRows and pgstore's queries for due ledgers repeat this order.
+// The engine's sortRows and pgstore's queries for due ledgers duplicate the order of InTurn.
+
+// InTurn yields the partitions in the order in which a fetch tries them, or in ascending order for other steps.
 func (q *Query) InTurn() iter.Seq[int] {
 	start := 0
 	if q.Due != nil {
@@ -155,8 +160,9 @@ func (q *Query) InTurn() iter.Seq[int] {
 	}
 }
 
-// Wants reports whether the query needs the ledger of a partition whose last event has this sequence.
-// The stores for SQL databases and MongoDB repeat this condition in their queries.
+// The SQL and MongoDB stores duplicate the condition of Wants in their queries.
+
+// Wants reports whether the query needs a partition's ledger, given the partition's last sequence number.
 func (q *Query) Wants(l *ledger.Ledger, last int64, now time.Time) bool {
 	if q.Due == nil {
 		return true
@@ -188,24 +194,24 @@ func (s *Snapshot) Add(q *Query, r Row) (wantsMore bool) {
 	return !s.More
 }
 
-// Row is the ledger of one partition, as the store has it.
+// Row is one partition's ledger, as stored.
 type Row struct {
 	Partition int
-	// Version is the NewVersion of the last [Change]. A store that is no [Swapper] may leave it 0. Then each fetch reads the event keys
-	// again, because the engine cannot trust its cache of them.
+	// Version is the NewVersion of the last [Change]. A store that is not a [Swapper] may leave it 0, but the
+	// engine then cannot trust its key cache and rereads event keys on every fetch.
 	Version int64
 	Cursor  int64
-	// A storage sets either Encoded, the bytes of the ledger, or Ledger. The engine changes Ledger in place, so pass one that other
-	// calls share only from Lock.
+	// A storage sets either Encoded, the bytes of the ledger, or Ledger. The engine modifies Ledger in place, so
+	// only Lock may return one that is shared with other calls.
 	Encoded []byte
 	Ledger  *ledger.Ledger
-	// IsOmitted says that neither is set, to save a copy. The engine then uses its cache, or reads again. Only Load may set it, and only for a fetch.
+	// IsOmitted indicates that neither Encoded nor Ledger is set, to save a copy. The engine then uses its cache,
+	// or reads again. Only Load may set it, and only for a fetch.
 	IsOmitted   bool
-	First, Last int64 // sequences of the partition
+	First, Last int64 // the partition's first and last sequence numbers
 	Notes       []Note
 	Dead        []store.Range // the dead letters that the query has asked for
-	// Own is any value that the storage wants to keep with the row. The engine does not look at it, and caches it with the
-	// ledger, as Swap has left it.
+	// Own is an opaque value for the storage's own use. The engine caches it with the ledger, as Swap left it.
 	Own any
 
 	writtenAt tick // when this process has written the version; 0 if another one has. Only the cache uses it
@@ -214,14 +220,14 @@ type Row struct {
 // countLikely returns how many events a row that is due probably has for a fetch.
 func (r *Row) countLikely() int64 { return max(1, r.Last-r.Cursor) }
 
-// Note says that a committed transaction has acknowledged an event, and that the ledger may not know it yet. With notes, your
-// transactions need not wait for each other.
+// Note records that a committed transaction acknowledged an event, which the ledger may not reflect yet. Notes let
+// users' transactions acknowledge events without blocking each other.
 type Note struct {
 	ledger.Ref
 	Location string // for the storage, to remove the note
 }
 
-// Write has the changes of one step.
+// Write contains the changes of one step.
 type Write struct {
 	Changes []*Change // ascending
 	// Ordered says that the group handles each partition in order. [ledger.Ledger.Held] then says until when a lease or a delay blocks
@@ -231,9 +237,10 @@ type Write struct {
 	Config string
 	// TookLeases repeats [Query].TakesLeases for Swap, which gets no query.
 	TookLeases bool
-	// FlushLater says that the store need not wait for the disk: it does no harm if a crash of the database undoes the write.
+	// FlushLater indicates that the store need not wait for the disk, because losing this write in a database crash
+	// is harmless.
 	FlushLater bool
-	// Wakes says that events have become available, so consumers should look for them.
+	// Wakes indicates that events have become available, so consumers should be woken.
 	Wakes bool
 	// Leased asks for the events that a fetch has leased. A storage may ignore it, and the engine then calls Read. If it saves
 	// a round trip, read them together with the write, but only for the changes that were written.

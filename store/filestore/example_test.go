@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
-// What you append stays in the directory, also after the program has ended.
+// Events are saved in the directory, so they survive a restart.
 func Example() {
 	ctx := context.Background()
 	temporary, err := os.MkdirTemp("", "rheo")
@@ -49,7 +49,7 @@ func Example() {
 	// order.placed 2
 }
 
-// A tool can use the directory while your service runs.
+// A tool can use the directory while your service is running.
 func ExampleJoin() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "rheo")

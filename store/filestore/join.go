@@ -28,16 +28,16 @@ import (
 // This file is the tool's side: it finds out who owns the directory, and passes each call on. socket_server.go is the
 // owner's side.
 
-// Join returns a store for a tool that runs beside your service, such as the command rheo. If another process uses dir, that
-// process makes the calls: they reach it through a socket in dir. Otherwise the store opens dir itself, like a store from [New].
-// The tool must run on the same machine, as the same user or as root.
+// Join returns a store for a tool that runs alongside your service, such as the rheo command. If another process is
+// using dir, calls are forwarded to it through a socket in the directory. Otherwise the store opens dir itself, as
+// [New] does. The tool must run on the same machine, as the same user or as root.
 //
-// If your service stops, the tool leaves the directory free for the next start. Until then, calls return [rheo.ErrUnavailable].
-// A change that gets no answer returns [rheo.ErrAmbiguous]. If the other process is also a tool and ends, the store opens the
-// directory and goes on.
+// If your service stops, the tool leaves the directory free so that the service can restart, and calls return
+// [rheo.ErrUnavailable] in the meantime. A write that gets no reply returns [rheo.ErrAmbiguous]. If the process
+// that exits is another tool, the store takes over the directory and continues.
 //
-// [Options.OpenTimeout] is the time to wait for a process that is just starting or stopping. Default: 1s. The other options apply
-// only if the store opens the directory.
+// [Options].OpenTimeout is how long to wait for a process that is starting or stopping, and defaults to 1s. The
+// other options apply only if this store opens the directory.
 func Join(dir string, options *Options) *Store {
 	local := newFileStore(dir, options)
 	j := &joinedStore{local: local, timeout: cmp.Or(local.openTimeout, time.Second)}

@@ -1,13 +1,17 @@
-// Package kvstore helps if Rheo has no store for your database, and a whole [rheo.Store] is too much to write. It makes a store out
-// of any database that has sorted keys and serializable transactions. You implement [DB] and [Tx], and this package does the rest:
+// Package kvstore builds a store on top of any key-value database with sorted keys and serializable transactions.
+// Use it if Rheo does not support your database and you would rather not implement all of [rheo.Store]. It is
+// slower than the dedicated stores, and cannot append or acknowledge events in your own transactions.
+//
+// # Set-up
+//
+// Implement [DB] and [Tx] for your database, and this package does the rest:
 //
 //	var db kvstore.DB = yourDatabase{}
 //	client := rheo.New(kvstore.New(db, nil), nil)
 //
-// The guide docs/guides/own-store.md shows both interfaces for bbolt.
-//
-// The other stores are faster, and kvstore cannot append or acknowledge events in your own transactions.
-//
+// See docs/guides/own-store.md in the repository for an implementation that uses bbolt.
+package kvstore
+
 // # Changing the source
 //
 // Each file implements one subject of [rheo.Store]. format.go lists the keys. They and their values are in the
@@ -16,7 +20,6 @@
 //
 // The progress of a group in a partition is a ledger: its cursor and its open (unfinished) events. Package delivery
 // changes it, and has the rules of fetching and settling.
-package kvstore
 
 import (
 	"context"
@@ -31,11 +34,12 @@ import (
 
 // DB is your database. It must be safe for concurrent use.
 //
-// If run returns an error, roll back and return this error. Each error of your own should wrap [rheo.ErrUnavailable] if another
-// try may help, or [rheo.ErrRefused] if not. Both say that nothing was changed. If you wrap neither, a failed commit counts as
-// [rheo.ErrAmbiguous], and all other errors count as [rheo.ErrUnavailable].
+// If run returns an error, roll back and return that error. Your own errors should wrap [rheo.ErrUnavailable] if a
+// retry may help, or [rheo.ErrRefused] if not. Both promise that nothing was changed. If you wrap neither, a failed
+// commit counts as [rheo.ErrAmbiguous], and all other errors count as [rheo.ErrUnavailable].
 type DB interface {
-	// View calls run in a transaction that only reads. It sees one snapshot, with everything that was committed before.
+	// View calls run in a read-only transaction, which must see a consistent snapshot that includes all earlier
+	// commits.
 	View(ctx context.Context, run func(Tx) error) error
 	// Update calls run in a serializable transaction, and commits it. After a conflict with another transaction, it may roll back
 	// and call run again.
@@ -65,11 +69,11 @@ type Entry struct {
 	Value []byte
 }
 
-// Options says what your database guarantees. The conformance suite runs more cases for each guarantee.
+// Options declares what your database guarantees. The conformance suite runs more cases for each guarantee.
 type Options struct {
-	// Durable says that commits survive a restart of the process. Default: false.
+	// Durable indicates that commits survive a restart of the process. Default: false.
 	Durable bool
-	// Shared says that processes on several machines can use the database. Default: false.
+	// Shared indicates that processes on several machines can use the database. Default: false.
 	Shared bool
 }
 

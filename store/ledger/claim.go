@@ -15,11 +15,11 @@ package ledger
 // Redis and PostgreSQL have the same rules in Lua and SQL. So a change of behaviour belongs there, too, and into the models of
 // TestOperationsAgainstModel and of package storetest.
 
-// Claim leases at most c.Max events: first open events that are due, in order, and then new events. An event is due if its
-// delay is over or its lease has expired. An expired lease costs no attempt.
+// Claim leases at most c.Max events: first open events that are due, in order, and then new events. An event is due
+// if its delay has elapsed or its lease has expired. An expired lease does not use up an attempt.
 //
-// Events that have used up their attempts or have [MaxStrikes] (a score that rises when their lease expires) become dead letters,
-// up to [MaxDeadPerClaim].
+// Events that have used up their attempts or have [MaxStrikes] (a score that rises when their lease expires) become
+// dead letters, up to [MaxDeadPerClaim].
 func (l *Ledger) Claim(c Claim) Claimed {
 	if l.needsTurns(&c) { // very many events wait for a retry: a plan reserves places for others, so that these do not starve
 		claimed := l.claimEvents(c, l.planTurns(&c))

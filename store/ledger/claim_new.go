@@ -24,8 +24,9 @@ func (c *claimer) claimNewEvents(l *Ledger) {
 	c.walkNewEvents(l, take)
 }
 
-// OpenNew makes up to c.Max new events available, without a lease. It passes missed and unselected events as [Ledger.Claim] does, and leaves
-// unfinished events as they are. Package waiting uses it to queue new events by key, if keys take turns.
+// OpenNew makes up to c.Max new events available, without a lease. It skips missed and unselected events as
+// [Ledger.Claim] does, and leaves unfinished events as they are. Package waiting uses it to queue new events by
+// key, if keys take turns.
 func (l *Ledger) OpenNew(c Claim) Claimed {
 	c.Keys = nil // without a lease, it does not matter whether a key is busy
 	opener := claimer{request: c, placesLeft: int64(c.Max)}

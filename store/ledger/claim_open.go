@@ -15,12 +15,15 @@ import (
 // Each round of a walk must move the editor (edit.go) on, by keeping, replacing or dropping events of its current run.
 // TestOperationsAgainstModel checks all three walks.
 
-// MaxDeadPerClaim limits how many events one Claim rejects, so that the store writes a limited number of dead letters with it. The
-// next Claim goes on with the others. TestClaimRejectsABoundedNumberAtOnce checks it.
+// TestClaimRejectsABoundedNumberAtOnce checks this limit.
+
+// MaxDeadPerClaim limits how many events one Claim rejects, which bounds the number of dead letters that the store
+// must write with it. The next Claim continues with the rest.
 const MaxDeadPerClaim = 1000
 
-// The reasons of dead letters that have no other reason. choose_open.sql of pgstore repeats both texts, and
-// fetch_due.lua of redisstore the first.
+// pgstore's choose_open.sql duplicates both of these strings, and redisstore's fetch_due.lua duplicates the first.
+
+// The default reasons for dead letters that have no error of their own.
 const (
 	ReasonProcessEnded   = "its process ended each time it was handled"
 	ReasonNoAttemptsLeft = "no attempts left"

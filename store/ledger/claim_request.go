@@ -22,11 +22,11 @@ type Claim struct {
 	// Selection says which new events the filter of the group selects. If it is nil, the group has no filter.
 	Selection *Selection
 
-	// MaxAttempts is how often an event may fail. Below 1 there is no limit.
+	// MaxAttempts is how many times an event may fail. A value below 1 means no limit.
 	MaxAttempts int
 
-	// MaxRuns stops new events while the ledger has at least so many runs (ranges of open events in the same state). Open events are
-	// still delivered again, so the number of runs can fall. Below 1 there is no limit.
+	// MaxRuns holds back new events while the ledger has at least this many runs (ranges of open events in the same
+	// state). Open events are still redelivered, so the number can fall again. A value below 1 means no limit.
 	MaxRuns int
 
 	// Ordered delivers the partition in order, one batch in flight at a time.
@@ -37,32 +37,34 @@ type Claim struct {
 	// Alone makes Claim return one suspect (see [MaxStrikes]) and nothing else. Without it, Claim returns no suspects.
 	Alone bool
 
-	// TakesTurns keeps retries from starving other events. While more than [FewDelayed] events have a delay, they come in the order in
-	// which they became due, and leave up to half of Max to the others. It has no effect with Ordered or Alone.
+	// TakesTurns keeps retries from starving other events. While more than [FewDelayed] events are delayed, they
+	// are leased in the order in which they became due, and leave up to half of Max to the others. It has no effect
+	// with Ordered or Alone.
 	TakesTurns bool
 
-	// OpenFirst gives open events that are due all of Max first, even with TakesTurns.
+	// OpenFirst gives due open events strict priority over new ones, even with TakesTurns.
 	OpenFirst bool
 
 	// Keys is for groups that limit how many events with the same key are handled at the same time. Otherwise it is nil.
 	Keys *Keys
 }
 
-// Selection has the events that the filter of a group selects, among those after After and up to Through. Claim offers no other new events.
+// Selection lists the events with After < sequence <= Through that match a group's filter. Claim offers no other
+// new events.
 type Selection struct {
 	After, Through int64
-	Ranges         []Range // ascending; they do not touch each other
+	Ranges         []Range // ascending; neither overlapping nor adjacent
 }
 
 // A Span is a range of events that a claim has leased with the same attempt, reason and strikes.
 type Span struct {
-	From, To int64 // both included
+	From, To int64 // inclusive
 	Attempt  int   // from 1
 	Reason   string
 	Strikes  int  // rises when a lease expires; see [MaxStrikes]
 	Alone    bool // see [Claim.Alone]
 	WasHeld  bool // an open circuit breaker has deferred the events
-	WasWoken bool // they were deferred like that, and [Ledger.Wake] or [Ledger.RetryNow] has ended their wait
+	WasWoken bool // [Ledger.Wake] or [Ledger.RetryNow] cut that deferral short
 }
 
 // Len returns the number of sequences in the span.
@@ -70,32 +72,35 @@ func (s Span) Len() int { return int(s.To - s.From + 1) }
 
 // Dead is a range of events that were rejected with the same attempts and reason.
 type Dead struct {
-	From, To int64 // both included
+	From, To int64 // inclusive
 	Attempts int
 	Reason   string
 }
 
-// Claimed has the events that a Claim has leased and rejected, each ascending. Neighbours in the same state are one entry.
+// Claimed lists the events that a Claim leased and rejected, each in ascending order. Consecutive events in the
+// same state share an entry.
 type Claimed struct {
 	Spans []Span
 	Dead  []Dead
-	// Suspect is true if a suspect is due. Claim then hides the suspects that wait for no earlier event from other
-	// processes, for [SuspectDelay]. The caller has that time to fetch them with Alone.
+	// Suspect is true if a suspect is due. Any suspects that are not waiting for an earlier event are then hidden
+	// from other processes for [SuspectDelay], which gives the caller time to fetch them with Alone.
 	Suspect bool
 	// Missed is the number of new events that the partition no longer has, and Unselected the number of those that the filter
 	// does not select. The cursor has moved past both, so they count as finished.
 	Missed, Unselected int64
-	// Behind has the new events that now wait behind others with the same key.
+	// Behind lists the new events that are now queued behind others with the same key.
 	Behind []Range
-	// Blocked is like Behind, for events that were open already and are due, as far as the claim has looked.
+	// Blocked is like Behind, but lists due events that were already open. It covers only those that the claim
+	// examined.
 	Blocked []Range
 	// ChangedRows is true if package waiting has changed its rows. That package wraps Claim, and keeps a large backlog of waiting events
 	// in rows outside the ledger.
 	ChangedRows bool
-	// Moved is above 0 if package waiting has stopped at its limit of work for one fetch: then fetch again at once. It counts the events
-	// that the package has moved into rows or sorted, or is 1 if there were none.
+	// Moved is positive if package waiting reached its work limit for one fetch, in which case you should fetch
+	// again immediately. It is the number of events that were moved into rows or re-sorted, but at least 1.
 	Moved int64
-	// KeyWaits is true if an event waits only for another with its key, as those in Behind and Blocked do. Fetch again when that is finished.
+	// KeyWaits is true if an event is waiting only for another with the same key, like those in Behind and Blocked.
+	// Fetch again when that event finishes.
 	KeyWaits bool
 	// KeyUnknown is true if Claim has stopped early because it did not know a key.
 	KeyUnknown bool

@@ -11,8 +11,9 @@ package ledger
 //
 // A share must count only events that the claim can lease, or else places stay empty. The group "fairness" of package storetest checks them.
 
-// NewShare returns how many places of a claim new events get while many others wait: one for each new event, up to half of the claim.
-// They get none if the claim puts open (unfinished) events first, or if the ledger has grown too large to take new events.
+// NewShare returns how many of a claim's slots are reserved for new events while many others are waiting: one per
+// new event, up to half of the claim. It is 0 if the claim has OpenFirst, or if the ledger is too large to accept
+// new events.
 func (l *Ledger) NewShare(c *Claim) int64 {
 	if c.OpenFirst || l.isFull(c.MaxRuns) {
 		return 0
@@ -20,8 +21,8 @@ func (l *Ledger) NewShare(c *Claim) int64 {
 	return min(l.countNew(c), c.half())
 }
 
-// OpenShare is like [Ledger.NewShare], for ready events. A claim takes due events by sequence, so delayed events with lower sequences could
-// otherwise fill each claim.
+// OpenShare is like [Ledger.NewShare], but reserves slots for open events that have no delay. A claim takes due
+// events in sequence order, so earlier delayed events could otherwise fill every claim.
 func (l *Ledger) OpenShare(c *Claim) (share int64) {
 	if c.OpenFirst {
 		return 0

@@ -19,10 +19,10 @@ import (
 // Planning changes nothing in the ledger, and the claim checks each event again. So a mistake here costs fairness, but never the order or
 // an event. The group "fairness" of package storetest checks the shares.
 
-// FewDelayed is how many events of a partition may wait for a time before a claim with [Claim.TakesTurns] changes its order.
-// It is a promise: up to this number, events come in the order of the log. The model of package storetest checks it.
-// SQL of pgstore (few_events) and Lua of redisstore (MOST_WAITING) have the same number.
-// It also affects storage: if more events are delayed, package waiting moves them into rows.
+// storetest's model checks FewDelayed. pgstore's SQL (few_events) and redisstore's Lua (MOST_WAITING) duplicate it.
+
+// FewDelayed is the number of delayed events per partition up to which delivery in log order is guaranteed. Beyond
+// it, a claim with [Claim.TakesTurns] changes its order, and package waiting moves the events into rows.
 const FewDelayed = 64
 
 // A turnPlan restricts a claim. The zero value restricts nothing.

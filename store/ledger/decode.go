@@ -16,8 +16,8 @@ import (
 // compares the two, and FuzzDecode checks that no input makes the decoder panic or accept a second encoding of a state.
 
 var (
-	// ErrCorrupt is returned for data that is not the encoding of a ledger, and
-	// for a record of a claim that no claim can have made.
+	// ErrCorrupt is returned for data that is not a valid ledger encoding, and for a [Record] that no claim could
+	// have produced.
 	ErrCorrupt = errors.New("ledger: corrupt")
 
 	// ErrVersion is returned for data in an encoding that this version of the
@@ -25,10 +25,9 @@ var (
 	ErrVersion = errors.New("ledger: unknown encoding version")
 )
 
-// UnmarshalBinary implements [encoding.BinaryUnmarshaler]. It accepts exactly
-// what MarshalBinary returns, and keeps nothing of data; else the error is
-// [ErrCorrupt] or [ErrVersion] and the ledger is unchanged. What it allocates
-// is in proportion to data.
+// UnmarshalBinary implements [encoding.BinaryUnmarshaler]. It accepts only what MarshalBinary produces; for
+// anything else, it returns [ErrCorrupt] or [ErrVersion] and leaves the ledger unchanged. It does not retain data,
+// and its allocations are proportional to the size of data.
 func (l *Ledger) UnmarshalBinary(data []byte) error {
 	body, err := checkEnvelope(data)
 	if err != nil {

@@ -1,24 +1,26 @@
-// Package ledger keeps the state of one group in one partition: which events the group has been offered, which consumer has
-// leased them, and which are finished.
+// Package ledger tracks one group's progress in one partition: which events it has been offered, which consumers
+// have leased them, and which are finished. You need it only to write your own store.
 //
-// The package has no I/O, no clock and no goroutines. You pass the time as an argument, in Unix microseconds. A [Ledger] is not
-// safe for concurrent use. A store keeps one for each stream, group and partition, and guards each change with a mutex, a row
-// lock, or a compare-and-swap of the encoded form.
+// The package has no I/O, clock or goroutines; you pass the time as an argument, in Unix microseconds. A store
+// keeps one [Ledger] per stream, group and partition. Ledgers are not safe for concurrent use, so guard each change
+// with a mutex, a row lock or a compare-and-swap on the encoded form.
 //
 // # The model
 //
-// A ledger is a cursor and a list of runs. An event is new if it lies after the cursor, and otherwise open or finished.
+// A ledger consists of a cursor and a list of runs. Events after the cursor are new, and all others are either open
+// or finished.
 //
-//   - The cursor is the highest sequence that the group was ever offered.
-//   - A run is a range of open events in the same state: available or leased. No run goes beyond the cursor.
-//   - An event up to the cursor that is in no run is finished: acknowledged or rejected. The ledger does not keep which. It
-//     returns rejected events once, as [Dead], and the store writes their dead letters.
-//   - The exception is an open event that package waiting has moved into a row of the store; see [Rows].
-//   - All events up to the frontier are finished: it is the committed offset. It is not stored, because it is just
-//     before the first run.
+//   - The cursor is the highest sequence number ever offered to the group.
+//   - A run is a range of open events in the same state, either available or leased. No run extends beyond the
+//     cursor.
+//   - An event at or before the cursor that is not in a run is finished, unless package waiting has moved it into a
+//     row; see [Rows]. The ledger does not remember whether it was acknowledged or rejected. It reports each
+//     rejected event once, as [Dead], and the store writes the dead letter.
+//   - The frontier is the committed offset: every event up to it is finished. It is not stored, because it lies
+//     just before the first run.
 //
-// So the size of a ledger depends only on its runs. A million acknowledged events cost nothing. A hundred events that one fetch
-// has leased are one run, and settling them removes it.
+// A ledger's size therefore depends only on its runs. A million acknowledged events cost nothing, and a hundred
+// events leased by one fetch form a single run that disappears when they are settled.
 //
 //	          fetch                     ack, reject, nack on the last attempt
 //	available ─────▶ leased ──────────────────────────────────────▶ finished
@@ -26,16 +28,18 @@
 //	    ├──────────────┘ nack, release                                  │
 //	    └────────────── replay (Reopen, also from leased) ◀─────────────┘
 //
-// If a lease expires, its consumer can still settle or renew it until another fetch takes the event. That fetch counts a strike,
-// not an attempt; see [MaxStrikes]. An event that a person gives up in flight stays leased until its handler has stopped; see
-// [Ledger.GiveUpLeases].
+// After a lease expires, its consumer can still settle or renew it until another fetch takes the event. That fetch
+// records a strike rather than a failed attempt, and repeated strikes mark the event as a suspect: a possible
+// poison message that is leased on its own. See [MaxStrikes]. An event that is given up in flight stays leased
+// until its handler stops; see [Ledger.GiveUpLeases].
 //
 // # Fencing
 //
-// A claim is the step of a fetch that leases events in one ledger. It has a number that was never used for this ledger,
-// its fencing token. Settling and renewing name the claim. If an event is no longer leased under it, they report the
-// lease as lost, and do not change it. Reopening an event ends its lease.
-//
+// A claim is the part of a fetch that leases events in one ledger. Its ID, which must never have been used for that
+// ledger before, is the fencing token. Settlements and renewals name their claim, and if the event is no longer
+// leased under it, they report the lease as lost and change nothing. Reopening an event revokes its lease.
+package ledger
+
 // # Terms in the source
 //
 //   - A place is room for one event in a claim: a claim with Max 100 has 100 places.
@@ -65,4 +69,3 @@
 // The runs are kept in chunks of at most 64. An operation rewrites only the chunks that it changes, and each of them once. It
 // finds them by binary search, or by a summary that says when something in the chunk is due. While nothing is due, claiming new
 // events looks only at the last run.
-package ledger

@@ -28,8 +28,8 @@ func (l *Ledger) Due() int64 {
 	return due
 }
 
-// Held returns the time until which a [Claim] with Ordered leases nothing, because a lease is still valid or the first open
-// event is not due. It has nothing to do with the events that a circuit breaker holds back.
+// Held returns the time until which an Ordered [Claim] is blocked, because a lease is still valid or the first open
+// event is not due. It is unrelated to circuit breaker holds.
 func (l *Ledger) Held() int64 {
 	blockedUntil := int64(math.MinInt64) // not blocked
 	first := l.runs.firstRun()
@@ -43,7 +43,7 @@ func (l *Ledger) Held() int64 {
 	return blockedUntil
 }
 
-// HasExpired reports whether a lease has ended without an answer, and no [Claim] has taken its events yet.
+// HasExpired reports whether a lease has expired without being settled, and no [Claim] has taken its events yet.
 func (l *Ledger) HasExpired(now int64) bool {
 	if l.runs.due > now {
 		return false

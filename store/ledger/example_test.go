@@ -6,8 +6,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A fetch of five events: four are acked, one fails, and is delivered again
-// when its time has come.
+// Of five fetched events, four are acknowledged. The fifth fails, and is redelivered once its delay has elapsed.
 func Example() {
 	l := ledger.New(0)
 	fetched := l.Claim(ledger.Claim{ID: 1, Consumer: "worker", Now: 100, Expires: 130, Max: 5, High: 5, MaxAttempts: 3})

@@ -22,8 +22,8 @@ const (
 	wokenAt               = 999_979
 )
 
-// DueAt returns the NotBefore of a settlement whose event should come again at the given time. If the consumer holds the event back, the
-// result can be up to a second later.
+// DueAt returns the NotBefore value for an event that should be redelivered at the given time. If the circuit
+// breaker is deferring the event, the result may be up to a second later.
 func DueAt(at int64, isHeld bool) int64 {
 	switch {
 	case isHeld:
@@ -52,7 +52,8 @@ func (r *Run) endWait() {
 	}
 }
 
-// Wake makes the events of the ranges due that a consumer has held back, and returns how many. The ranges are ascending and do not overlap.
+// Wake makes the events in the ranges due immediately if a circuit breaker deferred them, and returns the number
+// affected. The ranges must be ascending and disjoint.
 func (l *Ledger) Wake(ranges []Range) (n int64) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
 		if run.isHeld() {

@@ -11,10 +11,11 @@ package ledger
 //
 // If a key is unknown, the claim must stop and never guess: a wrong guess breaks the order. TestOperationsAgainstModel checks the rules.
 
-// MaxBehind is how many events in a ledger may wait behind others with the same key, or for their next attempt, before
-// a claim with Keys stops and takes no new events. Events in rows do not count. That bounds the work of a claim; see
-// TestFetchEndsBehindTooManyEvents in package delivery. Fetch.Missing of storekit repeats the rule to choose the keys
-// that it asks for, and package waiting moves at most so many events into rows in one step (maxParked).
+// TestFetchEndsBehindTooManyEvents in package delivery checks MaxBehind. storekit's Fetch.Missing duplicates the
+// rule to choose which keys to read, and package waiting parks at most this many events in one step (maxParked).
+
+// MaxBehind bounds the work of a claim with Keys, which stops and takes no new events once this many in the ledger
+// are waiting for their key or for a retry. Events in waiting rows do not count.
 const MaxBehind = 10_000
 
 // Keys limits how many events with the same key are leased at the same time.
@@ -22,12 +23,13 @@ const MaxBehind = 10_000
 // If Limit is 0, the events of a key are leased in order: none is leased while another fetch has one of them, or while an earlier one waits
 // for its next attempt. One fetch may lease several in a row. Its consumer handles them one after the other.
 type Keys struct {
-	// Of returns a number for the key of an event, or 0 if the event has no key. If the caller does not know the key, the claim goes no further.
+	// Of returns the hash of an event's key, or 0 if it has none. If known is false, the claim stops there.
 	Of func(sequence int64) (key uint64, known bool)
 	// Limit is how many events of a key may be leased at the same time, in any order.
 	Limit int
-	// Late is true if the caller learns the keys of new events only after the claim, for example because it reads them together with the
-	// events. The claim then leases new events of any key, and Of is not asked for them. See [LateKeys].
+	// Late is true if the caller learns the keys of new events only after the claim, for example because it reads
+	// them together with the events. The claim then leases new events of any key, and Of is not called for them.
+	// See [LateKeys].
 	Late bool
 	// Waits reports whether an event waits behind one that package waiting has moved from the ledger to rows of the store. It may be nil.
 	Waits func(sequence int64, key uint64) bool

@@ -44,15 +44,16 @@ func (s State) String() string {
 
 // A Run is a range of open events in one state.
 //
-// Some values are marks, so never round or cap a field. Certain microseconds of At mark held and woken events
-// (held.go). If Strikes is 15, the events were given up, and the bits of Claim are inverted (give_up.go).
+// Never round or cap a field, because some values double as flags. Certain microsecond values of At mark events
+// that a circuit breaker has deferred or woken. If Strikes is 15, the events were given up, and the bits of Claim
+// are inverted.
 type Run struct {
-	From, To int64 // both included
+	From, To int64 // inclusive
 	State    State
 	Attempt  int    // leased: the attempt under way, from 1; available: the attempts that have failed
-	Strikes  int    // how much the events are suspected of ending the process that handles them; see [MaxStrikes]
+	Strikes  int    // evidence that the events crash the process that handles them; see [MaxStrikes]
 	Alone    bool   // leased only: the process handles only this suspected event, so that a crash can be blamed on it
-	At       int64  // leased: when the lease expires; available: not before; 0 is at once
+	At       int64  // leased: when the lease expires; available: the due time, or 0 for immediately
 	Claim    uint64 // leased only: the fencing token of the fetch
 	Consumer string // leased only
 	Reason   string // why the last attempt failed, if one did; or the progress of a [Settlement] with Continues
@@ -94,9 +95,8 @@ type Ledger struct {
 	rows   Rows    // sums up the open events that are not in runs
 }
 
-// New returns a ledger that takes everything up to cursor as finished: its
-// frontier is cursor, and the first event that it leases is the one after. A
-// negative cursor counts as 0.
+// New returns a ledger in which everything up to cursor is finished, so the first event that it leases is cursor+1.
+// A negative cursor is treated as 0.
 func New(cursor int64) *Ledger {
 	return &Ledger{cursor: max(cursor, 0)}
 }
@@ -104,11 +104,10 @@ func New(cursor int64) *Ledger {
 // Cursor returns the highest sequence that fetches have reached.
 func (l *Ledger) Cursor() int64 { return l.cursor }
 
-// Missed returns how many events were no longer in the partition when the group came to them.
+// Missed returns how many events were no longer in the partition when the group reached them.
 func (l *Ledger) Missed() int64 { return l.missed }
 
-// Frontier returns the highest sequence such that it and all before it are
-// finished.
+// Frontier returns the committed offset: the highest sequence number up to which every event is finished.
 func (l *Ledger) Frontier() int64 {
 	if first := l.runs.firstRun(); first != nil {
 		return min(first.From, l.rowFloor()) - 1 // the floor is the lowest sequence that waits in a row
@@ -122,7 +121,7 @@ func (l *Ledger) Frontier() int64 {
 // Len returns the number of runs.
 func (l *Ledger) Len() int { return l.runs.count }
 
-// All returns the runs, ascending. The ledger must not be changed meanwhile.
+// All yields the runs in ascending order. Do not modify the ledger while iterating.
 func (l *Ledger) All() iter.Seq[Run] {
 	return func(yield func(Run) bool) {
 		for run := range l.runs.all() {
@@ -150,7 +149,7 @@ func (l *Ledger) findRun(sequence int64) *Run {
 	return run
 }
 
-// OpenIn returns the open events from first to last, ascending. The ledger must not be changed meanwhile.
+// OpenIn yields the open events from first to last in ascending order. Do not modify the ledger while iterating.
 func (l *Ledger) OpenIn(first, last int64) iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		for run := range l.runs.all() {
@@ -166,8 +165,9 @@ func (l *Ledger) OpenIn(first, last int64) iter.Seq[int64] {
 	}
 }
 
-// Count counts the open events as they stand at now. It looks at every run. The SQL views of the lag in pgstore
-// (count_ledger.sql) and mysqlstore count in the same way.
+// The SQL lag views in pgstore (count_ledger.sql) and mysqlstore duplicate Count.
+
+// Count counts the open events as of now, which requires visiting every run.
 func (l *Ledger) Count(now int64) Counts {
 	counts := Counts{
 		Waiting: l.rows.Count,
@@ -191,7 +191,7 @@ func (l *Ledger) Count(now int64) Counts {
 	return counts
 }
 
-// Clone returns a copy that shares nothing that changes.
+// Clone returns a copy that shares no mutable state with l.
 func (l *Ledger) Clone() *Ledger {
 	return &Ledger{cursor: l.cursor, missed: l.missed, runs: l.runs.clone(), rows: l.rows}
 }
@@ -241,8 +241,8 @@ func (l *Ledger) Rewind(last int64) {
 // AddMissed adds n to [Ledger.Missed], the number of events that were gone from the log before the group got them. It never exceeds the cursor.
 func (l *Ledger) AddMissed(n int64) { l.missed = min(l.missed+max(n, 0), l.cursor) }
 
-// Reset makes the ledger one that [New] returns: everything up to cursor is
-// finished, and everything above has never been offered.
+// Reset returns the ledger to the state that [New] creates: everything up to cursor is finished, and everything
+// after it is new.
 func (l *Ledger) Reset(cursor int64) {
 	*l = *New(cursor)
 }

@@ -8,7 +8,7 @@ import (
 // This file has the type Range, and helpers for lists of ranges. Events mostly come in long stretches, so requests and results name them by
 // ranges: 1, 2, 3, 7 is 1..3 and 7..7. Each such list is ascending and has no overlaps, which the binary search relies on.
 
-// Range is a range of sequences. It includes both ends.
+// Range is an inclusive range of sequence numbers.
 type Range struct{ From, To int64 }
 
 func (r Range) len() int64 { return r.To - r.From + 1 }
@@ -16,7 +16,7 @@ func (r Range) len() int64 { return r.To - r.From + 1 }
 // first returns the first n sequences of the range, or all if it has fewer.
 func (r Range) first(n int64) Range { return Range{r.From, r.From + min(r.len(), n) - 1} }
 
-// ExtendRanges adds a sequence that is higher than all before it.
+// ExtendRanges adds a sequence number to ranges. It must be higher than any that they already contain.
 func ExtendRanges(ranges []Range, sequence int64) []Range {
 	if last := len(ranges) - 1; last >= 0 && ranges[last].To == sequence-1 {
 		ranges[last].To = sequence

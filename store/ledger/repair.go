@@ -12,12 +12,14 @@ import "cmp"
 // To add a repair, pass editRuns a function that changes one run. It does the splitting and merging of runs, with the editor of edit.go.
 // A handler may still work on a leased event, so RetryNow and GiveUp leave those alone; see TestRetryNowAndGiveUp.
 
-// ReasonGivenUp is the reason of an event that was given up by hand in flight, or before it had failed. The consumer,
-// SQL of pgstore and strikes.lua of redisstore repeat the text.
+// The consumer, pgstore's SQL and redisstore's strikes.lua duplicate this string.
+
+// ReasonGivenUp is the reason recorded for an event that an operator gave up on while it was in flight, or before
+// it had failed.
 const ReasonGivenUp = "given up by hand"
 
-// RetryNow ends the delay of events in the ranges: of those that wait for a retry, and of those that are held (deferred by an open circuit
-// breaker). It returns how many. The ranges are ascending and do not overlap.
+// RetryNow makes the events in the ranges due immediately if they are waiting for a retry or were deferred by a
+// circuit breaker, and returns the number affected. The ranges must be ascending and disjoint.
 func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
 		// Attempt counts the failures, and At is the due time. A woken run was held, and is due already.

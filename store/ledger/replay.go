@@ -12,20 +12,20 @@ import (
 // A replay ends the leases in its range, so that a handler that began before it cannot finish the event. And it never
 // reopens an event beyond the cursor, which would then come twice. replay_test.go checks both.
 
-// ErrTooManyRuns is returned by ReopenEach if the ranges lie too far apart.
+// ErrTooManyRuns is returned by ReopenEach if the ranges would fragment the ledger into too many runs.
 var ErrTooManyRuns = errors.New("ledger: too many runs")
 
-// Reopen makes the sequences from..to available at once, with no attempt spent, from any state. Leases among them end.
-// It does not change sequences that were never offered.
+// Reopen makes the events from..to available immediately, whatever their state, resetting their attempts and
+// revoking any leases. Events that were never offered are unaffected.
 func (l *Ledger) Reopen(from, to int64) {
 	e := l.runs.newEditor()
 	l.reopenRange(&e, Range{from, to})
 	e.close()
 }
 
-// ReopenEach is Reopen for several ranges, which must be ascending and must not overlap. If the ledger then had more runs than
-// before and more than maxRuns, ReopenEach returns [ErrTooManyRuns] and changes nothing. If maxRuns is below 1, there is no such
-// limit.
+// ReopenEach is like Reopen for several ranges, which must be ascending and must not overlap. If the ledger would
+// end up with more runs than before and more than maxRuns, ReopenEach returns [ErrTooManyRuns] and changes nothing.
+// If maxRuns is below 1, there is no such limit.
 func (l *Ledger) ReopenEach(ranges []Range, maxRuns int) error {
 	reopened := l.runs.clone() // only the result tells how many runs there will be, so try it on a copy
 	e := reopened.newEditor()

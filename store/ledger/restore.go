@@ -17,8 +17,8 @@ import (
 // Records are stored, so Restore trusts none, and applying one twice must give the same ledger.
 // TestRestoreRepeatsAClaim compares the result with that of the claim itself.
 
-// Record describes the changes of a [Claim], for a store that keeps a log of changes since it last wrote the ledger. It does not have the events
-// that the claim has made dead letters.
+// Record describes the changes of a [Claim], for a store that keeps a log of changes since it last wrote the
+// ledger. It does not include the events that the claim dead-lettered.
 type Record struct {
 	Claim    uint64
 	Consumer string
@@ -31,9 +31,9 @@ type Record struct {
 	Behind []Range
 }
 
-// Restore applies a claim again. The events of the spans become leased, even if they were finished. Restore returns
-// [ErrCorrupt] and changes nothing if no claim can have made the record. It also does so if the record begins beyond the
-// cursor, because the record of an earlier claim is then missing.
+// Restore reapplies a recorded claim. The events of the spans become leased, even if they were finished. Restore
+// returns [ErrCorrupt] and changes nothing if no claim could have produced the record. It also does so if the
+// record begins beyond the cursor, because the record of an earlier claim is then missing.
 func (l *Ledger) Restore(r Record) error {
 	if err := l.checkRecord(&r); err != nil {
 		return err

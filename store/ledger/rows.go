@@ -9,27 +9,30 @@ import "math"
 // Package waiting keeps the summary true: it changes rows and summary in one atomic write, which TestWaitingRowsAgreeWithAModel in
 // package delivery checks. The summary is a part of the stored encoding, so a new field needs a new version; see format.go.
 
-// Rows sums up the open events that wait in rows beside a ledger; see package waiting. It is zero if there are none.
+// Rows summarizes the open events that are stored in waiting rows outside the ledger; see package waiting. It is
+// zero if there are none.
 type Rows struct {
 	// Set is a random number that marks the rows as this ledger's. A seek replaces the ledger, and the new one has another number, so it
 	// forgets all old rows at once.
 	Set int64
-	// Stamp is a random number that changes with each change of the rows. What a process has read of them is valid
-	// while the stamp is the same.
+	// Stamp is a random number that changes whenever the rows do. Cached rows are valid as long as it stays the same.
 	Stamp int64
-	// Count is the number of events. Failed of them have had a failed attempt, and PutOff others were released with a delay. The others wait
-	// behind an earlier event of their key, or until the round-robin over the keys reaches them.
+	// Count is the total number of events, Failed counts those with a failed attempt, and PutOff counts those that
+	// were only released with a delay. The rest are waiting behind an earlier event with their key, or for their
+	// key's round-robin turn.
 	Count, Failed, PutOff int64
 	// Floor is the lowest sequence in any row.
 	Floor int64
-	// Due is a time before which no row can be leased, or a position in the queue of keys, which is always due. A
-	// position is at most 1<<48: the time at which the key has joined the queue, divided by 16. waiting/position.go makes
-	// it, and storekit/group.go, count_ledger.sql of pgstore and the view rheo_lag of mysqlstore decode it.
+	// waiting/position.go encodes a position. storekit/group.go, pgstore's count_ledger.sql and mysqlstore's
+	// rheo_lag view decode it.
+
+	// Due is either a time before which no row can be leased, or a position in the queue of keys, which is always
+	// due. A position is the time at which the key joined the queue divided by 16, and is at most 1<<48.
 	Due int64
 	// InOrder says that the rows of a key are sorted by sequence, and not by due time.
 	InOrder bool
-	// After a change of the group's ordering, the rows are sorted again page by page. Unranked is the sequence at which that goes on,
-	// or 0 if it is done.
+	// Unranked is the sequence number at which re-sorting resumes, or 0 if it is complete. Rows are re-sorted a
+	// page at a time after the group's ordering changes.
 	Unranked int64
 }
 

@@ -33,12 +33,12 @@ type Outcome uint8
 const (
 	// Ack ends the delivery: the event was handled.
 	Ack Outcome = iota + 1
-	// Nack makes the event available again from NotBefore on. On the last attempt, it rejects the event. Nack clears the
-	// strikes, because the process has survived.
+	// Nack makes the event available again at NotBefore. On the last attempt, it rejects the event. Nack clears the
+	// strikes, because the process survived.
 	Nack
 	// Reject ends the delivery: the event is a dead letter.
 	Reject
-	// Release makes the event available again from NotBefore on, as if it had not been fetched.
+	// Release makes the event available again at NotBefore, as if it had not been fetched.
 	Release
 )
 
@@ -73,11 +73,13 @@ type Settlement struct {
 
 // Settled is the result of a batch of settlements.
 type Settled struct {
-	Held []bool // by the index in the batch: whether the item still held its lease and has settled it; unrelated to held events
+	Held []bool // for each item in the batch, whether it still held its lease and was settled; unrelated to circuit breaker holds
 	Dead []Dead // ascending; neighbours with the same attempts and reason are one entry
-	// Early has the indexes of the items that have changed nothing because their event After is not finished. Their leases stay.
+	// Early lists the indexes of the items that had no effect because their After event is unfinished. Their leases
+	// remain valid.
 	Early []int
-	// GivenUp has the indexes of the acknowledgements that have changed nothing because their event was given up. Their leases stay.
+	// GivenUp lists the indexes of the acknowledgements that had no effect because their event was given up. Their
+	// leases remain valid.
 	GivenUp []int
 }
 

@@ -13,8 +13,9 @@ import "time"
 // Strikes are stored, and Redis and PostgreSQL have the same numbers in Lua and SQL, so change them there, too.
 // TestEventThatEndsItsProcess follows one event through the table.
 
-// Strikes find poison messages: an event gets them when its lease expires. An event with MaxStrikes becomes a dead letter.
-// A suspect gets more at a time, because it was handled alone, and hardly anything else can have caused the crash.
+// Strikes detect poison messages. An event gets a strike when its lease expires, and becomes a dead letter at
+// MaxStrikes. A suspect gets several strikes at a time, because it was handled alone and is almost certainly the
+// cause of the crash.
 const (
 	MaxStrikes      = 10
 	suspectStrikes  = 2
@@ -26,8 +27,8 @@ const (
 // an event that an operator has given up (give_up.go).
 const highestStrikes = 15
 
-// SuspectDelay is the time for which a fetch that has found suspects hides them from others, in microseconds. Its process has this
-// time to fetch them with [Claim.Alone].
+// SuspectDelay is how long, in microseconds, suspects are hidden from other processes after a fetch finds them.
+// This gives the fetching process time to lease them with [Claim.Alone].
 const SuspectDelay = int64(30 * time.Second / time.Microsecond)
 
 func (r *Run) isSuspect() bool { return r.Strikes >= suspectStrikes }

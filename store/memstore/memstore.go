@@ -1,9 +1,18 @@
-// Package memstore lets you test code that uses Rheo without starting a database or cleaning up after it. It keeps events in
-// memory, so each new store is empty, and everything is lost when the process ends:
+// Package memstore stores events in memory, so that you can test code that uses Rheo without starting a database or
+// cleaning up afterwards. Each new store is empty, and everything is lost when the process exits.
+//
+// # Set-up
+//
+// There is nothing to install or close:
 //
 //	client := rheo.New(memstore.New(nil), nil)
 //	orders, err := client.EnsureStream(ctx, "orders", nil)
 //
+// Package [github.com/rheo-go/rheo/rheotest] does this for you, and adds helpers for testing handlers. The memory
+// store does not support transactions, so test transactional code with pgstoretest, mysqlstoretest or
+// sqlitestoretest.
+package memstore
+
 // # Changing the source
 //
 // Each file implements one subject of [rheo.Store] or of its optional interfaces. Users test against this store, so it
@@ -12,7 +21,6 @@
 // The progress of a group in a partition is a ledger: its cursor and its open (unfinished) events. Package delivery
 // changes it, and has the rules of fetching and settling. Each partition and each progress has a lock, and a call takes
 // several of a kind by ascending partition. The stream's trimMu comes before them.
-package memstore
 
 import (
 	"cmp"
@@ -29,7 +37,8 @@ import (
 
 // Options configures a [Store].
 type Options struct {
-	// Clock is for the conformance suite. Your own tests can use testing/synctest. Default: the clock of the machine.
+	// Clock replaces the clock in the conformance suite. In your own tests, use testing/synctest instead. Default:
+	// the system clock.
 	Clock storekit.Clock
 }
 

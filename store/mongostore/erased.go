@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// ReadErased implements [rheo.ErasedReader]. An erased event stays in the log without a payload, and ordinary reads
-// leave it out. Copies and exports need it, so that their target also refuses its ID.
+// ReadErased implements [rheo.ErasedReader]. Erased events remain in the log without a payload, hidden from
+// ordinary reads. Copies and exports include them so that their IDs cannot be appended to the target either.
 func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []rheo.Event, err error) {
 	m := s.mongo
 	if ctx, err = m.begin(ctx); err != nil {

@@ -12,14 +12,17 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// HandleSessionTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
-// database happens exactly once, although an event can be delivered twice. Like [rheo.HandleJSON], it decodes the payload first. The ctx
-// of handle has the session: pass it to the calls of the driver. The transaction runs on the primary and commits on a majority of the
-// servers, even if your client has other options.
+// HandleSessionTx returns a handler that runs handle in a transaction and acknowledges the event in the same
+// transaction, so that its writes take effect exactly once even if the event is redelivered. Like
+// [rheo.HandleJSON], it decodes the payload first.
 //
-// To publish events that depend on the same commit, pass SessionTx(mongo.SessionFromContext(ctx)) to [rheo.Stream.AppendTx]. If handle
-// returns an error, or if another consumer has got the event meanwhile, everything rolls back. If transactions collide, the driver
-// calls handle again. A single MongoDB server has no transactions; then the handler fails with [rheo.ErrUnsupported].
+// The context passed to handle carries the session, so use it for all driver calls. To publish events in the same
+// commit, pass SessionTx(mongo.SessionFromContext(ctx)) to [rheo.Stream.AppendTx]. The transaction runs on the
+// primary with majority write concern, regardless of your client's options.
+//
+// Everything rolls back if handle returns an error or another consumer has taken over the event. After a write
+// conflict, the driver calls handle again. On a standalone server, which does not support transactions, the handler
+// fails with [rheo.ErrUnsupported].
 func HandleSessionTx[T any](client *mongo.Client, handle func(ctx context.Context, d *rheo.Delivery, payload T) error) rheo.Handler {
 	durable := options.Transaction().SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(onMajorityDisks())
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {

@@ -1,24 +1,38 @@
-// Package mongostore keeps events in your MongoDB database, beside your own collections. It needs MongoDB 5.0 or later: a single
-// server, a replica set or a sharded cluster.
+// Package mongostore stores events in your MongoDB database, alongside your own collections. It requires MongoDB
+// 5.0 or later, and works with a standalone server, a replica set or a sharded cluster.
 //
-//	client, err := mongo.Connect(options.Client().ApplyURI("mongodb://localhost"))
+// # Set-up
+//
+// Add the module to your project:
+//
+//	go get github.com/rheo-go/rheo/store/mongostore
+//
+// Then create a store from your database, using go.mongodb.org/mongo-driver/v2, and let it create its indexes:
+//
+//	mongoClient, err := mongo.Connect(options.Client().ApplyURI("mongodb://localhost"))
 //	...
-//	store := mongostore.New(client.Database("shop"), nil)
+//	store := mongostore.New(mongoClient.Database("shop"), nil)
+//	defer store.Close()
 //	err = store.EnsureSchema(ctx)
 //	...
-//	events := rheo.New(store, nil)
+//	client := rheo.New(store, nil)
+//
+// To create the indexes with your own migration tool, see [Indexes].
 //
 // # Transactions
 //
-// On a replica set or a sharded cluster you can append and acknowledge events in your own transaction:
+// On a replica set or sharded cluster, [SessionTx] lets you publish an event in the same transaction as your own
+// data, and [HandleSessionTx] commits a handler's writes together with its acknowledgement:
 //
 //	err = orders.AppendTx(ctx, mongostore.SessionTx(session), placed)
 //
-// Rheo itself needs no transactions. It relies on two things: MongoDB changes one document at a time, and a unique index refuses
-// a second document in the same place.
+//	handler := rheo.Route(Placed.HandleWith(mongostore.HandleSessionTx(mongoClient, bill)))
 //
-// The guide docs/guides/mongo.md explains the collections, sharding, and what to watch.
+// Rheo itself does not need transactions, because it relies only on atomic single-document writes and unique indexes.
 //
+// For more on the collections, sharding and what to monitor, see docs/guides/mongo.md in the repository.
+package mongostore
+
 // # Terms in the source
 //
 //   - A commit is a document of the log, with consecutive events of one partition.
@@ -50,7 +64,6 @@
 //   - Processes of the last release use the same documents, so the names and meanings of fields must stay.
 //
 // TestConformance checks the promises, TestCutOff interrupted calls, and TestPairs concurrent ones.
-package mongostore
 
 import (
 	"cmp"
@@ -74,20 +87,23 @@ import (
 
 // Options configures a [Store].
 type Options struct {
-	// Prefix begins the name of every collection. It has up to 64 letters, digits, '_', '-' and '.'. Default: "rheo_".
+	// Prefix is prepended to every collection name. It may contain up to 64 letters, digits, underscores, hyphens
+	// and dots. Default: "rheo_".
 	Prefix string
-	// WithoutChangeStream finds the events of other processes by polling instead of a change stream. Set it if your MongoDB user may
-	// not read one. A single server has no change streams, so there it makes no difference.
+	// WithoutChangeStream polls for events from other processes instead of using a change stream. Set it if your
+	// MongoDB user is not allowed to open one. It has no effect on a standalone server, which has no change
+	// streams.
 	WithoutChangeStream bool
-	// PollInterval is the time after which consumers look for new events even if there was no notification. Default: 1s, or 3s while
-	// a change stream is open.
+	// PollInterval is how often consumers poll for new events when no notification wakes them. Default: 1s, or 3s
+	// while a change stream is open.
 	PollInterval time.Duration
-	// PayloadIndex makes queries by payload and metadata faster, and appends slower. EnsureSchema creates the index. After that all
-	// processes use it when they start, with or without this option.
+	// PayloadIndex indexes payloads and metadata, which speeds up queries on them but slows down appends. Once
+	// EnsureSchema has created the index, every process that starts afterwards uses it, with or without this
+	// option.
 	PayloadIndex bool
-	// Logger receives a warning for each setting of a collection that can break a promise. Default: [slog.Default].
+	// Logger receives warnings about collection settings that can break Rheo's guarantees. Default: [slog.Default].
 	Logger *slog.Logger
-	// Clock is for the conformance suite. Default: the clock of the MongoDB server.
+	// Clock replaces the clock in the conformance suite. Default: the MongoDB server's clock.
 	Clock storekit.Clock
 }
 
@@ -145,8 +161,8 @@ type backend interface {
 
 // New returns a store that uses your database. It does not connect, and it never disconnects your client.
 //
-// The store chooses the read and write concern, the read preference and the BSON options itself. The timeouts, the pool and the
-// monitors of your client apply.
+// The store sets its own read concern, write concern, read preference and BSON options, but uses your client's
+// timeouts, pool and monitors.
 func New(database *mongo.Database, options *Options) *Store {
 	m := new(mongoStore)
 	m.Engine = delivery.New(m.findDelivery)
@@ -164,14 +180,15 @@ func New(database *mongo.Database, options *Options) *Store {
 	return &Store{backend: m, mongo: m}
 }
 
-// EnsureSchema creates the indexes that are missing. Call it when your program starts, or create the [Indexes] yourself. Many
-// processes may call it at the same time.
+// EnsureSchema creates any missing indexes. Call it at startup, or create the [Indexes] yourself. It is safe for
+// many processes to call it at once.
 func (s *Store) EnsureSchema(ctx context.Context) error { return s.mongo.ensureSchema(ctx) }
 
-// Ping checks that the database answers and has the schema.
+// Ping checks that the database is reachable and the schema is installed.
 func (s *Store) Ping(ctx context.Context) error { return s.mongo.ping(ctx) }
 
-// Close ends the change stream that listens for new events. Call it when all consumers have stopped. Your client stays connected.
+// Close closes the change stream that watches for new events. Call it after all consumers have stopped. It does not
+// disconnect your client.
 func (s *Store) Close() error {
 	s.mongo.life.Close()
 	return nil

@@ -15,8 +15,9 @@ import (
 // Somebody may have created one of the store's collections with options that break a promise without any error. A TTL
 // index, for example, deletes events that a group still needs. This file finds such options, and says what to do.
 
-// Advise returns a sentence for each setting of the store's collections that can break a promise, with the remedy. A new installation is
-// refused with them. Concerns and the read preference do not matter, because the store chooses its own.
+// Advise returns a message, including the remedy, for each setting on the store's collections that can break Rheo's
+// guarantees. A new installation refuses to run with these settings. Your read concern, write concern and read
+// preference do not matter, because the store sets its own.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	ctx, err := s.mongo.begin(ctx)
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// SessionTx makes the transaction that runs in your session usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The session must
-// belong to the client of the store's database. A single MongoDB server has no transactions, so there both return
-// [rheo.ErrUnsupported].
+// SessionTx adapts your session's current transaction for use with [rheo.Stream.AppendTx] and [rheo.AckTx]. The
+// session must come from the same client as the store's database. On a standalone server, which does not support
+// transactions, both calls return [rheo.ErrUnsupported].
 //
-// From AppendTx to the commit, your transaction blocks other appends to the same partition. So keep the transaction short, and make that
-// call one of its last steps. AckTx conflicts only with a transaction that acknowledges the same event. If two transactions collide, one of
-// them must be repeated: [mongo.Session.WithTransaction] does that.
+// AppendTx blocks other appends to the same partition until you commit, so keep the transaction short and call
+// AppendTx near its end. AckTx conflicts only with another transaction that acknowledges the same event. After a
+// write conflict, one of the transactions must be retried, which [mongo.Session.WithTransaction] does for you.
 func SessionTx(session *mongo.Session) rheo.Tx { return sessionTx{session} }
 
 type sessionTx struct{ session *mongo.Session }

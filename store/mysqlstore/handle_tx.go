@@ -9,15 +9,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// HandleSQLTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
-// database happens exactly once, although an event can be delivered twice. Like [rheo.HandleJSON], it decodes the payload first.
+// HandleSQLTx returns a handler that runs handle in a transaction and acknowledges the event in the same
+// transaction, so that its writes take effect exactly once even if the event is redelivered. Like
+// [rheo.HandleJSON], it decodes the payload first.
 //
 //	consumer := rheo.NewConsumer(billing, mysqlstore.HandleSQLTx(db, writeInvoice), nil)
 //
-// To publish events that depend on the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. If handle returns an error, or if another
-// consumer has got the event meanwhile, everything rolls back. The error means the same as that of any [rheo.Handler].
+// To publish events in the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. Everything rolls back if handle
+// returns an error or another consumer has taken over the event. The error is treated like that of any
+// [rheo.Handler].
 //
-// All handlers on a pool together leave one of its connections free, and the log says if they wait for connections.
+// Handlers that share a pool always leave one of its connections free, and Rheo logs a message if they have to wait
+// for connections.
 //
 // Do not commit or roll back in handle.
 //

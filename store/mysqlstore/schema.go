@@ -20,11 +20,13 @@ import (
 // be cut off in the middle. Therefore each of its statements can run twice, and only the last one records it as
 // applied. A lease in a table lets one process at a time do this.
 
-// Migrations returns the name and the SQL of each migration, in order, for your own migration tool. A migration has several statements,
-// and each of them can run again after an interruption. The last one records that the migration was applied.
-// Let your tool run them with a short lock_wait_timeout. A statement that waits for a lock stops all who come after it.
+// Migrations yields the name and SQL of each migration in order, for use with your own migration tool. A migration
+// consists of several statements, each of which is safe to rerun after an interruption; the last one records that
+// the migration was applied. Run them with a short lock_wait_timeout, because a statement that is waiting for a
+// lock blocks every query queued behind it.
 //
-// If Options.Prefix is not valid, there are no migrations, and every call of a store with these options says why.
+// If [Options].Prefix is invalid, Migrations yields nothing, and a store with the same options returns the reason
+// from every call.
 func Migrations(options *Options) iter.Seq2[string, string] {
 	prefix := options.withDefaults().Prefix
 	if checkPrefix(prefix) != nil {
@@ -43,12 +45,12 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 	}
 }
 
-// EnsureSchema creates the tables, or brings them up to date. Call it when your program starts, or run the statements of
-// [Migrations] yourself. Many processes may call it at the same time.
-// One works, and the others wait. If one of them is killed meanwhile, the others wait for up to 30 seconds.
+// EnsureSchema creates the tables or brings them up to date. Call it at startup, or apply the [Migrations]
+// yourself. It is safe for many processes to call it at once. One migrates while the others wait, and if it is
+// killed, another takes over within 30 seconds.
 //
-// If a long transaction uses a table or view that must change, EnsureSchema logs that and tries again later, while all other transactions
-// go on. At last it repairs or logs what [Store.Inspect] finds.
+// If a long transaction is using a table or view that has to change, EnsureSchema logs a message and retries later,
+// without blocking other transactions. Finally, it repairs or logs any defects that [Store.Inspect] finds.
 func (s *Store) EnsureSchema(ctx context.Context) error {
 	m := s.mysql
 	if err := m.settings.Run(ctx); err != nil {
@@ -175,7 +177,7 @@ func (m *mysqlStore) takeSchemaLease(ctx context.Context, holder int64) error {
 	return err
 }
 
-// Ping checks that the database answers and has the schema.
+// Ping checks that the database is reachable and the schema is installed.
 func (s *Store) Ping(ctx context.Context) error {
 	missing, err := s.mysql.findMissingMigrations(ctx)
 	if len(missing) > 0 {

@@ -13,9 +13,9 @@ import (
 // MySQL cannot rename a database, so people move its tables with RENAME TABLE, or load a dump into another one. Views cannot move that way,
 // and their text names the database. So a view can be missing, or show the events of another store.
 
-// Inspect returns what differs in the database from the schema that Rheo has created, each with its remedy, and
-// whether [Store.Switch] is due. It changes nothing.
-// [Store.EnsureSchema] repairs what it safely can, and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
+// Inspect compares the database with the schema that Rheo created, and returns each difference along with its
+// remedy. It also reports whether you should run [Store.Switch]. Inspect is read-only; [Store.EnsureSchema] repairs
+// what it safely can and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
 func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	if err := s.Ping(ctx); err != nil {
 		return nil, err

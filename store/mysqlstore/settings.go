@@ -51,8 +51,8 @@ func listOverrides(settings map[string]string) (assignments []string) {
 	return assignments
 }
 
-// Advise returns a sentence with the remedy for each setting of the server with which some calls fail. A store without streams
-// refuses these settings, and any other logs them when your program starts.
+// Advise returns a message, including the remedy, for each server setting that can make Rheo's calls fail. A new
+// store, which has no streams yet, refuses to run with these settings; an existing one logs them at startup.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	found, err := s.mysql.findBadSettings(ctx)
 	found = slices.DeleteFunc(found, func(s storekit.BadSetting) bool { return s.IsTolerated }) // Inspect reports these

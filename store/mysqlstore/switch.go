@@ -22,14 +22,14 @@ import (
 // of a group write. A new database is created with the guard. An older one gets it with its first switch, so that no
 // migration needs the privilege ALTER, or waits for a backup.
 
-// Layout says where your transactions acknowledge the events of a group.
+// Layout determines where your transactions record their acknowledgements for a group.
 type Layout string
 
 const (
-	// Rows lets each transaction acknowledge in a row of its own, so that transactions do not wait for each other.
+	// Rows records each acknowledgement in its own row, so that transactions do not block each other.
 	Rows Layout = "rows"
-	// Ledgers lets a transaction lock the group's progress in a partition, as earlier releases do. Only such a group can
-	// be consumed by them.
+	// Ledgers makes each transaction lock the group's progress for a whole partition. Older releases of Rheo can
+	// consume only groups in this layout.
 	Ledgers Layout = "ledgers"
 )
 
@@ -47,14 +47,17 @@ func nameGuard(prefix string) string {
 	return fmt.Sprintf("`upgrade this program, or run: rheo switch ledgers (%08x)`", crc32.ChecksumIEEE([]byte(prefix)))
 }
 
-// Switch changes the layout of groups, and returns those that it has changed. If you name no groups, it switches all,
-// and later groups begin with the same layout. They also begin in rows once the last group with ledgers is switched.
+// Switch converts groups to the given layout, and returns those that it changed. If you name no groups, it converts
+// them all and makes that layout the default for new groups. Rows also becomes the default once the last group has
+// been converted to it.
 //
-// A new database uses [Rows]. In an older one, switch a group when no process of an earlier release consumes it. The
-// first switch there needs the privileges of a migration, and ALTER. Switch back to [Ledgers] before you roll back.
+// A new database uses [Rows]. In an older one, switch a group once it is no longer consumed by a release that
+// supports only [Ledgers], and switch it back before you roll back to such a release. The first switch in an older
+// database needs the same privileges as a migration, plus ALTER.
 //
-// Consumers of this release need no restart, and keep their leases. Each group is switched in one transaction, which
-// waits for those of yours that have called AckTx. If Switch fails, repeat it; it continues with the groups that are left.
+// Current consumers need no restart, and keep their leases. Each group is switched in one transaction, which waits
+// for any of your transactions that have called AckTx. If Switch fails, call it again to continue with the
+// remaining groups.
 func (s *Store) Switch(ctx context.Context, to Layout, groups ...store.GroupName) (switched []store.GroupName, err error) {
 	m := s.mysql
 	if to != Rows && to != Ledgers {

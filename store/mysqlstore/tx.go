@@ -16,27 +16,27 @@ import (
 // rheo_pending, so it locks no partition; tx_sequence.go moves them into the log after the commit. tx_ack.go has the
 // acknowledgements.
 
-// SQLTx makes your transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The transaction must be on the database of the store.
+// SQLTx adapts a transaction on the store's database for use with [rheo.Stream.AppendTx] and [rheo.AckTx]. If you
+// have a [rheo.Transactor], prefer its Tx method, which does the same on every SQL store.
 //
 //	mysqlstore.SQLTx(tx)                    // *sql.Tx, sqlx, sqlc
 //	mysqlstore.SQLTx(tx.Statement.ConnPool) // GORM
 //	mysqlstore.SQLTx(tx.Tx)                 // bun
 //
-// Events that you append get their sequences after the commit. So others do not wait for your transaction, unless it is SERIALIZABLE. If two
-// open transactions append events with the same ID, only one event is stored. If the other event has another key, type or payload, Rheo
-// logs a warning. Like an INSERT of your own, AppendTx changes what the SQL function LAST_INSERT_ID returns.
+// Appended events are assigned sequence numbers after the commit, so your transaction does not block others unless
+// it is SERIALIZABLE. If concurrent transactions append the same ID, only one event is stored, and Rheo logs a
+// warning if the dropped event had a different key, type or payload. Like any INSERT, AppendTx changes the result
+// of LAST_INSERT_ID().
 //
-// Call AckTx last. From then to the commit, a replay, seek or erasure of its events waits. In the layout [Ledgers], all
-// consumers of the same group and partition wait.
+// Call AckTx last, because it blocks any replay, seek or erasure of its events until you commit. In the [Ledgers]
+// layout, it blocks all of the group's consumers on that partition.
 //
-// If a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused], roll back. After a deadlock MySQL has ended your transaction, and would
-// commit each later statement by itself. On MariaDB, AckTx notices this and fails.
-//
-// If you have a [rheo.Transactor], prefer its method Tx, which does the same on every SQL store.
+// Roll back if a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused]. After a deadlock, MySQL has already
+// aborted your transaction and would autocommit every later statement. On MariaDB, AckTx detects this and fails.
 func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx: tx} }
 
-// SQLExecutor runs statements in your transaction. It must also have the method Commit, so that a database is not mistaken for a
-// transaction.
+// SQLExecutor runs statements in your transaction. The value must also have a Commit method, so that you cannot
+// pass a connection pool by mistake.
 type SQLExecutor interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)

@@ -20,15 +20,18 @@ import (
 // These handlers begin a transaction, run your function in it, and acknowledge the event in it. With pgx they also save
 // a round trip, by sending the acknowledgement together with COMMIT. The commit fails if another consumer has got the event.
 
-// HandleSQLTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
-// database happens exactly once, although an event can be delivered twice. Like [rheo.HandleJSON], it decodes the payload first.
+// HandleSQLTx returns a handler that runs handle in a transaction and acknowledges the event in the same
+// transaction, so that its writes take effect exactly once even if the event is redelivered. Like
+// [rheo.HandleJSON], it decodes the payload first.
 //
 //	consumer := rheo.NewConsumer(billing, pgstore.HandleSQLTx(db, writeInvoice), nil)
 //
-// To publish events that depend on the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. If handle returns an error, or if another
-// consumer has got the event meanwhile, everything rolls back. The error means the same as that of any [rheo.Handler].
+// To publish events in the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. Everything rolls back if handle
+// returns an error or another consumer has taken over the event. The error is treated like that of any
+// [rheo.Handler].
 //
-// All handlers on a pool together leave one of its connections free, and the log says if they wait for connections.
+// Handlers that share a pool always leave one of its connections free, and Rheo logs a message if they have to wait
+// for connections.
 //
 // Do not commit or roll back in handle.
 //
@@ -37,9 +40,10 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 	return storekit.HandleSQLTx(db, func(tx *sql.Tx) rheo.Tx { return SQLTx(tx) }, handle)
 }
 
-// HandlePgxTx is like [HandleSQLTx], for a transaction of pgx.
+// HandlePgxTx is like [HandleSQLTx], but uses a pgx transaction.
 //
-// Prefer [rheo.InTx] with [NewTransactor], which does the same and lets the compiler check the payload of a [rheo.Type].
+// Prefer [rheo.InTx] with [NewTransactor], which does the same and lets the compiler check the payload of a
+// [rheo.Type].
 func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(rheo.InTx(NewTransactor(pool), handle))
 }

@@ -24,12 +24,13 @@ import (
 // records which of them were applied. EnsureSchema applies the missing ones (schema_change.go),
 // repairs what has been damaged since (schema_inspect.go), and builds the optional index (schema_index.go).
 
-// Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Each migration also records
-// that it was applied, so that [Store.EnsureSchema] does not apply it again. If Options.Prefix is not valid, there are none, and
-// every call of a store with these options says why.
+// Migrations yields the name and SQL of each migration in order, for use with your own migration tool. Each
+// migration records that it was applied, so [Store.EnsureSchema] will not repeat it. If [Options].Prefix is
+// invalid, Migrations yields nothing, and a store with the same options returns the reason from every call.
 //
-// Let your tool run each in a transaction of its own, with a lock_timeout below a second. If consumers are working, also
-// split a migration at each line "-- Commit here.", and give each part a transaction. If one fails, run all parts again.
+// Run each migration in its own transaction, with a lock_timeout of less than a second. If consumers are running,
+// also split the migration at each "-- Commit here." line, and run each part in its own transaction. If a part
+// fails, run all the parts again.
 func Migrations(options *Options) iter.Seq2[string, string] {
 	var o Options
 	if options != nil {
@@ -114,11 +115,11 @@ func (n names) createMigrationsTable() string {
 		"    version    integer PRIMARY KEY,\n    applied_at timestamptz NOT NULL DEFAULT now()\n);\n")
 }
 
-// EnsureSchema creates the tables, or brings them up to date. Call it when your program starts, or run the statements of
-// [Migrations] yourself. Many processes may call it at the same time.
+// EnsureSchema creates the tables or brings them up to date. Call it at startup, or apply the [Migrations]
+// yourself. It is safe for many processes to call it at once.
 //
-// If a dump or another long transaction uses a table that must change, EnsureSchema logs that and waits, while all other transactions
-// go on. At last it repairs or logs what [Store.Inspect] finds.
+// If a dump or another long transaction is using a table that has to change, EnsureSchema logs a message and waits,
+// without blocking other transactions. Finally, it repairs or logs any defects that [Store.Inspect] finds.
 func (s *Store) EnsureSchema(ctx context.Context) error { return s.store.ensureSchema(ctx) }
 
 func (p *pgStore) ensureSchema(ctx context.Context) error {

@@ -18,9 +18,9 @@ import (
 // other servers. For example, after ALTER SCHEMA RENAME the functions still name the old schema. So the store reads the catalog, repairs what
 // only puts back its own work, and names the rest.
 
-// Inspect returns what differs in the database from the schema that Rheo has created, each with its remedy, and whether [Store.Switch] is due.
-// It changes nothing.
-// [Store.EnsureSchema] repairs what it safely can, and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
+// Inspect compares the database with the schema that Rheo created, and returns each difference along with its
+// remedy. It also reports whether you should run [Store.Switch]. Inspect is read-only; [Store.EnsureSchema] repairs
+// what it safely can and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
 func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	if err := s.store.checkMigrations(ctx); err != nil {
 		return nil, err

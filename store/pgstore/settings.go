@@ -16,8 +16,8 @@ import (
 // replica no trigger runs, so nothing checks a lease at your commit. This file finds such settings, and
 // storekit.SettingsCheck refuses them or warns.
 
-// Advise returns a sentence with the remedy for each setting of the database that can break a promise of Rheo. A store without
-// streams refuses these settings, and any other logs them when your program starts.
+// Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. A new
+// store, which has no streams yet, refuses to run with these settings; an existing one logs them at startup.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	found, err := s.store.findBadSettings(ctx)
 	return storekit.Texts(found), err

@@ -17,27 +17,32 @@ import (
 // For each group, it begins a pause (switch_pause.go), ends the leases (switch_leases.go), and converts the progress
 // (ledger_convert.go).
 
-// Layout says how a group keeps its progress in PostgreSQL.
+// Layout is the format in which a group stores its progress in PostgreSQL.
 type Layout string
 
 const (
-	// Rows keeps a row for each open event, and lets the server lease them. Processes then do not wait for each other across the network.
+	// Rows stores one row per pending event and lets the server lease them, so that processes never wait on each
+	// other's round trips.
 	Rows Layout = "rows"
-	// Ledgers keeps one encoded value for each partition, as earlier releases do. Only such a group can be consumed by them.
+	// Ledgers stores one encoded value per partition. Older releases of Rheo can consume only groups in this layout.
 	Ledgers Layout = "ledgers"
 )
 
-// Switch changes how groups keep their progress, and returns those that it has changed. If you name no groups, it switches all, and later
-// groups begin with the same layout. They also begin in rows once the last group with ledgers is switched.
+// Switch converts groups to the given layout, and returns those that it changed. If you name no groups, it converts
+// them all and makes that layout the default for new groups. Rows also becomes the default once the last group has
+// been converted to it.
 //
-// Switch a group to [Rows] when no process of an earlier release consumes it. Switch it back to [Ledgers] before you roll back. Consumers of
-// this release need no restart. Their leases end, so the events in flight come again, without costing an attempt.
+// Switch a group to [Rows] once it is no longer consumed by a release that supports only [Ledgers], and switch it
+// back before you roll back to such a release. Current consumers need no restart. They lose their leases, so events
+// in flight are redelivered without using up an attempt.
 //
-// Each group pauses while its progress is copied: for a moment, or longer if very many events wait. If the group has an
-// ordering or limits its handlers, these get up to 5 seconds to finish. If one needs longer, the pause lasts until its
-// lease would have expired, also after Switch has returned.
+// Each group is paused while its progress is copied, which takes only a moment unless a great many events are
+// waiting. If the group has an ordering or a concurrency limit, running handlers get up to 5 seconds to finish. If
+// one takes longer, the group stays paused until that handler's lease would have expired, even after Switch
+// returns.
 //
-// If Switch fails, repeat it; it continues with the groups that are left. If its process is killed, the pause ends by itself.
+// If Switch fails, call it again to continue with the remaining groups. If the process is killed, the pause ends on
+// its own.
 func (s *Store) Switch(ctx context.Context, to Layout, groups ...store.GroupName) (switched []store.GroupName, err error) {
 	p := s.store
 	if to != Rows && to != Ledgers {

@@ -16,16 +16,17 @@ import (
 // behind a querier. Bind then returns a txStore, whose calls run on that querier: tx_append.go has its Append.
 // docs/design/transactions.md explains the whole.
 
-// PgxTx makes your pgx transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx].
+// PgxTx adapts a pgx transaction for use with [rheo.Stream.AppendTx] and [rheo.AckTx]. If you use [NewTransactor],
+// its Tx method does the same.
 //
-// Events that you append get their sequences after the commit. So your transaction can stay open as long as you like, and others
-// that append to the same stream do not wait for it. If two open transactions append events with the same ID, only one event is
-// stored, usually that of the first commit. If the other event has another key, type or payload, Rheo logs a warning.
+// Appended events are assigned sequence numbers after the commit, so your transaction can stay open as long as you
+// like without blocking other appends to the stream. If concurrent transactions append the same ID, only one event
+// is stored, usually the first to commit. Rheo logs a warning if the dropped event had a different key, type or
+// payload.
 //
-// AckTx locks nothing that others need, either. If another consumer gets the event before the commit, the commit fails. This holds at each
-// isolation level. At REPEATABLE READ or SERIALIZABLE, begin the transaction after you have got the event, or it cannot see the lease.
-//
-// If you use [NewTransactor], its method Tx does the same.
+// AckTx does not block others either. Instead, at every isolation level, your commit fails if another consumer has
+// taken over the event. At REPEATABLE READ or SERIALIZABLE, begin the transaction after you receive the event, or
+// it will not see the lease.
 func PgxTx(tx pgx.Tx) rheo.Tx {
 	var err error
 	if tx == nil {
@@ -34,21 +35,21 @@ func PgxTx(tx pgx.Tx) rheo.Tx {
 	return userTx{querier: pgxQuerier{tx}, err: err}
 }
 
-// SQLTx is like [PgxTx], for a transaction of database/sql or of a library that uses it:
+// SQLTx is like [PgxTx], but for database/sql and the libraries built on it:
 //
 //	pgstore.SQLTx(tx)                    // *sql.Tx, sqlx, sqlc
 //	pgstore.SQLTx(tx.Statement.ConnPool) // GORM
 //	pgstore.SQLTx(tx.Tx)                 // bun
 //
-// It works with the drivers of pgx and lib/pq. The store itself needs pgx: see [New] and [NewSQL].
+// It works with both the pgx and lib/pq drivers. The store itself needs pgx: see [New] and [NewSQL].
 //
-// If you have a [rheo.Transactor], prefer its method Tx, which does the same on every SQL store.
+// If you have a [rheo.Transactor], prefer its Tx method, which does the same on every SQL store.
 func SQLTx(tx SQLExecutor) rheo.Tx {
 	return userTx{querier: sqlQuerier{tx}, err: storekit.CheckSQLTx(tx)}
 }
 
-// SQLExecutor runs a statement in your transaction. It must also have the method Commit, so that a database is not mistaken for a
-// transaction.
+// SQLExecutor runs statements in your transaction. The value must also have a Commit method, so that you cannot
+// pass a connection pool by mistake.
 type SQLExecutor interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }

@@ -21,10 +21,10 @@ import (
 //
 // It only reads. Managed servers often refuse CONFIG GET, so a new check must work without it, or say that it could not look.
 
-// Advise looks at the settings of the server, or of each master of a cluster, and says which of them can lose events. Call it
-// when your program starts, and log what it returns. If all is well, it returns nothing.
+// Advise checks the settings of the server, or of every master in a cluster, and returns a message for each one
+// that could cause events to be lost. Call it at startup and log the messages, if there are any.
 //
-// It needs the permission for INFO. With the permission for CONFIG GET, it sees more.
+// It needs permission to run INFO, and can check more settings if it may also run CONFIG GET.
 func (s *Store) Advise(ctx context.Context) ([]string, error) { return s.own.askMasters(ctx, adviseOn) }
 
 // askMasters returns the sentences that ask finds for the server, or for each master of a cluster. They begin with the prefix.

@@ -11,8 +11,8 @@ import (
 // The settings record who has changed them last, so that `rheo group info` can say which process has lowered
 // MaxAttempts. The methods of a store have no parameter for that, so the author travels in the context.
 
-// Author says which process makes a call, and when. The client adds it to the context, and [rheo.ConfigChange] gets it from there. A store
-// needs it only if it sends the call to another process.
+// Author identifies which process made a call, and when. The client adds it to the context, from which it is copied
+// into [rheo.ConfigChange]. A store needs it only to forward calls to another process.
 type Author struct {
 	Process string
 	Time    time.Time
@@ -29,7 +29,8 @@ func FindAuthor(ctx context.Context) Author {
 	return Author{}
 }
 
-// WithAuthor returns a context that carries the author. If that is zero, or if ctx has one already, it returns ctx.
+// WithAuthor returns a context that carries the author. It returns ctx unchanged if author is zero or ctx already
+// has one.
 func WithAuthor(ctx context.Context, author Author) context.Context {
 	if author.Process == "" || FindAuthor(ctx).Process != "" {
 		return ctx

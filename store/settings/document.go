@@ -1,16 +1,19 @@
-// Package settings reads and changes the stored settings of streams and groups, for all stores. You need it only to write a store.
+// Package settings reads and updates the stored settings of streams and groups. You need it only to write a store.
 //
-// Two releases of Rheo run side by side in each deploy. If the older one decoded the settings into its structs and encoded them again, it
-// would erase the settings of the newer one. So a store keeps the settings as one JSON document, and leaves each change to this package:
+// During a rolling deploy, two releases of Rheo may run side by side. If the older one decoded the settings into
+// its structs and encoded them again, it would drop any fields that only the newer one knows. A store therefore
+// keeps the settings as one JSON document, and delegates every change to this package:
 //
 //	stored, err := settings.DecodeGroup(document)            // {"max_attempts":25,"future":5}
 //	changed, err := settings.EnsureGroup(ctx, wanted)(stored) // wanted has MaxAttempts 3
 //	changed.Document()                                        // {"max_attempts":3,"future":5,"last_change":{...}}
 //
-// The store writes the new document if it differs, under a lock or on the condition that the old one is still there. If another process was
-// faster, it begins again. So a new setting needs a field in package rheo and a rule in storekit, but no change in any store.
+// If the document has changed, write it under a lock or with a compare-and-swap, and start over after a conflict.
+// Because packages rheo and storekit define the settings and their rules, your store needs no changes when Rheo
+// adds one.
 //
-// Pass the context of the call, because it takes the change back to the client, which logs it. Then set RecordsChanges in your capabilities.
+// Always pass the call's context, which carries the change back to the client for logging, and set RecordsChanges
+// in your capabilities.
 package settings
 
 import (

@@ -16,11 +16,11 @@ import (
 // But an operator may have narrowed the filter on purpose, and a restart must not undo that. So a filter that a call
 // without a revision has set is pinned, until a higher revision sets a filter.
 
-// FilterOrigin says which kind of call has set the filter of a group.
+// FilterOrigin records what kind of call set a group's filter.
 type FilterOrigin struct {
 	// IsPinned is true if the call had no revision.
 	IsPinned bool `json:"pinned,omitempty"`
-	// WidenedAt is the time of the last change, if that has widened the filter at an equal revision.
+	// WidenedAt is the time of the last change, if that change widened the filter without increasing the revision.
 	WidenedAt time.Time `json:"widened_at,omitzero"`
 }
 

@@ -17,7 +17,8 @@ import (
 // to the next one. A store runs it under a lock, or again after it has lost a race, and needs to know none of the
 // fields.
 
-// Group is the document of a group, and the fields of it that this release knows. A store may keep the pause in another place.
+// Group is a group's settings document, together with the decoded fields that this release knows. A store may keep
+// the pause elsewhere.
 type Group struct {
 	rheo.GroupConfig
 	storekit.Pause
@@ -41,7 +42,7 @@ type groupDocument struct {
 	FilterAuthor filterAuthor `json:"filter_author,omitzero"`
 }
 
-// DecodeGroup reads the document of a group. Settings that an older release has not written get their defaults.
+// DecodeGroup parses a group's document. Settings missing from an older release's document get their defaults.
 func DecodeGroup(document string) (Group, error) {
 	var decoded groupDocument
 	err := json.Unmarshal(orEmptyObject(document), &decoded)
@@ -70,10 +71,11 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	return g.encode()
 }
 
-// GroupEdit returns the settings of a group after a call. If nothing changes, they have the same document.
+// GroupEdit computes a group's new settings from its stored ones. If nothing changes, the result has an identical
+// document.
 type GroupEdit func(stored Group) (Group, error)
 
-// EnsureGroup returns what EnsureGroup does to a group that exists.
+// EnsureGroup returns the edit that [rheo.Store.EnsureGroup] applies to an existing group.
 func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 	return func(g Group) (Group, error) {
 		if rewrite := changes.FindRewrite(ctx); rewrite != nil { // only tests set it, to act as another release
@@ -90,14 +92,14 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 	}
 }
 
-// SetOrdering returns what SetOrdering does.
+// SetOrdering returns the edit for [rheo.Reorderer.SetOrdering].
 func SetOrdering(ctx context.Context, ordering rheo.Ordering) GroupEdit {
 	return func(g Group) (Group, error) {
 		return g.withConfig(ctx, storekit.WithOrdering(g.GroupConfig, ordering), &rheo.GroupConfig{})
 	}
 }
 
-// PauseGroup returns what PauseGroup does.
+// PauseGroup returns the edit for [rheo.Store.PauseGroup].
 func PauseGroup(reason string, until time.Time) GroupEdit {
 	return func(g Group) (Group, error) {
 		pause := storekit.NewPause(reason, until)
@@ -141,7 +143,8 @@ func (g Group) encode() (Group, error) {
 // Document returns the JSON that the store keeps.
 func (g Group) Document() string { return g.document }
 
-// Describe adds the settings, the pause and the holds to the description of their group. That has its names, CreatedAt and Idle already, by the same clock as now.
+// Describe adds the settings, pause and holds to info. Its names, CreatedAt and Idle must already be set, using the
+// same clock as now.
 func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	const longestSilence = 2 * time.Minute // consumers report each minute
 	info.Config = g.GroupConfig

@@ -12,8 +12,8 @@ import (
 
 // The document of a group has its [store.History], so that a trace can tell a handled event from one that the group has only passed.
 
-// WithStart returns a context with which [NewGroup] records the sequences after which the group begins. The client adds them to its
-// context, so a store needs this only for a call that a client in another process has sent.
+// WithStart returns a context that makes [NewGroup] record the sequence numbers after which the group starts. The
+// client already does this, so a store needs it only for calls forwarded from another process.
 func WithStart(ctx context.Context, after []int64) context.Context {
 	return changes.WithStart(ctx, after)
 }
@@ -27,7 +27,7 @@ func newHistory(ctx context.Context) store.History {
 	return store.History{IsComplete: isKnown, Start: start}
 }
 
-// ChangeHistory returns what ChangeHistory of a [store.HistoryKeeper] does. It is no change of the settings.
+// ChangeHistory returns the edit for [store.HistoryKeeper.ChangeHistory]. It is not recorded as a configuration change.
 func ChangeHistory(change store.HistoryChange) GroupEdit {
 	return func(g Group) (Group, error) {
 		h := cloneHistory(g.History)

@@ -15,10 +15,10 @@ import (
 // maxNamedHolds is how many holds the document names. Beyond that, each process still gets one.
 const maxNamedHolds = 20
 
-// ProcessHolds is what one process holds back.
+// ProcessHolds lists one process's open circuit breakers.
 type ProcessHolds struct {
 	Consumer string `json:"consumer"`
-	// Until is the time of the store's clock from which the holds no longer count, in microseconds since 1970.
+	// Until is when the holds expire, in Unix microseconds on the store's clock.
 	Until int64        `json:"until"`
 	Holds []StoredHold `json:"holds"`
 	// More is the number of holds that the list leaves out.
@@ -34,8 +34,8 @@ type StoredHold struct {
 	Since  time.Time     `json:"since"`
 }
 
-// SaveHolds returns what SaveHolds of a [rheo.HoldKeeper] does. Now is the time of the store's clock. It is no change
-// of the settings. An empty consumer removes the holds of all processes.
+// SaveHolds returns the edit for [rheo.HoldKeeper.SaveHolds], given the store's current time. An empty consumer
+// removes the holds of all processes. It is not recorded as a configuration change.
 func SaveHolds(consumer string, holds []rheo.Hold, now time.Time, keepFor time.Duration) GroupEdit {
 	return func(g Group) (Group, error) {
 		kept := slices.DeleteFunc(slices.Clone(g.Holds), func(p ProcessHolds) bool {

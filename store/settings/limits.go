@@ -6,14 +6,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Announced has the fields of a group's document that tell consumers of throttles and of the pauses of keys. The waits themselves are in the
-// records of a [store.LimitKeeper], because there may be very many.
+// Announced contains the fields of a group's document that tell consumers that throttles or key pauses exist. The
+// limits themselves are in a [store.LimitKeeper]'s records, because there may be a great many.
 type Announced struct {
 	WaitsUntil int64 `json:"waits_until,omitempty"`
-	Pause      int64 `json:"key_pause,omitempty,string"` // a string, because some readers of JSON round large numbers
+	Pause      int64 `json:"key_pause,omitempty,string"` // encoded as a string, because some JSON parsers round large numbers
 }
 
-// AnnounceLimits returns what AnnounceLimits of a [store.LimitKeeper] does. It is no change of the settings.
+// AnnounceLimits returns the edit for [store.LimitKeeper.AnnounceLimits]. It is not recorded as a configuration change.
 func AnnounceLimits(a store.Announcement) GroupEdit {
 	return func(g Group) (Group, error) {
 		before := g.Announced
@@ -31,7 +31,7 @@ func AnnounceLimits(a store.Announcement) GroupEdit {
 	}
 }
 
-// Limits returns what the fetches of the group report.
+// Limits returns the value that the group's fetches report in [store.FetchReport].Limits.
 func (g Group) Limits() store.Limits {
 	return store.Limits{
 		Rate: store.Rate(g.Rate), RatePerKey: store.Rate(g.RatePerKey), MaxConcurrent: g.MaxConcurrent,
@@ -44,7 +44,8 @@ func (g Group) hasLimits(now time.Time) bool {
 	return limits.Rate.Events > 0 || limits.RatePerKey.Events > 0 || limits.HasPausedKeys || limits.WaitsUntil > now.UnixMicro()
 }
 
-// AddAnnounced adds what was announced to the result of delivery.EncodeConfig. A store that passes on the whole document does not need it.
+// AddAnnounced adds the announced limits to the result of delivery.EncodeConfig. A store that passes on the whole
+// document does not need it.
 func (g Group) AddAnnounced(encoded string) string {
 	if g.Announced == (Announced{}) {
 		return encoded

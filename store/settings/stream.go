@@ -12,7 +12,7 @@ import (
 
 // This file has the document of a stream. It works like that of a group, but only EnsureStream changes it.
 
-// Stream is the document of a stream, and the fields of it that this release knows.
+// Stream is a stream's settings document, together with the decoded fields that this release knows.
 type Stream struct {
 	rheo.StreamConfig
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
@@ -42,7 +42,7 @@ func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
 	return Stream{StreamConfig: config}.encode()
 }
 
-// Ensure returns the settings after EnsureStream. If nothing changes, they have the same document.
+// Ensure returns the settings after EnsureStream. If nothing changes, the result has an identical document.
 func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
 	if rewrite := changes.FindRewrite(ctx); rewrite != nil { // only tests set it, to act as another release
 		return DecodeStream(rewrite(s.document))

@@ -7,17 +7,21 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// HandleSQLTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
-// database happens exactly once, although an event can be delivered twice. Like [rheo.HandleJSON], it decodes the payload first.
+// HandleSQLTx returns a handler that runs handle in a transaction and acknowledges the event in the same
+// transaction, so that its writes take effect exactly once even if the event is redelivered. Like
+// [rheo.HandleJSON], it decodes the payload first.
 //
 //	consumer := rheo.NewConsumer(billing, sqlitestore.HandleSQLTx(db, writeInvoice), nil)
 //
-// To publish events that depend on the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. If handle returns an error, or if another
-// consumer has got the event meanwhile, everything rolls back. The error means the same as that of any [rheo.Handler].
+// To publish events in the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. Everything rolls back if handle
+// returns an error or another consumer has taken over the event. The error is treated like that of any
+// [rheo.Handler].
 //
-// The handlers on a pool run one at a time, and pause regularly during a backlog so that your application can write too.
+// Handlers that share a pool run one at a time, and pause regularly during a backlog so that your application can
+// write too.
 //
-// Do not commit or roll back in handle. SQLite has one writer at a time, so handle should be short; see [SQLTx].
+// Do not commit or roll back in handle, and keep it short, because SQLite allows only one writer at a time; see
+// [SQLTx].
 //
 // Prefer [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a [rheo.Type].
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {

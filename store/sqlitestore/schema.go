@@ -55,8 +55,9 @@ var migrations = []struct{ name, text string }{
 	{"0009_limits", migration9},
 }
 
-// Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Of the options, only the
-// prefix matters. If it is not valid, there are none, and every call of a store with these options says why.
+// Migrations yields the name and SQL of each migration in order, for use with your own migration tool. The prefix
+// is the only option that affects them. If [Options].Prefix is invalid, Migrations yields nothing, and a store with
+// the same options returns the reason from every call.
 func Migrations(options *Options) iter.Seq2[string, string] {
 	o := options.withDefaults()
 	return func(yield func(name, text string) bool) {

@@ -9,8 +9,9 @@ import (
 // A few settings of SQLite break a promise without causing an error. For example, with journal_mode = OFF a rollback
 // does not work. This file finds such settings, and storekit.SettingsCheck refuses them or warns.
 
-// Advise returns a sentence with the remedy for each setting of the database that can break a promise of Rheo. The store logs them
-// when your program starts. If it has no streams yet, it refuses all of them but a missing WAL mode.
+// Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. The
+// store logs these messages at startup. A new store, which has no streams yet, refuses to run with any of these
+// settings except a journal mode other than WAL.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	if err := s.sqlite.checkUsable(ctx); err != nil {
 		return nil, err

@@ -16,26 +16,25 @@ import (
 // and events get their sequences at once. Each call runs inside a savepoint. So if it fails, nothing of it is left, and
 // your transaction can go on.
 
-// SQLTx makes your transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The transaction must be on the database of the
-// store. If a call returns an error, nothing of it is stored.
-// If a write is interrupted or the disk is full, SQLite may roll back your whole transaction. Then later calls return
-// [rheo.ErrUnavailable], and you must begin again.
+// SQLTx adapts a transaction on the store's database for use with [rheo.Stream.AppendTx] and [rheo.AckTx]. If you
+// have a [rheo.Transactor], prefer its Tx method, which does the same on every SQL store.
 //
 //	sqlitestore.SQLTx(tx)                    // *sql.Tx, sqlx, sqlc
 //	sqlitestore.SQLTx(tx.Statement.ConnPool) // GORM
 //	sqlitestore.SQLTx(tx.Tx)                 // bun
 //
-// SQLite has one writer at a time. After its first write, your transaction holds up all other writers until it ends, so keep it
-// short. Write _txlock=immediate into the data source name, and with modernc.org/sqlite also _pragma=busy_timeout(5000), so that
-// BeginTx waits for the lock. Without _txlock=immediate, a transaction that reads first may find at its first write that another
-// connection has written meanwhile. Then it can never write. The call returns [rheo.ErrUnavailable], and you must roll back and begin
-// again.
+// A call that returns an error stores nothing. If a write is interrupted or the disk is full, SQLite may roll back
+// your whole transaction. Later calls then return [rheo.ErrUnavailable], and you must start a new transaction.
 //
-// If you have a [rheo.Transactor], prefer its method Tx, which does the same on every SQL store.
+// Keep the transaction short, because it blocks all other writers from its first write until it ends. Add
+// _txlock=immediate to the data source name (and, with modernc.org/sqlite, _pragma=busy_timeout(5000)) so that
+// BeginTx waits for the write lock. Otherwise, a transaction that starts with a read can no longer write once
+// another connection has written. The call then returns [rheo.ErrUnavailable], and you must roll back and start
+// over.
 func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx} }
 
-// SQLExecutor runs statements in your transaction. It must also have the method Commit, so that a database is not mistaken for a
-// transaction.
+// SQLExecutor runs statements in your transaction. The value must also have a Commit method, so that you cannot
+// pass a connection pool by mistake.
 type SQLExecutor interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)

@@ -10,25 +10,26 @@ import (
 // clock of the database. To ask it before each call would cost a round trip, so DatabaseClock asks every 10 seconds,
 // and counts on from there.
 
-// Clock tells the time. The options of each store have one, so that the conformance suite can let time pass.
+// Clock provides the current time. Every store accepts one in its options, so that the conformance suite can
+// advance time.
 type Clock interface {
 	Now() time.Time
 }
 
-// SystemClock returns the clock of the machine.
+// SystemClock returns the system clock.
 func SystemClock() Clock { return systemClock{} }
 
 type systemClock struct{}
 
 func (systemClock) Now() time.Time { return time.Now() }
 
-// DatabaseClock returns the time of the database. It takes the time from the last answer of the database, and adds how long
-// ago that was on this machine. So it never compares the clocks of two machines. The zero value is ready. It is safe for
-// concurrent use.
+// DatabaseClock estimates the database's current time by adding the locally elapsed time to the last timestamp that
+// the database returned, so it never compares the clocks of two machines. The zero value is ready to use, and it is
+// safe for concurrent use.
 //
-// Nobody knows when the database has read its clock between a question and the answer. If the answer "12:00:00" arrives after 9 seconds,
-// the time is between 12:00:00 and 12:00:09. So an answer changes the clock only if the clock is outside of these limits, and then as
-// little as possible.
+// The database may have read its clock at any point during a round trip: if the reply "12:00:00" takes 9 seconds,
+// the time is somewhere between 12:00:00 and 12:00:09. A sample therefore adjusts the estimate only if it lies
+// outside that interval, and then by as little as possible.
 type DatabaseClock struct {
 	// Override replaces the clock of the database, for the conformance suite. Optional.
 	Override Clock
@@ -56,7 +57,8 @@ func (c *DatabaseClock) NowParameter() *int64 {
 	return &now
 }
 
-// AddSample corrects the clock by the time of an answer, in microseconds since 1970, and returns that time. Sent is when the statement was sent.
+// AddSample corrects the clock using a timestamp returned by the database, in Unix microseconds, and returns that
+// time. The sent argument is when the statement was sent.
 func (c *DatabaseClock) AddSample(sent time.Time, micros int64) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,7 +82,7 @@ func (c *DatabaseClock) AddSample(sent time.Time, micros int64) time.Time {
 	return earliest
 }
 
-// CachedTime returns the time, and whether an answer has recently shown that it is right.
+// CachedTime returns the estimated time, and reports whether a recent sample has confirmed it.
 func (c *DatabaseClock) CachedTime() (now time.Time, ok bool) {
 	if c.Override != nil {
 		return c.Override.Now().UTC().Truncate(time.Microsecond), true
@@ -93,8 +95,9 @@ func (c *DatabaseClock) CachedTime() (now time.Time, ok bool) {
 	return c.timeAt(time.Now()).Truncate(time.Microsecond), time.Since(c.trustedAt) < maxSampleAge
 }
 
-// Now returns the time, in whole microseconds. If CachedTime does not have it, Now calls ask, which must read the time of the database and pass it to
-// AddSample. After a slow answer it asks once more. If that answer is slow, too, the database is far away, and the clock is as right as it can be.
+// Now returns the time in whole microseconds. If the cached time is stale, Now calls ask, which must read the
+// database's time and pass it to AddSample. After a slow reply it asks once more. If that reply is slow too, it
+// assumes that latency is high and accepts the estimate.
 func (c *DatabaseClock) Now(ctx context.Context, ask func(context.Context) error) (time.Time, error) {
 	const maxQuestions = 2
 	for range maxQuestions {

@@ -15,14 +15,14 @@ import (
 // first goes at once, and the other 99 share the next commit. Nobody waits for a timer, so a single caller loses
 // nothing.
 
-// Combiner runs appends that arrive together as one, so that they share a round trip and a flush to disk. An append that arrives
-// while nothing is under way runs at once, on its caller's goroutine. Those that arrive meanwhile run together afterwards.
+// Combiner implements group commit: it batches concurrent appends so that they share a round trip and a flush to
+// disk. When the combiner is idle, an append runs immediately on the caller's goroutine. Appends that arrive in the
+// meantime form the next batch.
 //
-// If the store refuses several appends that ran together, each runs again alone. So no caller gets the error that another one
-// has caused.
+// If the store rejects a batch, each append is retried on its own, so that no caller gets an error caused by another.
 //
-// C is the store's type for one append: it has the events, and later the result. Set Life and Run before you use a Combiner. It is
-// safe for concurrent use.
+// C is the store's representation of one append, which carries the events and later the result. Set Life and Run
+// before use. A Combiner is safe for concurrent use.
 type Combiner[C any] struct {
 	Life *Lifetime
 	// Run appends the events of all calls and sets their results. Its error applies to all calls.
@@ -33,7 +33,7 @@ type Combiner[C any] struct {
 	waiting []*combinedCall[C]
 }
 
-// Size is the size of an append. Appends that run together have at most 1,000 events and 4 MiB, unless a single one is larger.
+// Size is the size of an append. A batch is limited to 1,000 events and 4 MiB, unless a single append is larger.
 type Size struct{ Events, Bytes int }
 
 const (
@@ -49,8 +49,8 @@ type combinedCall[C any] struct {
 	err  error
 }
 
-// Do runs one append. If ctx ends before the append does, Do returns an error and finished is false. Then the append may still
-// be under way, so do not read its result.
+// Do runs one append. If ctx is cancelled first, Do returns an error and finished is false. The append may then
+// still be in progress, so do not read its result.
 func (c *Combiner[C]) Do(ctx context.Context, call C, size Size) (finished bool, err error) {
 	own := &combinedCall[C]{ctx: ctx, call: call, size: size, done: make(chan struct{})}
 	c.mu.Lock()

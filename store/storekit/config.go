@@ -17,10 +17,10 @@ import (
 // Package settings may then widen the filter. It also passes each stored group to MergeGroupConfig as a new one, to
 // fill in defaults. So a new error there can make stored groups unreadable.
 
-// MergeStreamConfig returns the configuration of a stream after EnsureStream. Existing is nil if the stream is new. A
-// setting keeps its existing value if it is zero in wanted. All settings do so if wanted has a Revision that is not higher
-// than the existing one. It returns [rheo.ErrConflict] if wanted has another number of partitions, or an index that the
-// stream lacks.
+// MergeStreamConfig computes a stream's configuration for EnsureStream. Pass nil as existing for a new stream. Zero
+// fields in wanted keep their existing values, and nothing changes if wanted sets a Revision that is not higher
+// than the existing one. It returns [rheo.ErrConflict] if wanted has a different number of partitions, or an index
+// that the stream lacks.
 func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (rheo.StreamConfig, error) {
 	var merged rheo.StreamConfig
 	if existing == nil {
@@ -67,9 +67,9 @@ func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 	return wanted
 }
 
-// MergeGroupConfig returns the configuration of a group after EnsureGroup. Existing is nil if the group is new. A setting
-// keeps its existing value if it is zero in wanted. All settings do so if wanted has a Revision that is not higher than the
-// existing one. The start position of an existing group does not matter. It returns [rheo.ErrConflict] if wanted would
+// MergeGroupConfig computes a group's configuration for EnsureGroup. Pass nil as existing for a new group. Zero
+// fields in wanted keep their existing values, and nothing changes if wanted sets a Revision that is not higher
+// than the existing one. Start is ignored for an existing group. It returns [rheo.ErrConflict] if wanted would
 // change the ordering.
 func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo.GroupConfig, error) {
 	// mayApplyFilter of package rheo must be true whenever this replaces the filter of a group, so change both.

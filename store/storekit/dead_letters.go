@@ -2,8 +2,9 @@ package storekit
 
 import "github.com/rheo-go/rheo"
 
-// ContinueDeadLetters returns the sequence after which a page of dead letters continues in a partition. After is the last dead letter of the
-// page before, or nil. If earlier pages have all dead letters of the partition, ok is false.
+// ContinueDeadLetters returns the sequence number after which a page of dead letters resumes in a partition, given
+// the last dead letter of the previous page or nil. If earlier pages already covered the whole partition, ok is
+// false.
 func ContinueDeadLetters(after *rheo.DeadLetter, partition int) (sequence int64, ok bool) {
 	switch {
 	case after == nil || partition > after.Partition:

@@ -1,25 +1,30 @@
-// Package storekit keeps stores from differing by accident. All stores must merge settings, answer queries and report errors in
-// the same way, and each would otherwise need its own code for that. It is for people who write stores.
+// Package storekit provides building blocks for store implementations, so that every store merges settings, answers
+// queries and reports errors in the same way. You need it only to write your own store.
 //
-// For example, an append has an ID that the log already has. Every store must ignore the event if it is the same, and refuse it if
-// it differs:
+// For example, when an append repeats an ID that is already in the log, every store must ignore an identical event
+// and reject a different one:
 //
 //	if err := storekit.CheckDuplicate(&stored, &given); err != nil {
 //		return err // wraps rheo.ErrConflict
 //	}
 //
-// Most stores keep a [ledger.Ledger] for each group and partition, and leave their delivery to package delivery. For that
-// package, and for a store with its own procedure, storekit turns a request into a plan that changes a ledger ([NewFetch],
-// [NewRenew], [NewSettle], [Repair]), and the result into deliveries and errors. The store reads the ledger under a lock, or
-// with a version that it compares before it writes. Then it writes the ledger and the new dead letters in one step. If
-// another writer was faster, read the ledger again and apply the same plan again: the last result counts. A plan is not safe
-// for concurrent use.
+// [Query] answers queries for a store that can iterate over a partition, and [PlanQuery] prepares them for a
+// database. [Hubs] notifies consumers of new events, [Combiner] batches concurrent appends, and [Lifetime] stops a
+// store's background work when it is closed.
 //
-// The package also answers queries on a store that can walk through a partition ([Query]), or prepares them for a database
-// ([PlanQuery]). It sends hints about new events to consumers ([Hubs]), joins appends that arrive together ([Combiner]), and ends
-// the work of a store when it is closed ([Lifetime]).
+// # Delivery plans
 //
-// Package ledger defines the terms, such as claim, run, cursor and frontier. A change here reaches each store that uses
-// the function, including the stores of other people. So exported names keep their meaning, and new shared code goes to
-// internal/storeparts. Package storetest checks the behaviour through the stores.
+// Most stores keep a [ledger.Ledger] per group and partition, and let package delivery do the rest. If you
+// implement delivery yourself, use [NewFetch], [NewRenew], [NewSettle] and [Repair], which turn a request into a
+// plan that modifies a ledger and produces deliveries or errors.
+//
+// Read the ledger under a lock, or with a version for compare-and-swap. Apply the plan, and then write the ledger
+// and any new dead letters atomically. After a conflict, reread the ledger and apply the same plan again; only the
+// last result counts. Plans are not safe for concurrent use.
+//
+// Package ledger defines the terms used here, such as claim, run, cursor and frontier.
 package storekit
+
+// A change here affects every store that uses the function, including third-party stores. Exported names must
+// therefore keep their meaning, and new shared code belongs in internal/storeparts. Package storetest checks the
+// behaviour through the stores.

@@ -11,20 +11,20 @@ import (
 // All stores return the same errors for the same cases. This file has those of missing streams and groups, and of
 // appends.
 
-// ErrNoStream is the error of a call on a stream that does not exist.
+// ErrNoStream is the error to return when the stream does not exist.
 var ErrNoStream = fmt.Errorf("%w: the stream does not exist; create it with EnsureStream", rheo.ErrNotFound)
 
-// ErrNoGroup is the error of a call on a group that does not exist, of a stream that does.
+// ErrNoGroup is the error to return when the stream exists but the group does not.
 var ErrNoGroup = fmt.Errorf("%w: the group does not exist; create it with EnsureGroup", rheo.ErrNotFound)
 
-// UnexpectedLast returns the error of an append that expects another last sequence of a partition than it has.
+// UnexpectedLast returns the error for an append whose expected last sequence number does not match the partition's.
 func UnexpectedLast(partition int, want, last int64) error {
 	return fmt.Errorf("%w: %w: the last event of partition %d has sequence %d, not %d", rheo.ErrConflict, store.ErrOtherLast, partition, last, want)
 }
 
-// CheckDuplicate compares an event with the one that the partition has under the same ID. It returns [rheo.ErrConflict] if they differ
-// in their key, type or payload. The timestamp and the metadata do not count: Rheo fills them in, so they differ when a program repeats an
-// append. If the stored event was erased, it has no payload, and nobody knows whether they differ.
+// CheckDuplicate compares an event with the one already stored under the same ID, and returns [rheo.ErrConflict] if
+// their key, type or payload differ. It ignores the timestamp and metadata, which Rheo fills in afresh when an
+// append is retried. An erased event has no content left to compare, so it never conflicts.
 func CheckDuplicate(stored, given *rheo.Event) error {
 	if stored.Payload == nil {
 		return nil

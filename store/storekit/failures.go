@@ -26,7 +26,8 @@ type FailureLog struct {
 	loggedAt time.Time // zero unless a warning was logged for these failures
 }
 
-// Note takes the result of one attempt. It ignores errors after ctx is cancelled, and [rheo.ErrUnsupported]. It returns err.
+// Note records the result of one attempt and returns err. It ignores [rheo.ErrUnsupported], and any error after ctx
+// is cancelled.
 func (l *FailureLog) Note(ctx context.Context, err error) error {
 	const (
 		tolerated = 4
@@ -49,7 +50,7 @@ func (l *FailureLog) Note(ctx context.Context, err error) error {
 	return err
 }
 
-// NoteSuccess notes that the task works.
+// NoteSuccess records that the task is working.
 func (l *FailureLog) NoteSuccess(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,12 +61,13 @@ func (l *FailureLog) NoteSuccess(ctx context.Context) {
 	l.loggedAt = time.Time{}
 }
 
-// Reconnect is like the function [Reconnect], and notes the errors of listen. Listen should call NoteSuccess once its connection works.
+// Reconnect is like the [Reconnect] function, but also records the errors from listen, which should call
+// NoteSuccess once it is connected.
 func (l *FailureLog) Reconnect(ctx context.Context, listen func(ctx context.Context) error) {
 	Reconnect(ctx, func(ctx context.Context) error { return l.Note(ctx, listen(ctx)) })
 }
 
-// NewListenerLog returns the log for the task through which a store learns of the events of other processes.
+// NewListenerLog returns a FailureLog for the task that listens for other processes' events.
 func NewListenerLog(logger *slog.Logger) *FailureLog {
 	return &FailureLog{Logger: logger, Task: "the listener", Effect: "consumers find the events of other processes only by polling"}
 }

@@ -26,7 +26,7 @@ import (
 // Most stores leave that to package delivery. Stores without a ledger use parts of the plan, too, with a Group that has
 // only Partitions, and with the zero time.
 
-// Fetch is the plan of a fetch. Apply it to one partition after the other until it is Done.
+// Fetch is the plan for a fetch. Apply it to one partition after another until Done returns true.
 type Fetch struct {
 	request store.FetchRequest
 	group   Group
@@ -36,7 +36,7 @@ type Fetch struct {
 	report  store.FetchReport
 }
 
-// NewFetch plans a fetch. All its leases have the same claim.
+// NewFetch plans a fetch. All of its leases share one claim (fencing token).
 func NewFetch(r store.FetchRequest, g Group, now time.Time) *Fetch {
 	if r.Alone {
 		r.Max = 1
@@ -44,8 +44,8 @@ func NewFetch(r store.FetchRequest, g Group, now time.Time) *Fetch {
 	return &Fetch{request: r, group: g, claim: newClaim(), now: now.Truncate(time.Microsecond), missing: r.Max}
 }
 
-// Order returns the partitions in the order in which to try them. Increase count by one with every fetch of the group:
-// each fetch then starts at another partition, so a busy partition cannot starve the others.
+// Order returns the order in which to try the partitions. Increment count on each of the group's fetches, which
+// rotates the starting partition so that a busy one cannot starve the others.
 func (f *Fetch) Order(count uint64) []int {
 	partitions := f.request.Partitions
 	if len(partitions) == 0 {
@@ -62,7 +62,7 @@ func (f *Fetch) Order(count uint64) []int {
 	return append(append(order, partitions[start:]...), partitions[:start]...)
 }
 
-// Claim returns the claim that all leases of this fetch have.
+// Claim returns the fencing token shared by this fetch's leases.
 func (f *Fetch) Claim() uint64 { return f.claim }
 
 // Now returns the time of the fetch.
@@ -77,10 +77,10 @@ func (f *Fetch) Expires() time.Time { return f.now.Add(f.request.LeaseDuration) 
 // Done reports whether the fetch has as many events as the request asks for.
 func (f *Fetch) Done() bool { return f.missing == 0 }
 
-// DueUntil returns the time until which an event of a ledger must be due to be worth a look; see [ledger.Ledger.Due]. If the
-// request asks for a suspect, new events are not worth a look.
+// DueUntil returns the latest due time that this fetch is interested in; see [ledger.Ledger.Due]. If the request
+// asks for a suspect, new events are of no interest.
 //
-// Deprecated: Embed the engine of package delivery, which says what is due in its query.
+// Deprecated: Embed a delivery.Engine, which specifies what is due in its query.
 func (f *Fetch) DueUntil() time.Time {
 	if f.request.Alone {
 		return f.now.Add(time.Duration(ledger.SuspectDelay) * time.Microsecond)
@@ -88,17 +88,18 @@ func (f *Fetch) DueUntil() time.Time {
 	return f.now
 }
 
-// PartitionLog says which events a partition has.
+// PartitionLog describes the events in a partition.
 type PartitionLog struct {
-	First, Last int64 // sequences
-	// Selection has the new events that the filter of the group selects. If the group has a filter and Selection is nil, it gets no new events.
+	First, Last int64 // sequence numbers
+	// Selection lists the new events that match the group's filter. If the group has a filter and Selection is nil,
+	// it gets no new events.
 	Selection *ledger.Selection
-	// Keys has the keys of the events that the claim looks at, if the group needs them.
+	// Keys contains the keys of the events that the claim examines, if the group needs them.
 	Keys *KeyMemory
 	// LateKeys is true if the store learns the keys of new events only after the claim, when it reads the events. It
 	// must then release each event for which [ledger.LateKeys.MayKeep] is false. Package delivery does that.
 	LateKeys bool
-	// Skim is how many keys of new events to read in addition to those of the events that the fetch wants; see
+	// Skim is the lookahead: how many keys of new events to read beyond those that the fetch wants. See
 	// [waiting.Memory.Skim].
 	Skim int64
 }
@@ -142,7 +143,7 @@ func (f *Fetch) newClaimRequest(log PartitionLog) ledger.Claim {
 	}
 }
 
-// Took counts what Apply has claimed in a partition. Call it after the write, or see [AddClaimed].
+// Took records what Apply claimed in a partition. Call it after the write, except as described in [AddClaimed].
 func (f *Fetch) Took(partition int, claimed ledger.Claimed) {
 	for _, s := range claimed.Spans {
 		f.missing -= s.Len()
@@ -150,8 +151,9 @@ func (f *Fetch) Took(partition int, claimed ledger.Claimed) {
 	AddClaimed(&f.report, partition, claimed)
 }
 
-// AddClaimed adds to the report what a claim has found in a partition. You need it only if you write the ledgers of several partitions
-// together, and some of them may fail: call Took before you write, and make a report of those that were written.
+// AddClaimed adds one partition's claim to a report. You need it only if you write several partitions' ledgers
+// together and some of the writes may fail. In that case, call Took before writing, and build the report from the
+// writes that succeeded.
 func AddClaimed(report *store.FetchReport, partition int, claimed ledger.Claimed) {
 	for _, d := range claimed.Dead {
 		report.Dead = append(report.Dead, store.DeadRange{
@@ -167,11 +169,11 @@ func AddClaimed(report *store.FetchReport, partition int, claimed ledger.Claimed
 	}
 }
 
-// Report returns what the fetch returns besides the deliveries.
+// Report returns the report to pass back along with the deliveries.
 func (f *Fetch) Report() store.FetchReport { return f.report }
 
-// Deliveries appends a delivery for each sequence of the spans, in order. The function load fills in the event. If the log no longer has it,
-// load leaves it empty.
+// Deliveries appends a delivery for each sequence number in the spans, in order. The load function fills in each
+// event, or leaves it empty if it is no longer in the log.
 func (f *Fetch) Deliveries(
 	dst []*rheo.Delivery, partition int, spans []ledger.Span, load func(sequence int64, e *rheo.Event),
 ) []*rheo.Delivery {

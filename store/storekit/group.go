@@ -14,18 +14,18 @@ import (
 // The SQL views of the lag repeat these figures: count_ledger.sql of pgstore, and rheo_lag of mysqlstore.
 // TestLagViewHasTheCountsOfInfo compares them.
 
-// Group has the settings of a group that the plans of this package use.
+// Group contains the group settings that this package's plans need.
 type Group struct {
 	Name        string
-	Partitions  int // of the stream
+	Partitions  int // the stream's partition count
 	MaxAttempts int
 	Ordered     bool // the events of each partition are handled in order
 	KeyOrdered  bool // the events of each key are handled in order
-	MaxPerKey   int  // how many events of a key are leased at the same time; 0 means any number
+	MaxPerKey   int  // the maximum number of leases per key; 0 means no limit
 	MaxRuns     int  // the largest number of runs in a ledger; 0 means ledger.DefaultMaxRuns
 }
 
-// NewGroup returns the settings of a group of a stream with this many partitions.
+// NewGroup returns the settings for a group whose stream has the given number of partitions.
 func NewGroup(name string, partitions int, c rheo.GroupConfig) Group {
 	return Group{
 		Name:        name,
@@ -41,8 +41,9 @@ func NewGroup(name string, partitions int, c rheo.GroupConfig) Group {
 // NeedsKeys reports whether a fetch must know the keys of the events.
 func (g *Group) NeedsKeys() bool { return g.KeyOrdered || g.MaxPerKey > 0 }
 
-// PartitionInfo describes the progress that a ledger holds. First and last are the sequences of the partition's first and last event. If Lag is
-// not 0, the caller adds OldestUnfinished: the timestamp of the event that follows Frontier, from the log or from the copies that Trim has kept.
+// PartitionInfo describes the progress recorded in a ledger, given the partition's first and last sequence numbers.
+// If Lag is non-zero, the caller must set OldestUnfinished to the timestamp of the event after Frontier, taken from
+// the log or from a retained copy.
 func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns int, now time.Time) rheo.PartitionInfo {
 	if maxRuns == 0 {
 		maxRuns = ledger.DefaultMaxRuns
@@ -113,7 +114,7 @@ func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 // not finished.
 const BlockedByRetries = "too many events wait for a retry or are in flight; new ones follow when some of them are finished"
 
-// SumPartitions adds to a description of a group what follows from its partitions.
+// SumPartitions fills in a group's totals from its partitions.
 func SumPartitions(info *rheo.GroupInfo) {
 	for i := range info.Partitions {
 		p := &info.Partitions[i]

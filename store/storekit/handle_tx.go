@@ -13,12 +13,12 @@ import (
 // The SQL stores offer handlers that do their work and acknowledge the event in one transaction, so that the work
 // happens exactly once. This file has the part that is the same for every database/sql driver.
 
-// ErrRolledBack means that the database has ended a transaction that its owner still uses.
+// ErrRolledBack means that the database has rolled back a transaction that the caller is still using.
 var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
 	"roll back and begin again", rheo.ErrUnavailable)
 
-// HandleSQLTx returns a handler that begins a transaction, calls handle, acknowledges the event in the transaction, and commits. The
-// function bind makes the transaction usable for your store.
+// HandleSQLTx returns a handler that begins a transaction, calls handle, acknowledges the event in the transaction,
+// and commits. The bind function adapts the transaction for your store.
 func HandleSQLTx[T any](
 	db *sql.DB, bind func(*sql.Tx) rheo.Tx, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error,
 ) rheo.Handler {
@@ -32,8 +32,9 @@ func HandleSQLTx[T any](
 	})
 }
 
-// RunHandlerTx is [RunSQLTx] for the handler of a delivery. All such handlers on a pool together leave one connection free, so that their
-// leases can be renewed. If they wait for connections, the client logs the size of the pool that would do.
+// RunHandlerTx is like [RunSQLTx], but for a delivery's handler. Handlers that share a pool always leave one
+// connection free, so that their leases can be renewed. If they have to wait for connections, the client logs the
+// pool size that would have avoided it.
 func RunHandlerTx(ctx context.Context, db *sql.DB, d *rheo.Delivery, run func(tx *sql.Tx) error) error {
 	begin := func() (*sql.Tx, error) { return db.BeginTx(ctx, nil) }
 	return dbpool.RunHandlerTx(ctx, db, storehook.HandlerOf(d), begin, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
@@ -48,12 +49,13 @@ func RunSQLTx(ctx context.Context, db *sql.DB, run func(tx *sql.Tx) error) error
 	return dbpool.RunAndCommit(tx, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
 }
 
-// RefuseContinue returns the result of a handler whose transaction is rolled back because of err. That is err, unless it is [rheo.Continue]: the
-// next step would then skip the work that was rolled back. So the event is rejected.
-// For the same reason, [rheo.BatchErrors] becomes one error for the whole batch.
+// RefuseContinue returns the result for a handler whose transaction was rolled back because of err. That is
+// normally err itself, but [rheo.Continue] is turned into a rejection, because the next step would skip the work
+// that was rolled back. For the same reason, [rheo.BatchErrors] becomes a single error for the whole batch.
 func RefuseContinue(err error) error { return storehook.ResultAfterRollback(err) }
 
-// CheckSQLTx returns [rheo.ErrInvalid] if tx is not a transaction of database/sql, or if it would change the statements of a store.
+// CheckSQLTx returns [rheo.ErrInvalid] if tx is not a database/sql transaction, or is a wrapper that would rewrite
+// the store's statements.
 func CheckSQLTx(tx any) error {
 	kind := fmt.Sprintf("%T", tx)
 	if tx == nil || tx == any((*sql.Tx)(nil)) {

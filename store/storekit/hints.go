@@ -10,29 +10,29 @@ import (
 // next poll. An append calls Wake, and each consumer waits on the channel of Watch. A hint carries no data and may be
 // lost: the consumer always asks the store.
 
-// Hubs has a [Hub] for each stream. It forgets a hub that nobody watches or points to, so deleted streams leave nothing behind. The zero
-// value is ready. It is safe for concurrent use.
+// Hubs keeps one [Hub] per stream. A hub is dropped once nothing watches or references it, so deleted streams leak
+// no memory. The zero value is ready to use, and it is safe for concurrent use.
 type Hubs struct{ byStream caches.Weak[Hub] }
 
 // Stream returns the hub of a stream.
 func (h *Hubs) Stream(name string) *Hub { return h.byStream.Get(name) }
 
-// WakeAll sends a hint to the watchers of all streams. Call it when notifications may have been missed.
+// WakeAll wakes the watchers of all streams. Call it when notifications may have been missed.
 func (h *Hubs) WakeAll() {
 	for hub := range h.byStream.All {
 		hub.Wake()
 	}
 }
 
-// Hub sends hints about new events to consumers of this process. The zero value is ready. It is safe for concurrent use, and
-// sending never blocks.
+// Hub sends wake-up notifications to the consumers in this process. The zero value is ready to use. It is safe for
+// concurrent use, and sending never blocks.
 type Hub struct {
 	mu       sync.RWMutex
 	watchers map[chan struct{}]struct{}
 }
 
-// Watch returns a channel that receives a value after each Wake. Several calls of Wake may result in one value. No more values
-// come after stop has returned. Keep stop for as long as you watch.
+// Watch returns a channel that receives a value after each Wake, though several wake-ups may be coalesced. Nothing
+// is sent after stop returns. Keep a reference to stop for as long as you are watching.
 func (h *Hub) Watch() (hints <-chan struct{}, stop func()) {
 	c := make(chan struct{}, 1)
 	h.mu.Lock()
@@ -54,7 +54,7 @@ func (h *Hub) isWatched() bool {
 	return len(h.watchers) > 0
 }
 
-// Wake sends a hint to every watcher.
+// Wake notifies every watcher.
 func (h *Hub) Wake() {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

@@ -13,30 +13,31 @@ import (
 // A name does not identify a stream or a group. Somebody may delete "orders" and create it again, and then sequence 7
 // is another event. So each has an ID, and requests that rely on what they have read earlier carry it.
 
-// Identity returns the ID for [rheo.StreamInfo] or [rheo.GroupInfo]. Own is what the store calls the stream or the group,
-// such as the key of its row. The ID depends on both arguments, because each alone can repeat: a key after a restore, and a
-// time if a test has stopped the clock.
+// Identity computes the ID for [rheo.StreamInfo] or [rheo.GroupInfo] from the creation time and the store's own
+// identifier, such as a primary key. It needs both because either can repeat: the key after a restore, and the time
+// when a test has stopped the clock.
 //
-// Saved positions contain the result, so it must never change.
+// The result is stable across releases, because saved positions contain it.
 func Identity[K int64 | uint32 | string](createdAt time.Time, own K) string {
 	hash := fnv.New64a()
 	_, _ = fmt.Fprintf(hash, "%d %v", createdAt.UnixMicro(), own) // a hash takes everything
 	return strconv.FormatUint(hash.Sum64(), 36)
 }
 
-// RandomKey returns a key for the row of a new stream or group. A counter would come to the same number again after a restore, and a
-// process that remembers the number would use the wrong row. The key fits into 32 bits, and lies above those that a counter has given.
+// RandomKey returns a primary key for a new stream or group. It is random because a counter would repeat after a
+// restore, leading a process with a cached key to the wrong row. The key fits in 32 bits, and is higher than those
+// assigned by a counter.
 func RandomKey() int64 { return 1<<30 + rand.Int64N(1<<30) }
 
-// CheckStreamID returns [rheo.ErrNotFound] if a request wants another stream than the one that has the name now. A store that has
-// cached the stream must ask the database before it returns this error.
+// CheckStreamID returns [rheo.ErrNotFound] if a request expects a different stream from the one that currently has
+// the name. A store that has cached the stream must check the database before it returns this error.
 func CheckStreamID(wanted, id string) error { return checkSame("stream", wanted, id) }
 
 // CheckGroupID is like [CheckStreamID], for a group.
 func CheckGroupID(wanted, id string) error { return checkSame("group", wanted, id) }
 
-// CheckPartitions is like [CheckStreamID], for the number of partitions in an append. The store need not ask the database first, if it
-// drops the stream from its cache: the client repeats the append.
+// CheckPartitions is like [CheckStreamID], for the number of partitions in an append. The store need not check the
+// database first as long as it evicts the stream from its cache, because the client retries the append.
 func CheckPartitions(wanted, partitions int) error { return checkSame("stream", wanted, partitions) }
 
 func checkSame[T comparable](kind string, wanted, found T) error {

@@ -16,8 +16,8 @@ import (
 // KeyMemory remembers them between fetches. Before a claim, the store asks Missing which keys it lacks, reads those
 // from the log, and passes them to Learn.
 
-// KeyMemory has the keys of events that a group has begun and not finished in one partition. A group that keeps the events of each key in order
-// needs them for each fetch, and so reads each key only once. The zero value is empty. It is not safe for
+// KeyMemory caches the keys of a group's pending events in one partition. A group ordered by key needs them on
+// every fetch, and the cache lets it read each key only once. The zero value is empty. It is not safe for
 // concurrent use.
 type KeyMemory struct {
 	keys map[int64]uint64 // sequence → hash of the key, or 0 if the event has none
@@ -30,7 +30,8 @@ func (m *KeyMemory) find(sequence int64) (key uint64, known bool) {
 	return key, known
 }
 
-// HashKey returns the number that stands for a key in [ledger.Keys]. Waiting rows store it, so it must never change: it is 63 bits of FNV-1a.
+// HashKey returns the 63-bit FNV-1a hash that represents a key in [ledger.Keys]. It is stable across releases,
+// because waiting rows store it.
 func HashKey(key string) uint64 {
 	if key == "" {
 		return 0
@@ -42,10 +43,11 @@ func HashKey(key string) uint64 {
 	return max(hash&math.MaxInt64, 1)
 }
 
-// LearnKeys reads the keys that a claim on the ledger needs and the memory lacks, if the group needs any. Call it before [Fetch.Apply]. Walk
-// yields the events with first <= sequence <= last, also those that the log no longer has but has kept for groups.
+// LearnKeys reads any uncached keys that a claim on the ledger needs. Call it before [Fetch.Apply]. The walk
+// function must yield the events with first <= sequence <= last, including trimmed events that are retained for
+// groups.
 //
-// Deprecated: Embed the engine of package delivery, which reads the keys.
+// Deprecated: Embed a delivery.Engine, which reads the keys.
 func (f *Fetch) LearnKeys(
 	m *KeyMemory, l *ledger.Ledger, log PartitionLog, walk func(first, last int64) iter.Seq2[*rheo.Event, error],
 ) error {
@@ -65,8 +67,8 @@ func (f *Fetch) LearnKeys(
 	return nil
 }
 
-// Missing returns the events whose keys a claim on the ledger needs and the memory lacks. It also forgets events that are finished. Pass the
-// keys to Learn.
+// Missing returns the events whose keys a claim on the ledger needs but that are not cached. Read those keys and
+// pass them to [KeyMemory.Learn]. Missing also evicts finished events from the cache.
 func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []store.Range {
 	const maxForgotten = 1000
 	m.forgetNew(l.Cursor())
@@ -126,8 +128,8 @@ func (m *KeyMemory) forgetFinished(l *ledger.Ledger) {
 	m.keys = kept
 }
 
-// Learn remembers the keys of consecutive events, of which the first has the sequence from. The key is empty if an event has
-// none, or if the log no longer has the event.
+// Learn caches the keys of consecutive events, starting at the given sequence number. The key is empty if an event
+// has none, or if the log no longer has the event.
 func (m *KeyMemory) Learn(from int64, keys []string) {
 	if m.keys == nil {
 		m.keys = make(map[int64]uint64)
@@ -138,7 +140,7 @@ func (m *KeyMemory) Learn(from int64, keys []string) {
 	m.last = max(m.last, from+int64(len(keys))-1)
 }
 
-// Confirm remembers the key of an event that was read. It returns false if the memory has another key for it.
+// Confirm caches the key of an event that was just read. It returns false if a different key was cached for that event.
 func (m *KeyMemory) Confirm(sequence int64, key string) bool {
 	if known, ok := m.keys[sequence]; ok {
 		return known == HashKey(key)
@@ -150,17 +152,17 @@ func (m *KeyMemory) Confirm(sequence int64, key string) bool {
 // Clone returns a copy.
 func (m *KeyMemory) Clone() *KeyMemory { return &KeyMemory{keys: maps.Clone(m.keys), last: m.last} }
 
-// Len returns the number of events whose key the memory has.
+// Len returns the number of cached keys.
 func (m *KeyMemory) Len() int { return len(m.keys) }
 
 // NeedsKeys reports whether the group needs the keys of events; see [Fetch.Missing].
 func (f *Fetch) NeedsKeys() bool { return f.group.NeedsKeys() }
 
-// ReleaseBlocked returns the deliveries that the group may handle now. Those with an event that must wait behind others with its key are
-// released. Only stores with [PartitionLog].LateKeys need it: late has the field LateKeys of what was claimed in each partition. Call it before
-// [SkipMissing], with a function that settles leases.
+// ReleaseBlocked releases the deliveries that must wait behind other events with the same key, and returns the
+// rest. Only stores that set [PartitionLog].LateKeys need it. Call it before [SkipMissing], passing the LateKeys
+// from each partition's claim and a function that settles leases.
 //
-// Deprecated: Embed the engine of package delivery, which releases these events.
+// Deprecated: Embed a delivery.Engine, which releases these events.
 func ReleaseBlocked(
 	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, late map[int]*ledger.LateKeys, report *store.FetchReport,
 	settle func(context.Context, store.SettleRequest) ([]error, error),

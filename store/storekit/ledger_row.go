@@ -12,8 +12,8 @@ import (
 // This file is for stores that keep a ledger in a row or document: it decodes the value, and makes the version by which
 // a writer notices that another one was faster.
 
-// DecodeLedger returns the ledger that a row of a database has. An empty value stands for a ledger on which everything up to the cursor is
-// finished.
+// DecodeLedger decodes the ledger stored in a database row. An empty value stands for a ledger on which everything
+// up to the cursor is finished.
 func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, error) {
 	l := ledger.New(cursor)
 	if len(encoded) == 0 {
@@ -29,8 +29,8 @@ func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, 
 	return l, nil
 }
 
-// RandomVersion returns a positive number that a row never had. It is random and not counted: a crash of the server may lose the last
-// versions, and another process would count to the same numbers.
+// RandomVersion returns a fresh positive version for a row. It is random because a server crash can lose the latest
+// versions, after which a counter would produce the same numbers again.
 func RandomVersion() int64 {
 	for {
 		if version := rand.Int64(); version != 0 {

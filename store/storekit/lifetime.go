@@ -11,8 +11,8 @@ import (
 // A store has goroutines that outlive a call, such as the one that listens for notifications. Close must end them and
 // wait for them, and later calls must fail with ErrClosed. Lifetime does that in the same way for all stores.
 
-// Lifetime is the time between New and Close of a store. It refuses calls after Close, and waits for the goroutines that run
-// between calls. The zero value is ready. It is safe for concurrent use.
+// Lifetime tracks a store from New to Close. It rejects calls after Close, and waits for background goroutines to
+// exit. The zero value is ready to use, and it is safe for concurrent use.
 type Lifetime struct {
 	mu      sync.Mutex
 	closed  bool
@@ -21,8 +21,7 @@ type Lifetime struct {
 	running sync.WaitGroup
 }
 
-// Begin returns an error if the store is closed or ctx has ended. It is the first line of each method of a
-// store.
+// Begin returns an error if the store is closed or ctx is cancelled. Call it at the start of every store method.
 func (l *Lifetime) Begin(ctx context.Context) error {
 	if l.Context().Err() != nil {
 		return fmt.Errorf("%w: the store was closed", rheo.ErrClosed)
@@ -30,7 +29,7 @@ func (l *Lifetime) Begin(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Context returns a context that ends when the store is closed. Use it for work between calls.
+// Context returns a context that is cancelled when the store is closed. Use it for background work.
 func (l *Lifetime) Context() context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,8 +43,8 @@ func (l *Lifetime) contextLocked() context.Context {
 	return l.ctx
 }
 
-// Go runs f on a new goroutine, for which Close waits. After Close it runs f at once and returns when f does, because a caller
-// may still wait for what f does.
+// Go runs f on a new goroutine that Close waits for. After Close, it runs f synchronously instead, because a caller
+// may still be waiting for its result.
 func (l *Lifetime) Go(f func()) {
 	l.mu.Lock()
 	closed := l.closed
@@ -58,7 +57,7 @@ func (l *Lifetime) Go(f func()) {
 	}
 }
 
-// Close ends the context and waits for the goroutines. It reports whether this was the first call.
+// Close cancels the context and waits for the goroutines. It reports whether this was the first call.
 func (l *Lifetime) Close() (first bool) {
 	l.mu.Lock()
 	first = !l.closed

@@ -11,10 +11,10 @@ import (
 // A fetch leases sequences first, and reads the events afterwards. An event may have been erased or removed in between.
 // No handler can do anything with it, and without an acknowledgement it would come again forever.
 
-// SkipMissing returns the deliveries whose event has a payload. The log no longer has the others, or they were erased: it acknowledges them. Call
-// it at the end of Fetch, with the method Settle of the store.
+// SkipMissing acknowledges the deliveries that have no payload, because their event was erased or is no longer in
+// the log, and returns the rest. Call it at the end of Fetch, passing the store's Settle method.
 //
-// Deprecated: Embed the engine of package delivery, which finishes an event only if it is surely gone.
+// Deprecated: Embed a delivery.Engine, which finishes an event only if it is certainly gone.
 func SkipMissing(
 	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, report *store.FetchReport,
 	settle func(context.Context, store.SettleRequest) ([]error, error),

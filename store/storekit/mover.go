@@ -17,7 +17,7 @@ import (
 //	09:00:00.020  a step moves it, and all others that were committed meanwhile
 //	09:00:00.021  consumers get a hint, and fetch them
 
-// One step of a [Mover] moves at most so many events and bytes. Its last event may exceed the bytes.
+// The maximum number of events and bytes that a [Mover] moves in one step. The last event may exceed the byte limit.
 const (
 	MaxMovedEvents = 500
 	MaxMovedBytes  = 4 << 20
@@ -30,24 +30,25 @@ const (
 	moveTimeout     = 3 * time.Second
 )
 
-// Moved is the result of one step. The numbers are those that the database has given to the staged events, in the order
-// of their arrival.
+// Moved is the result of one step. It identifies staged events by the serial numbers that the database assigned on
+// arrival.
 type Moved struct {
-	Last   int64 // the number of the last event that the step has moved, or 0
-	Newest int64 // if committed events are left, at least the number of the newest one; otherwise Last
-	IsBusy bool  // the step has done nothing, because another process has the lock
+	Last   int64 // the serial of the last event moved, or 0
+	Newest int64 // at least the serial of the newest committed event still staged; Last if there is none
+	IsBusy bool  // nothing was moved, because another process holds the lock
 }
 
 // MoveStep moves the oldest staged events of a stream in one transaction, and wakes the watchers. If wait is false, it
 // must not wait for another process that moves events.
 type MoveStep func(ctx context.Context, wait bool) (Moved, error)
 
-// Mover moves the staged events of one stream to its log. An event is staged from the commit of the transaction that
-// has appended it until it has a sequence.
+// Mover assigns sequence numbers to a stream's staged events by moving them into its log. An event is staged from
+// the time its transaction commits until it has a sequence number. A Mover is safe for concurrent use.
 //
-// While the stream has watchers in this process and events arrive, a goroutine moves them. In a quiet stream it does so at each hint. In a
-// busy one it collects them for 20ms, or for up to 50ms if there are many, so that they share a step, a fetch and a settlement. It looks less and
-// less often when no more arrive, and then it ends. A Mover is safe for concurrent use.
+// A background goroutine moves events as they arrive, as long as the stream has watchers in this process. On a
+// quiet stream it reacts to each Hint immediately. On a busy one it collects events for 20ms, or up to 50ms if
+// there are many, so that they share a step, a fetch and a settlement. When events stop arriving, it backs off and
+// eventually exits.
 type Mover struct {
 	life     *Lifetime
 	watchers *Hub
@@ -65,7 +66,7 @@ func NewMover(life *Lifetime, watchers *Hub, step MoveStep) *Mover {
 	return &Mover{life: life, watchers: watchers, step: step, stepLock: NewMutex(), hints: make(chan struct{}, 1)}
 }
 
-// MoveAll returns when the log has the events of all transactions that had committed before the call.
+// MoveAll blocks until every event committed before the call is in the log.
 func (m *Mover) MoveAll(ctx context.Context) error {
 	for newest := int64(math.MaxInt64); ; {
 		if err := m.stepLock.Lock(ctx); err != nil {
@@ -80,9 +81,9 @@ func (m *Mover) MoveAll(ctx context.Context) error {
 	}
 }
 
-// MoveForRead is for a call that has read the log and has seen staged events. It reports whether the call should read
-// again. If ctx comes from [store.AllowPending], it makes at most one step and waits for no other mover. Otherwise it
-// moves all events.
+// MoveForRead moves the staged events that a read has noticed, and reports whether the read should be repeated. If
+// ctx comes from [store.AllowPending], it runs at most one step and does not wait for other movers. Otherwise it
+// moves all staged events.
 func (m *Mover) MoveForRead(ctx context.Context) (again bool, err error) {
 	if !store.AllowsPending(ctx) {
 		return true, m.MoveAll(ctx)
@@ -109,8 +110,8 @@ func (m *Mover) tryStep(ctx context.Context) (Moved, error) {
 	return m.step(ctx, false)
 }
 
-// Hint says that there are staged events, or that there will be some soon. It never blocks, and does nothing if the
-// stream has no watchers.
+// Hint signals that there are staged events, or that there will be some soon. It never blocks, and does nothing if
+// the stream has no watchers.
 func (m *Mover) Hint() {
 	if !m.watchers.isWatched() {
 		return

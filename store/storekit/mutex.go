@@ -8,14 +8,14 @@ import (
 // A call that waits for a sync.Mutex cannot be cancelled. If the holder waits for a database that hangs, all callers
 // would miss their deadlines. This mutex is a channel, so that waiting can end with the context.
 
-// Mutex lets one call of a process at a time do some work. You may hold it while the database works, because
-// Lock returns when its context is cancelled.
+// Mutex is an in-process lock whose Lock method honours context cancellation, which makes it safe to hold during a
+// database call.
 type Mutex chan struct{}
 
 // NewMutex returns a mutex that is not locked.
 func NewMutex() Mutex { return make(Mutex, 1) }
 
-// Lock waits for the mutex. If ctx ends first, it returns the error of ctx.
+// Lock acquires the mutex, or returns the context's error if ctx is cancelled first.
 func (m Mutex) Lock(ctx context.Context) error {
 	if m.TryLock() {
 		return nil

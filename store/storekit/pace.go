@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Pace tells a busy stream from a quiet one. A stream is busy if something happens more than 40 times a second, and more than four times in
-// a row. The zero value is ready. It is safe for concurrent use.
+// Pace distinguishes a busy stream from a quiet one. A stream is busy if something happens more than 40 times per
+// second, and more than four times in a row. The zero value is ready to use. It is safe for concurrent use.
 type Pace struct {
 	mu   sync.Mutex
 	owed time.Time // until when the stream would have to rest to come down to 40 times a second

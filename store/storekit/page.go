@@ -23,9 +23,9 @@ func (s *PageSize) Add(e *rheo.Event) {
 // IsFull reports whether the page must end.
 func (s *PageSize) IsFull() bool { return s.events > 1 && s.bytes >= store.MaxPageBytes }
 
-// Page collects one page of a query, within its limits of events and bytes. For a query by time, the events may come in any
-// order: the page keeps those that come first in the result, and drops the others from time to time. For other queries they
-// must come in the order of the result.
+// Page collects one page of query results, up to its event and byte limits. For a query by time, you can add events
+// in any order, and the page periodically drops all but those that sort first. For other queries, add them in
+// result order.
 type Page struct {
 	plan   *QueryPlan
 	events []rheo.Event
@@ -40,7 +40,7 @@ func (q *QueryPlan) NewPage() *Page { return &Page{plan: q} }
 // Len returns the number of events that the page has now.
 func (p *Page) Len() int { return len(p.events) }
 
-// Wants reports whether an event meets the conditions, and can belong to the page.
+// Wants reports whether an event matches the conditions and may belong on the page.
 func (p *Page) Wants(e *rheo.Event) bool {
 	if p.plan.Request.ByTime && (!p.plan.FollowsPageBefore(e) || p.EndsBefore(e)) {
 		return false
@@ -48,13 +48,12 @@ func (p *Page) Wants(e *rheo.Event) bool {
 	return e.Payload != nil && !p.IsComplete() && p.plan.Match(e)
 }
 
-// EndsBefore reports whether a page by time has no room for an event.
+// EndsBefore reports whether, in a query by time, the event sorts after the end of a full page.
 func (p *Page) EndsBefore(e *rheo.Event) bool {
 	return p.last != nil && p.plan.CompareByTime(p.last, e) < 0
 }
 
-// Add takes an event that the page wants. The page does not copy the payload or the metadata, so do not use their memory
-// again.
+// Add adds an event that Wants has accepted. It does not copy the payload or metadata, so do not reuse their memory.
 func (p *Page) Add(e rheo.Event) {
 	p.events = append(p.events, e)
 	p.bytes += EventBytes(&e)
@@ -67,11 +66,12 @@ func (p *Page) Add(e rheo.Event) {
 	}
 }
 
-// IsComplete reports whether the page needs no further event, if they come in the order of the result. For a query by time
-// it is always false, because an event that belongs on the page may still come; see [Page.HasMore].
+// IsComplete reports whether you can stop adding events, assuming that they arrive in result order. It is always
+// false for a query by time, where a later event may still belong on the page; see [Page.HasMore].
 func (p *Page) IsComplete() bool { return p.more && !p.plan.Request.ByTime }
 
-// HasMore reports whether the page is full. If the events of a query by time come in order, it needs no further one then.
+// HasMore reports whether the page is full. If you are adding the events of a query by time in order, you can then
+// stop.
 func (p *Page) HasMore() bool {
 	if len(p.events) > p.plan.Request.Limit || p.bytes >= store.MaxPageBytes {
 		p.cut()

@@ -10,12 +10,14 @@ import (
 // An operator can pause a group, with a reason and perhaps an end. While the pause is active, each fetch of the group
 // returns nothing, so consumers need not know of it.
 
-// Pause is the pause of a group, as a store keeps it. The zero value means that there is none. Keep it in a place that each fetch reads
-// anyway. Nobody has to remove a pause that has ended. SQL and Lua of the stores also read paused_until, and repeat
-// IsActive.
+// The stores' SQL and Lua also read paused_until, and duplicate IsActive.
+
+// Pause is the stored form of a group's pause; the zero value means that it is not paused. Store it somewhere that
+// every fetch already reads. An expired pause does not need to be removed.
 type Pause struct {
 	Reason string `json:"paused,omitempty"`
-	// Until is in microseconds since 1970, so that a database can compare it. For a pause without an end it is the largest int64.
+	// Until is in microseconds since 1970, so that a database can compare it. For an indefinite pause it is the
+	// largest int64.
 	Until int64 `json:"paused_until,omitempty"`
 }
 
@@ -44,7 +46,7 @@ func (p Pause) AddTo(info *rheo.GroupInfo, now time.Time) {
 	}
 }
 
-// StoredGroup has the configuration and the pause of a group, for stores that keep both in one JSON object.
+// StoredGroup combines a group's configuration and pause, for stores that keep both in one JSON object.
 type StoredGroup struct {
 	rheo.GroupConfig
 	Pause

@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/internal/jsonscan"
 )
 
-// CheckPayload returns [rheo.ErrInvalid], with the reason, if an event cannot have this payload: it is not JSON, or it is JSON that
-// not every store returns unchanged. It does not check the size.
+// CheckPayload returns [rheo.ErrInvalid], with the reason, if the payload is not valid JSON or is JSON that some
+// stores would not preserve. It does not check the size.
 func CheckPayload(payload []byte) error {
 	if err := jsonscan.Validate(payload); err != nil {
 		return fmt.Errorf("%w: payload must be JSON: %w", rheo.ErrInvalid, err)

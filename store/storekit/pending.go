@@ -10,8 +10,8 @@ import (
 // Group.Pending lists the events that a group has begun and not finished. A ledger has them as runs, so the run 21..23
 // becomes three entries of the list.
 
-// PendingEvents appends the open events of a partition that belong to the page that r asks for. Go through the partitions in order until
-// the page is full.
+// PendingEvents appends one partition's pending events to the page requested by r. Call it for each partition in
+// order until the page is full.
 func PendingEvents(page []store.PendingEvent, r store.PendingRequest, partition int, l *ledger.Ledger, now time.Time) []store.PendingEvent {
 	after := int64(0)
 	switch {

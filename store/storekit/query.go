@@ -19,8 +19,9 @@ import (
 type Source interface {
 	// Last returns the sequence of the partition's last event.
 	Last(ctx context.Context, partition int) (int64, error)
-	// Walk yields the events with first <= sequence <= last, ascending or descending. It leaves out those that the log no longer has. Last is
-	// at most what the method Last returned. The source may use the memory of an event again for the next one. After an error the iterator ends.
+	// Walk yields the events with first <= sequence <= last in ascending or descending order, omitting any that are
+	// no longer in the log. The caller never passes a last beyond the result of Last. The source may reuse an
+	// event's memory for the next one. The iterator stops after an error.
 	Walk(ctx context.Context, partition int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error]
 	// Locate returns the sequence of the event with this ID, or 0 if the partition does not hold it. If the source has no index
 	// by ID, ok is false.

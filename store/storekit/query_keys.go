@@ -12,8 +12,9 @@ import (
 // wraps the store's Source, so that walking through a partition yields only the events of that key. The rest of the
 // query works as usual.
 
-// Keys returns keys to look up in the index of a stream with IndexKeys: each event of the result has one of them. It returns nil if the index
-// does not help, because the query asks for no key, for more than 100, or for events without a key.
+// Keys returns the keys to look up in a stream's IndexKeys index; every matching event has one of them. It returns
+// nil if the index cannot help, because the query names no keys, names more than 100, or includes events without a
+// key.
 func (q *QueryPlan) Keys() []string {
 	const most = 100 // each page of a result looks up all keys
 	for _, p := range q.Where {

@@ -19,18 +19,18 @@ import (
 //
 // becomes Partitions [2], After 100 and Until 500, and only the type is left in Where.
 
-// QueryPlan is a query whose bounds stand apart from its other conditions, because most stores can use them to read less.
+// QueryPlan separates a query's bounds from its other conditions, because most stores can use the bounds to read less.
 type QueryPlan struct {
 	Request store.QueryRequest
-	// Partitions lists the partitions that can have events of the result, in the order of the result.
+	// Partitions lists the partitions that may contain matches, in result order.
 	Partitions []int
 	// After and Until limit the sequence: After < sequence <= Until.
 	After, Until int64
 	// Since and Before limit the timestamp: Since <= timestamp < Before. A zero time does not limit it.
 	Since, Before time.Time
-	// Where has the conditions that the bounds do not express.
+	// Where contains the conditions that the bounds do not cover.
 	Where []store.Predicate
-	// Within limits the sequences of each partition further, unless it is nil. [QueryPlan.Bounds] obeys it.
+	// Within, if not nil, further restricts the range of each partition. [QueryPlan.Bounds] takes it into account.
 	Within map[int]store.Range
 }
 
@@ -59,7 +59,7 @@ func PlanQuery(r store.QueryRequest, partitions int) QueryPlan {
 	return plan
 }
 
-// PlanSearch is like [PlanQuery], for the method Query of a [rheo.SearchLog].
+// PlanSearch is like [PlanQuery], for the Query method of a [rheo.SearchLog].
 func PlanSearch(r store.QueryRequest, partitions int, within map[int]store.Range) QueryPlan {
 	plan := PlanQuery(r, partitions)
 	if within != nil {
@@ -165,9 +165,9 @@ func earlierOf(a, b time.Time) time.Time {
 	return b
 }
 
-// Bounds returns the sequences of a partition that this page can have. Last is the sequence of the partition's last event.
-// If first > last, there are none. For a query by time, the bounds include events of earlier pages, so also call
-// [QueryPlan.FollowsPageBefore] for each event.
+// Bounds returns the range of sequence numbers to read for this page, given the partition's last sequence number.
+// The range is empty if first > lastToRead. For a query by time it includes events from earlier pages, so also
+// check each event with [QueryPlan.FollowsPageBefore].
 func (q *QueryPlan) Bounds(partition int, last int64) (first, lastToRead int64) {
 	first = q.After + 1
 	last = min(last, q.Until)
@@ -186,7 +186,7 @@ func (q *QueryPlan) Bounds(partition int, last int64) (first, lastToRead int64) 
 	return first, last
 }
 
-// FollowsPageBefore reports whether an event of a query by time comes after the last one of the page before.
+// FollowsPageBefore reports whether, in a query by time, the event sorts after the previous page.
 func (q *QueryPlan) FollowsPageBefore(e *rheo.Event) bool {
 	r := &q.Request
 	if r.AfterSequence == 0 {

@@ -31,7 +31,7 @@ func storeRanges(ranges []ledger.Range) (converted []store.Range) {
 	return converted
 }
 
-// InRanges reports whether one of the sorted ranges has the sequence.
+// InRanges reports whether one of the sorted ranges contains the sequence number.
 func InRanges(ranges []store.Range, sequence int64) bool {
 	_, found := slices.BinarySearchFunc(ranges, sequence, func(r store.Range, sequence int64) int {
 		switch {
@@ -46,7 +46,7 @@ func InRanges(ranges []store.Range, sequence int64) bool {
 	return found
 }
 
-// EachIn yields the sequences of the ranges.
+// EachIn yields every sequence number in the ranges.
 func EachIn(ranges []store.Range) iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		for _, r := range ranges {
@@ -59,7 +59,7 @@ func EachIn(ranges []store.Range) iter.Seq[int64] {
 	}
 }
 
-// RangesOf returns ranges that cover exactly these sequences, which are ascending and without repeats.
+// RangesOf returns ranges that cover exactly the given sequence numbers, which must be strictly ascending.
 func RangesOf(sequences []int64) []store.Range {
 	var ranges []store.Range
 	for _, sequence := range sequences {

@@ -12,9 +12,9 @@ import (
 // A store listens for notifications on a connection of its own, which breaks with each restart of the database. The
 // delays before it connects again are random, so that twenty processes do not all come back at the same moment.
 
-// Reconnect calls listen again and again until ctx ends. Listen connects, and returns when the connection is lost. After an
-// error Reconnect waits: 50ms at first, then longer each time, up to 5s. A connection that lasted longer than 5s counts as a
-// success. If listen returns [rheo.ErrUnsupported], Reconnect returns.
+// Reconnect calls listen repeatedly until ctx is cancelled or listen returns [rheo.ErrUnsupported]. The listen
+// function should connect, and block until the connection is lost. After an error, Reconnect backs off from 50ms up
+// to 5s. A connection that lasts longer than 5s resets the backoff.
 func Reconnect(ctx context.Context, listen func(ctx context.Context) error) {
 	const (
 		shortest = 50 * time.Millisecond

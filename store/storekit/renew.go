@@ -12,7 +12,7 @@ import (
 // partition, and collects the results in the order of the request. It can be applied again if a write has lost against
 // another process.
 
-// Renew is the plan of a renewal. Apply it to each of its Partitions.
+// Renew is the plan for a renewal. Apply it to each of its Partitions.
 type Renew struct {
 	expires time.Time
 	results []error

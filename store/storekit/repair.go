@@ -19,17 +19,17 @@ import (
 
 // Repaired says what a repair changes in one partition, besides the ledger.
 type Repaired struct {
-	Count   int64         // of the events that it has changed
-	Removed []store.Range // their dead letters must go
-	Dead    []ledger.Dead // for these, dead letters must be written
-	// [Repair] never sets these. Store Waiting, unless it is nil, together with the ledger. Then repair Rest in another
-	// step.
+	Count   int64         // the number of events changed
+	Removed []store.Range // the dead letters to remove
+	Dead    []ledger.Dead // the dead letters to write
+	// Waiting and Rest are never set by [Repair]. If Waiting is not nil, store it together with the ledger, and
+	// then repair Rest in another step.
 	Waiting *waiting.Write
 	Rest    []store.Range
 }
 
-// Repair applies a request to the ledger of one partition whose last event has the sequence last. If [ConcernsDeadLetters] returns
-// true, the ranges must have dead letters only.
+// Repair applies an action to one partition's ledger, given the partition's last sequence number. If
+// [ConcernsDeadLetters] returns true, the ranges must contain only dead letters.
 //
 // If the ledger would become too large, Repair returns [rheo.ErrInvalid] and changes nothing.
 func Repair(l *ledger.Ledger, action store.RepairAction, ranges []store.Range, last int64) (Repaired, error) {
@@ -73,7 +73,7 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 // ConcernsDeadLetters reports whether an action changes only events that are dead letters.
 func ConcernsDeadLetters(a store.RepairAction) bool { return a == store.Redrive || a == store.Discard }
 
-// RepairPartitions returns the partitions that a request concerns, ascending. The stream has this many.
+// RepairPartitions returns the partitions affected by a request in ascending order, given the stream's partition count.
 func RepairPartitions(r store.RepairRequest, partitions int) []int {
 	if r.Ranges != nil {
 		return slices.Sorted(maps.Keys(r.Ranges))

@@ -26,7 +26,7 @@ type ScheduledPage struct {
 	bytes   int
 }
 
-// Add adds the next event, unless it is due too late. It reports whether the page takes another one.
+// Add adds the next event, unless it is due too late. It reports whether the page has room for more.
 func (p *ScheduledPage) Add(e rheo.ScheduledEvent) bool {
 	if e.At.After(p.Request.Until) {
 		return false
@@ -37,7 +37,7 @@ func (p *ScheduledPage) Add(e rheo.ScheduledEvent) bool {
 	return len(p.Events) < p.Request.Limit && p.bytes < p.Request.Bytes
 }
 
-// ScheduledBytes returns what an event counts for the Bytes of a [store.ScheduledRequest].
+// ScheduledBytes returns an event's size as counted towards [store.ScheduledRequest].Bytes.
 func ScheduledBytes(e *rheo.ScheduledEvent) int {
 	n := len(e.Payload)
 	for name, value := range e.Metadata {
@@ -59,12 +59,12 @@ func EventsOf(scheduled []rheo.ScheduledEvent) []rheo.Event {
 // redisstore has it as TIME_DIGITS.
 const placeDigits = 18
 
-// ScheduledPlace returns a text that sorts like [CompareScheduled]: the time, and then the version.
+// ScheduledPlace returns a sort key that orders events like [CompareScheduled]: by time, and then by version.
 func ScheduledPlace(at time.Time, version string) string {
 	return fmt.Sprintf("%0*d%s", placeDigits, max(0, at.UnixMicro()), version)
 }
 
-// ParsePlace reads what [ScheduledPlace] has returned.
+// ParsePlace parses a sort key returned by [ScheduledPlace].
 func ParsePlace(place string) (at time.Time, version string, err error) {
 	digits := min(len(place), placeDigits)
 	micros, err := strconv.ParseInt(place[:digits], 10, 64)
@@ -74,7 +74,7 @@ func ParsePlace(place string) (at time.Time, version string, err error) {
 	return time.UnixMicro(micros).UTC(), place[digits:], nil
 }
 
-// PlacesOf returns the places between which the events of a request lie. It includes neither of them.
+// PlacesOf returns the exclusive lower and upper sort keys of the events that a request selects.
 func PlacesOf(r store.ScheduledRequest) (after, before string) {
 	return ScheduledPlace(r.AfterTime, r.AfterVersion), ScheduledPlace(r.Until.Add(time.Microsecond), "")
 }

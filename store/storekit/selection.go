@@ -12,8 +12,8 @@ import (
 // ledger, and passes the result as a selection, such as "of 101..200, only 105 and 150..152". The claim leases these
 // four, and moves the cursor past the other 96 without a lease.
 
-// FilterOf returns the filter that counts for a fetch. Stored has the predicates of the filter that the store has for the group now. The
-// caller may know an older one, and would pass events that the group wants.
+// FilterOf returns the filter to use for a fetch, given the group's currently stored filter. The stored filter
+// takes precedence, because the caller's copy may be outdated and would skip events that the group wants.
 func FilterOf(r store.FetchRequest, stored []store.Predicate) []store.Predicate {
 	if r.StoredFilter || len(stored) > 0 {
 		return stored
@@ -21,11 +21,12 @@ func FilterOf(r store.FetchRequest, stored []store.Predicate) []store.Predicate 
 	return r.Where
 }
 
-// MaxSelected limits how many events of a partition one fetch compares with the filter of a group, so that it returns soon.
+// MaxSelected limits how many events per partition a fetch checks against the group's filter, so that it returns
+// promptly.
 const MaxSelected = 10_000
 
-// NewSelection returns the selection of a filter that has looked at the events with after < sequence <= through. Sequences has
-// the selected ones, ascending.
+// NewSelection returns the result of filtering the events with after < sequence <= through, given the matching
+// sequence numbers in ascending order.
 func NewSelection(after, through int64, sequences []int64) *ledger.Selection {
 	s := &ledger.Selection{After: after, Through: through}
 	for _, sequence := range sequences {

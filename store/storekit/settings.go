@@ -15,7 +15,7 @@ import (
 // memory is full. A new installation is refused, because the setting is easy to change then. One that has streams only
 // gets a warning, because an upgrade of Rheo must not stop a service.
 
-// BadSetting is a setting of the database that can break a promise of Rheo.
+// BadSetting is a database setting that can break Rheo's guarantees.
 type BadSetting struct {
 	// Text names the setting, what it does, and the remedy.
 	Text string
@@ -31,7 +31,7 @@ func Texts(settings []BadSetting) (texts []string) {
 	return texts
 }
 
-// SettingsCheck looks at the settings of a database once. Run it before a store creates its schema or a stream.
+// SettingsCheck checks a database's settings once. Run it before a store creates its schema or a stream.
 type SettingsCheck struct {
 	// Find returns the bad settings, and HasStreams whether the installation is in use.
 	Find       func(context.Context) ([]BadSetting, error)
@@ -42,7 +42,8 @@ type SettingsCheck struct {
 	passed atomic.Bool
 }
 
-// Run returns [rheo.ErrRefused] if a new installation has bad settings. One that has streams must keep working, so it gets warnings.
+// Run returns [rheo.ErrRefused] if a new installation has bad settings. An installation that already has streams
+// must keep working, so it only gets warnings.
 func (c *SettingsCheck) Run(ctx context.Context) error {
 	if c.passed.Load() {
 		return nil

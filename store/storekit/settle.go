@@ -14,7 +14,7 @@ import (
 // settlements by partition, and collects the results in the order of the request. It can be applied again if a write
 // has lost against another process.
 
-// Settle is the plan of a settle. Apply it to each of its Partitions.
+// Settle is the plan for a settlement request. Apply it to each of its Partitions.
 type Settle struct {
 	results []error
 	parts   []settlePart
@@ -27,7 +27,7 @@ type settlePart struct {
 	batch     []ledger.Settlement
 }
 
-// NewSettle plans a settle.
+// NewSettle plans a settlement request.
 func NewSettle(r store.SettleRequest, g Group, now time.Time) *Settle {
 	s := &Settle{results: make([]error, len(r.Settlements))}
 	var parser leaseParser
@@ -104,8 +104,9 @@ func (s *Settle) Refs(partition int) []ledger.Ref {
 	return refs
 }
 
-// Earlier returns the events that the settlements of a partition follow, with the claim that has leased them. It leaves out those that the
-// request settles itself. If your store has notes, finish these events on the ledger if they have one, before you call Apply.
+// Earlier returns the events that a partition's settlements depend on (see [store.Settlement].After), along with
+// the claims that leased them. It omits events that the request itself settles. If your store records transactional
+// acknowledgements outside the ledger, apply any for these events before you call Apply.
 func (s *Settle) Earlier(partition int) (earlier []ledger.Ref) {
 	batch := s.findPart(partition, nil).batch
 	isSettled := make(map[int64]bool, len(batch))
@@ -120,8 +121,8 @@ func (s *Settle) Earlier(partition int) (earlier []ledger.Ref) {
 	return earlier
 }
 
-// Apply settles on the ledger of a partition. If the ledger has changed, write it together with a dead letter for each sequence
-// in dead.
+// Apply applies the settlements to a partition's ledger. If the ledger changed, write it together with a dead
+// letter for each event in dead.
 func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead []ledger.Dead, changed bool) {
 	part := s.findPart(partition, nil)
 	settled := l.Settle(part.batch, maxAttempts)
@@ -142,13 +143,14 @@ func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead [
 	return settled.Dead, changed
 }
 
-// ErrEarlierOpen is the result of a settlement whose event After is open; see [store.Settlement].
+// ErrEarlierOpen is the result of a settlement when the event named by [store.Settlement].After is unfinished.
 var ErrEarlierOpen = fmt.Errorf("%w: %w; both will be delivered again", rheo.ErrStaleLease, store.ErrEarlierOpen)
 
 // Results returns the result for each settlement of the request.
 func (s *Settle) Results() []error { return s.results }
 
-// MakesAvailable reports whether a settle makes events available again, so that consumers should look for them.
+// MakesAvailable reports whether the settlements make any events available again, in which case consumers should be
+// woken.
 func MakesAvailable(settlements []store.Settlement) bool {
 	return slices.ContainsFunc(settlements, func(s store.Settlement) bool {
 		return s.Outcome == store.Retry || s.Outcome == store.Release

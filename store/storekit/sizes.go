@@ -12,8 +12,10 @@ import (
 // fetch: with a limit of 8 MiB and events of 1 MiB, it leases 8, even if it may take 500. If the guess was too low, it
 // gives the rest back.
 
-// EventBytes returns the size of an event as [store.FetchRequest].MaxBytes and [store.MaxPageBytes] count it. Stores that
-// end a fetch in SQL or Lua measure events there; see docs/design/rules.md. Package rheo has a copy, sizeOf.
+// EventBytes is duplicated by sizeOf in package rheo, and by the stores that limit a fetch in SQL or Lua; see
+// docs/design/rules.md.
+
+// EventBytes returns an event's size as counted towards [store.FetchRequest].MaxBytes and [store.MaxPageBytes].
 func EventBytes(e *rheo.Event) int {
 	n := len(e.Payload) + len(e.Key)
 	if len(e.Metadata) == 0 { // the usual case, and much faster than the loop
@@ -25,11 +27,11 @@ func EventBytes(e *rheo.Event) int {
 	return n
 }
 
-// EventSizes remembers how large the events of a group's last fetch were. So the next fetch seldom leases events that it must give back. The zero
-// value is ready. It is safe for concurrent use.
+// EventSizes remembers the average event size of a group's last fetch, so that the next fetch rarely leases events
+// that it then has to release. The zero value is ready to use, and it is safe for concurrent use.
 type EventSizes struct{ mean atomic.Int64 }
 
-// Note remembers that a fetch has read so many events with so many bytes.
+// Note records the number and total size of the events that a fetch read.
 func (s *EventSizes) Note(events, bytes int) {
 	if events > 0 {
 		s.mean.Store(int64(bytes / events))
@@ -48,9 +50,10 @@ func (s *EventSizes) LimitCount(r store.FetchRequest) int {
 	return min(r.Max, (r.MaxBytes-1)/mean+1)
 }
 
-// CutAtLimit returns the deliveries for which the request has room, and gives the others back with settle. The events of each partition are in order.
+// CutAtLimit returns the deliveries that fit within the request's limit, and releases the rest by calling settle.
+// Each partition's events must be in order.
 //
-// Deprecated: Embed the engine of package delivery, which keeps the limit.
+// Deprecated: Embed a delivery.Engine, which enforces the limit.
 func (s *EventSizes) CutAtLimit(
 	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, settle func(context.Context, store.SettleRequest) ([]error, error),
 ) []*rheo.Delivery {

@@ -5,8 +5,9 @@ import "github.com/rheo-go/rheo/store"
 // Retention removes events in small steps, so that no transaction is long. With a limit of 1,000, and 700 old events in
 // each of two partitions, a step removes 700 of the first and 300 of the second.
 
-// PlanTrim returns up to which sequence a trim removes the events of each partition now, and how many that are. First has the first event of each
-// partition. If there is more to remove than the request allows, the next trim continues.
+// PlanTrim returns the sequence number through which to trim each partition and the total number of events to
+// remove, given each partition's first and last sequence numbers. Anything beyond the request's limit is left for
+// the next trim.
 func PlanTrim(r store.TrimRequest, first, last []int64) (through []int64, count int64) {
 	through = make([]int64, len(first))
 	for p := range first {

@@ -16,12 +16,12 @@ import (
 // same call after ErrAmbiguous. This file has the rule by which stores sort the errors of their databases into these
 // kinds, and helps them get rid of connections to a former primary.
 
-// UnknownError returns the error for a code of the server that the store does not know.
+// UnknownError returns the error for a server error code that the store does not recognize.
 //
-// All stores follow one rule. They list the codes that blame the call, the schema or the account, and only these are
-// [rheo.ErrRefused]. They may list codes of passing trouble that has changed nothing, which are [rheo.ErrUnavailable]. Any
-// other code is passing trouble, too: servers and proxies keep inventing new ones. But if the call was a change, nobody
-// knows whether the server has stored it, so the error is [rheo.ErrAmbiguous].
+// All stores classify errors in the same way. Only codes known to be caused by the call, the schema or the account
+// map to [rheo.ErrRefused]. Codes known to be transient and to have changed nothing map to [rheo.ErrUnavailable].
+// Unknown codes are also treated as transient, because servers and proxies keep adding new ones. For a write,
+// however, they map to [rheo.ErrAmbiguous], since it may have been applied.
 func UnknownError(database string, isChange bool, cause error) error {
 	if isChange {
 		return fmt.Errorf("%w: %s did not confirm the change; repeat the call to find out: %w", rheo.ErrAmbiguous, database, cause)
@@ -29,12 +29,13 @@ func UnknownError(database string, isChange bool, cause error) error {
 	return BusyError(database, cause)
 }
 
-// BusyError returns the error for passing trouble of the server that has changed nothing.
+// BusyError returns the error for a transient server problem that changed nothing.
 func BusyError(database string, cause error) error {
 	return fmt.Errorf("%w: %s cannot do this now: %w", rheo.ErrUnavailable, database, cause)
 }
 
-// BlamesCall reports whether the class of a SQLSTATE blames the statement, its data or the account, so that waiting does not help.
+// BlamesCall reports whether a SQLSTATE's class indicates a problem with the statement, its data or the account,
+// which retrying cannot fix.
 func BlamesCall(sqlState string) bool {
 	return slices.Contains([]string{
 		"0A", "54", // a feature or a limit
@@ -44,14 +45,14 @@ func BlamesCall(sqlState string) bool {
 	}, sqlState[:min(2, len(sqlState))])
 }
 
-// Throttle limits how often a store closes all idle connections of your pool. Your program uses the pool, too, and a server may
-// stay read-only for hours. The zero value is ready to use.
+// Throttle limits how often a store closes all of a pool's idle connections, because the application shares that
+// pool and a server may stay read-only for hours. The zero value is ready to use.
 type Throttle struct {
 	mu   sync.Mutex
 	last time.Time
 }
 
-// Allow returns true at most once in 2 seconds.
+// Allow returns true at most once every 2 seconds.
 func (t *Throttle) Allow() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -62,11 +63,11 @@ func (t *Throttle) Allow() bool {
 	return true
 }
 
-// DiscardConn makes a pool of database/sql close the connection.
+// DiscardConn makes a database/sql pool close the connection instead of reusing it.
 func DiscardConn(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
 
-// DiscardIdleConns closes the idle connections of a pool. If one leads to a former primary, so do the others, and each of
-// them would make one more call fail.
+// DiscardIdleConns closes a pool's idle connections. After a failover they all point to the former primary, and
+// each would otherwise fail one more call.
 func DiscardIdleConns(ctx context.Context, db *sql.DB) {
 	for left := db.Stats().Idle; left > 0 && db.Stats().Idle > 0; left-- {
 		conn, err := db.Conn(ctx)

@@ -11,18 +11,19 @@ import (
 // added things. For example, with the rows 1, 2, 3 and -3, Latest is 3 and Required is 2: a program that knows two
 // migrations may go on, and one that knows only the first is refused.
 
-// SchemaVersion is what the table of migrations says about a database.
+// SchemaVersion summarizes a database's migrations table.
 //
-// Each migration N inserts the row N. If older programs can go on working after it, because it only adds things, it also inserts
-// the row -N. A store without such a table has one number for its format, which rises only if older programs must stay away.
+// Each migration N inserts the row N. A purely additive migration, which older programs can safely ignore, also
+// inserts the row -N. A store without such a table has a single format version instead, which increases only for
+// changes that older programs cannot handle.
 type SchemaVersion struct {
 	// Latest is the last migration that was applied, or 0.
 	Latest int
-	// Required is the last migration that did more than add things. A program must know it.
+	// Required is the last migration that was not purely additive. A program must know it in order to use the database.
 	Required int
 }
 
-// Check returns [rheo.ErrRefused] if a program that knows the migrations up to known is too old for the database.
+// Check returns [rheo.ErrRefused] if the program is too old for the database, given the last migration that it knows.
 func (v SchemaVersion) Check(known int) error {
 	if v.Required <= known {
 		return nil
@@ -30,7 +31,7 @@ func (v SchemaVersion) Check(known int) error {
 	return NewerVersionError(fmt.Errorf("the schema has version %d and is newer than this program, which knows version %d", v.Latest, known))
 }
 
-// LostVersionsError returns the error for a database that has the tables of Rheo, but no rows in its table of migrations.
+// LostVersionsError returns the error for a database that has Rheo's tables but an empty migrations table.
 func LostVersionsError(table string, known int) error {
 	rows := make([]string, known)
 	for i := range rows {

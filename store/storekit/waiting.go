@@ -19,8 +19,8 @@ func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
 	return f.takesTurns() || waiting.IsNeeded(l, f.group.Ordered, f.group.NeedsKeys())
 }
 
-// ApplyWithRows is [Fetch.Apply] for a ledger that may have rows. Store the write, unless it is nil, together with the
-// ledger. After an error, the ledger may be half changed, so discard it.
+// ApplyWithRows is like [Fetch.Apply], for a ledger that may have waiting rows. If the returned write is not nil,
+// store it together with the ledger. Discard the ledger after an error, because it may be partly modified.
 func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log PartitionLog, s waiting.Storage) (ledger.Claimed, *waiting.Write, error) {
 	s.Turns = f.describeTurns()
 	claimed, w, err := waiting.Claim(ctx, l, f.newClaimRequest(log), s)
@@ -28,7 +28,8 @@ func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log Partiti
 	return claimed, w, err
 }
 
-// RepairWithRows is [Repair] for a ledger that may have rows. After an error, the ledger may be half changed, so discard it.
+// RepairWithRows is like [Repair], for a ledger that may have waiting rows. Discard the ledger after an error,
+// because it may be partly modified.
 func RepairWithRows(
 	ctx context.Context, l *ledger.Ledger, source waiting.Source, action store.RepairAction, ranges []store.Range, last int64,
 ) (repaired Repaired, err error) {
@@ -52,7 +53,7 @@ func RepairWithRows(
 	return repaired, cmp.Or(readErr, err)
 }
 
-// PendingWithRows is [PendingEvents] for a ledger that may have rows.
+// PendingWithRows is like [PendingEvents], for a ledger that may have waiting rows.
 func PendingWithRows(
 	ctx context.Context, page []store.PendingEvent, r store.PendingRequest, partition int, l *ledger.Ledger, source waiting.Source, now time.Time,
 ) ([]store.PendingEvent, error) {
@@ -76,7 +77,7 @@ func PendingWithRows(
 	return MergePending(page, PendingEvents(nil, r, partition, parked, now), r.Limit), err
 }
 
-// MergePending returns the first events of two pages. If both have the same event, it takes the entry of page a.
+// MergePending merges two pages and returns the first limit events. If an event appears in both, the entry from a wins.
 func MergePending(a, b []store.PendingEvent, limit int) []store.PendingEvent {
 	compare := func(x, y store.PendingEvent) int {
 		return cmp.Or(x.Partition-y.Partition, cmp.Compare(x.Sequence, y.Sequence))

@@ -16,8 +16,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Benchmark measures a store: appends, fetches with settles, and consumers with the time from an append to the handler. Open
-// returns a new, empty store, which the benchmark closes. All results are for one event.
+// Benchmark measures a store's appends, its fetches and settlements, and its end-to-end latency from append to
+// handler. The open function returns a new, empty store, which the benchmark closes. All results are per event.
 func Benchmark(b *testing.B, open func(b *testing.B) rheo.Store) {
 	for _, batch := range []int{1, 100} {
 		for _, callers := range []int{1, 8, 64} {

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Change is a call that changes something in a store as [PrepareChanges] leaves it. Leased are the events that PrepareChanges has
+// Change is a write to a store that [PrepareChanges] has set up. It receives the deliveries that PrepareChanges
 // returned.
 type Change func(ctx context.Context, s rheo.Store, leased []*rheo.Delivery) error
 
@@ -20,8 +20,8 @@ const (
 	changedGroup  = "g"
 )
 
-// Changes returns a change of each kind, by name. Use them to let each step of a call fail, and compare the error with what the
-// store has afterwards: only after [rheo.ErrAmbiguous] may something have changed.
+// Changes returns one write of each kind, by name. Use them for fault injection: make each step of a call fail in
+// turn, and check that the store is unchanged unless the error is [rheo.ErrAmbiguous].
 func Changes() map[string]Change {
 	return map[string]Change{
 		"create stream": func(ctx context.Context, s rheo.Store, _ []*rheo.Delivery) error {
@@ -95,8 +95,9 @@ func fetchChanged(limit int, partitions ...int) store.FetchRequest {
 
 // PrepareChanges fills an empty store with events in every state, for [Changes]. The store must use the clock.
 //
-// In partition 0, the first event has ended its process so often that the next fetch makes it a dead letter. In partition 1, one event
-// is a dead letter, one waits for a retry, and those that PrepareChanges returns are leased. Both have new events, too.
+// In partition 0, the first event has crashed its process so often that the next fetch makes it a dead letter. In
+// partition 1, one event is a dead letter, one is waiting for a retry, and those that PrepareChanges returns are
+// leased. Both partitions also have new events.
 func PrepareChanges(t *testing.T, s rheo.Store, clock *Clock) (leased []*rheo.Delivery) {
 	t.Helper()
 	ctx := t.Context()

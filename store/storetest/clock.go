@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Clock is the time that the store under test uses. It moves only when you call Advance. It is safe for concurrent use.
+// Clock is a fake clock for the store under test. It moves only when you call Advance, and is safe for concurrent use.
 type Clock struct {
 	mu  sync.Mutex
 	now time.Time

@@ -15,11 +15,12 @@ import (
 // makes thousands of random calls on both the store and itself, and compares the results. This file has its state. The
 // files model_NAME.go have its steps.
 
-// RunModel makes random calls and checks their results. First it makes one call at a time and compares each result with a simple
-// model of a stream and its groups. Then several goroutines make calls at the same time, and afterwards it checks that there is an
-// order of the calls that explains all results.
+// RunModel makes random calls and checks their results. It first makes one call at a time, comparing each result
+// with a simple model of a stream and its groups. It then makes concurrent calls from several goroutines, and
+// checks that some sequential order of the calls explains all their results.
 //
-// Each test logs its seed. To repeat a test, set the environment variable [SeedVariable]. The order of goroutines still differs.
+// Each test logs its seed. To reproduce a run, set the environment variable named by [SeedVariable], but note that
+// goroutine scheduling still varies.
 func RunModel(t *testing.T, c Config) {
 	t.Helper()
 	for _, m := range []struct {

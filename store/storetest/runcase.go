@@ -24,7 +24,7 @@ type Target struct {
 	// BeginTx begins a transaction in the database of the store. If it is nil or returns [rheo.ErrUnsupported], cases that need a
 	// transaction are skipped.
 	BeginTx func(ctx context.Context) (Transaction, error)
-	// OneProcess says that the data cannot be open twice at the same time.
+	// OneProcess indicates that only one store can have the data open at a time.
 	OneProcess bool
 	// OneWriter and Scale have the same meaning as in [Config].
 	OneWriter bool
@@ -36,8 +36,8 @@ var ErrSkipped = errors.New("skipped")
 
 // RunCase runs one of the [Cases] in a program that is not a test, such as rheo prove. In tests, use [Run].
 //
-// It returns nil if the store keeps the promise, [ErrSkipped] if the case does not apply, and otherwise what went wrong. The case fails
-// when ctx ends, or after two minutes. Its streams stay in the store.
+// It returns nil if the store passes, [ErrSkipped] if the case does not apply, and otherwise an error that
+// describes the failure. The case fails when ctx is cancelled, or after two minutes. Its streams stay in the store.
 func RunCase(ctx context.Context, name string, target Target) error {
 	for _, g := range allGroups() {
 		for _, tc := range g.cases {

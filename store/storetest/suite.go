@@ -1,5 +1,6 @@
-// Package storetest checks whether a store keeps every promise of [rheo.Store]. [Run] checks the promises one by one. [RunModel]
-// makes random calls and compares the results with a model. The tests of your store call both:
+// Package storetest is the conformance suite for [rheo.Store] implementations. [Run] checks the guarantees one by
+// one, and [RunModel] makes random calls and compares their results with a model. Call both from your store's
+// tests:
 //
 //	func TestConformance(t *testing.T) {
 //		config := storetest.Config{Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
@@ -9,12 +10,13 @@
 //		storetest.RunModel(t, config)
 //	}
 //
-// Most cases use the store as your users do: with a [rheo.Client]. The suite calls the store itself where only consumers would,
-// and to check what the client does not show.
+// Most cases go through a [rheo.Client], as your users will. The suite calls the store directly only to act as a
+// consumer, or to check something that the client does not expose.
 //
-// The suite never sleeps: it moves the time with a [Clock]. A case is skipped only if the store lacks an optional feature, and
-// the skip names it.
-//
+// The suite never sleeps; it advances a fake [Clock] instead. A case is skipped only if the store lacks an optional
+// feature, which the skip message names.
+package storetest
+
 // # Changing the source
 //
 // Most files list the cases of one subject, and allGroups in suite.go collects them. A case gets a subject: a new
@@ -25,7 +27,6 @@
 // A case runs on every store, including those of other people. So it may check only what [rheo.Store] promises, and
 // lists each optional feature in its needs. It may also run among many waiting events (crowded.go), and without a
 // [testing.T] ([RunCase]). The docs name cases, so search for a name before you change it.
-package storetest
 
 import (
 	"io"
@@ -40,8 +41,8 @@ import (
 
 // Config tells the suite how to open your store.
 type Config struct {
-	// Open returns a new, empty store that uses the clock. If the store has a method EnsureSchema(ctx) or Close(), the suite calls
-	// it. Use t.Cleanup for everything else.
+	// Open returns a new, empty store that uses the clock. If the store has an EnsureSchema(ctx) or Close() method,
+	// the suite calls it. Use t.Cleanup for everything else.
 	Open func(t *testing.T, clock storekit.Clock) rheo.Store
 	// Reopen closes s and opens the same data again, like a new process. Stores with [store.Guarantees].Durable need it.
 	Reopen func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store
@@ -50,21 +51,23 @@ type Config struct {
 	Join func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store
 	// BeginTx begins a transaction in the database of s. Stores with [store.Guarantees].Transactions need it.
 	BeginTx func(t *testing.T, s rheo.Store) Transaction
-	// RemoveRows deletes events from the data of s without the store, as an impatient operator would. Leave it nil if only the store can reach
-	// its data.
+	// RemoveRows deletes events directly from the database, bypassing s, as an impatient operator would. Leave it
+	// nil if only the store can reach its data.
 	RemoveRows func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64)
-	// Empty removes all streams without the store, and resets the counters of the database, as the clean-up of a test would. Leave it nil if
-	// RemoveRows is.
+	// Empty removes all streams directly from the database and resets its counters, as a test's cleanup might.
+	// Leave it nil if RemoveRows is nil.
 	Empty func(t *testing.T, s rheo.Store)
-	// BackUp copies the data of s. Restore replaces the data by the copy, and returns the store to go on with: s itself if that can be done while s is open, as
-	// by a failover. Leave BackUp nil if the data cannot be copied.
+	// BackUp takes a snapshot of the store's data. The returned function restores that snapshot and returns the
+	// store to continue with, which should be s itself if the data can be replaced while s is open, as in a
+	// failover. Leave BackUp nil if the data cannot be copied.
 	BackUp func(t *testing.T, s rheo.Store, clock storekit.Clock) (restore func() rheo.Store)
-	// OneWriter says that an open transaction holds up all other writers, as in SQLite.
+	// OneWriter indicates that an open transaction blocks all other writers, as in SQLite.
 	OneWriter bool
-	// UnlimitedWaiting says that a partition goes on while more than 10,000 of its events wait, and counts why they wait; see package waiting.
+	// UnlimitedWaiting indicates that a partition keeps delivering when more than 10,000 of its events are waiting,
+	// and that the store counts them by reason; see package waiting.
 	UnlimitedWaiting bool
-	// Groups are the names of the groups of cases that [Run] runs. Use it for a second run that differs only in the server or in the
-	// connection. Default: all groups.
+	// Groups restricts [Run] to the named groups of cases. Use it for a second run that differs only in the server
+	// or in the connection. Default: all groups.
 	Groups []string
 	// Serial runs the cases one after the other. Set it if two stores cannot be open at the same time.
 	Serial bool
@@ -128,9 +131,8 @@ func addNeed(a ability, cases []testCase) []testCase {
 	return cases
 }
 
-// Run checks all promises, as subtests named group/case. It returns when they have ended.
-//
-// With -short, it runs only a sample of the group "crowded", which repeats other cases among many waiting events.
+// Run checks every guarantee in subtests named group/case, and returns when they have all finished. With -short, it
+// runs only a sample of the "crowded" group, which repeats other cases among many waiting events.
 func Run(t *testing.T, c Config) {
 	t.Helper()
 	groups := allGroups()

@@ -19,11 +19,11 @@ import (
 //     see the case keysTakeTurns of package storetest.
 //   - A closed lane costs no further writes while it waits. TestEventsOfLimitedKeysAreWrittenThreeTimes in package delivery counts them.
 
-// Turns has the fields of a store.Turns, with lanes in place of keys. A claim with Turns leases no new event directly. It
-// first parks them in lanes, so a key with one event gets its turn as soon as a key with a million.
+// Turns mirrors store.Turns, with lanes instead of keys. A claim with Turns parks new events in lanes before it
+// leases them, so a key with one event is served just as soon as a key with a million.
 //
-// New is the most new events that a claim parks, and PerKey the most that it loads from one lane. Closed has, by lane, the time
-// until which the lane must wait, in Unix microseconds.
+// New is the maximum number of new events that a claim parks, and PerKey is the maximum that it loads from one
+// lane. Closed maps lanes to the time until which they must wait, in Unix microseconds.
 type Turns struct {
 	New, PerKey int
 	Closed      map[int64]int64

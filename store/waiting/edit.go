@@ -17,8 +17,9 @@ import (
 // To add a repair, write it as a method of the ledger, and pass that to Edit. It needs no code for rows, but it must keep to the
 // part that Edit gives it: the rows of other events are not loaded. TestWaitingRowsAgreeWithAModel in package delivery checks repairs.
 
-// Edit applies a change of the ledger to its rows, too. If the ranges have many rows, edit gets only their first part: store the result, and go on
-// with the remaining ones. The ranges are ascending and do not overlap. After an error, the ledger may be half changed, so discard it.
+// Edit applies a change to both a ledger and its rows. The ranges must be ascending and disjoint. If they cover
+// many rows, edit receives only their first part; store the result and call Edit again with the remaining ranges.
+// Discard the ledger after an error, because it may be partly modified.
 func Edit(
 	ctx context.Context, l *ledger.Ledger, source Source, ranges []ledger.Range, edit func(part []ledger.Range),
 ) (w *Write, remaining []ledger.Range, err error) {

@@ -15,14 +15,15 @@ import (
 //
 // EditLanes reads either by lane or by sequence. Both ways must change the same events, which TestEditLanes checks.
 
-// EditLanes is [Edit] for the rows of some lanes, whose IDs must be sorted. The function edit also sees the events of other keys
-// that are in the ledger itself, because the ledger does not know their keys.
+// EditLanes is like [Edit], but only for the rows of some lanes, whose IDs must be sorted. The edit function also
+// sees the events of other keys that are in the ledger itself, because the ledger does not know their keys.
 //
-// The ranges are the sequences to change. One call may load only their first part, and passes that part to edit. Afterwards, store the ledger
-// and w (the changes of the rows) atomically. If ranges remain, call EditLanes again with them.
+// The ranges are the sequences to change. One call may load only their first part, and passes that part to edit.
+// Afterwards, store the ledger and w (the changes of the rows) atomically. If ranges remain, call EditLanes again
+// with them.
 //
-// If the ranges begin at sequence 1 and all lanes are short, one call reads them by lane. Otherwise EditLanes goes through all rows by sequence,
-// a page for each call, and writes only those of the lanes.
+// If the ranges begin at sequence 1 and all lanes are short, one call reads them by lane. Otherwise EditLanes goes
+// through all rows by sequence, one page per call, and writes only those of the lanes.
 func EditLanes(
 	ctx context.Context, l *ledger.Ledger, source Source, lanes []int64, ranges []ledger.Range, edit func(part []ledger.Range),
 ) (w *Write, remaining []ledger.Range, err error) {

@@ -14,8 +14,9 @@ import (
 //
 // Nothing here writes. An open event that is left out may be removed, and is then lost. So both the ledger and the rows must be asked.
 
-// OpenIn is [ledger.Ledger.OpenIn] for a ledger that may have rows. The result is right only if the rows do not change
-// meanwhile. So either lock the ledger, or check afterwards that it has the same [ledger.Rows].Stamp, which changes with the rows.
+// OpenIn is like [ledger.Ledger.OpenIn], for a ledger that may have rows. The result is valid only if the rows do
+// not change during the call, so either lock the ledger or check afterwards that its [ledger.Rows].Stamp is
+// unchanged.
 func OpenIn(ctx context.Context, l *ledger.Ledger, source Source, first, last int64) ([]int64, error) {
 	open := slices.Collect(l.OpenIn(first, last))
 	summary := l.Rows()
@@ -44,7 +45,7 @@ func OpenIn(ctx context.Context, l *ledger.Ledger, source Source, first, last in
 	return open, nil
 }
 
-// IsOpen is [OpenIn] for one event.
+// IsOpen is like [OpenIn], for a single event.
 func IsOpen(ctx context.Context, l *ledger.Ledger, source Source, sequence int64) (bool, error) {
 	if l.IsOpen(sequence) {
 		return true, nil

@@ -6,9 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// Finish is [ledger.Ledger.Finish] for a ledger that may have rows. Unlike [Edit], it reads all rows of the ranges,
-// because callers store the result in one atomic write, as for an erasure. After an error, the ledger may be half
-// changed, so discard it.
+// Finish is like [ledger.Ledger.Finish], for a ledger that may have rows. Unlike [Edit], it reads every row in the
+// ranges, so that callers such as an erasure can store the result in one atomic write. Discard the ledger after an
+// error, because it may be partly modified.
 func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledger.Range) (w *Write, changed bool, err error) {
 	if l.Rows().Count == 0 {
 		return nil, l.Finish(ranges), nil

@@ -26,7 +26,7 @@ const (
 	maxLookahead    = 5000
 )
 
-// Memory has what a process remembers of the rows of one ledger. The zero value is empty. It is safe for concurrent use.
+// Memory is a process's cache of one ledger's rows. The zero value is empty. It is safe for concurrent use.
 type Memory struct {
 	heads atomic.Pointer[heads]
 	// lookahead is how many more keys the next fetch should read. It is only a guess, and needs no stamp.
@@ -55,9 +55,9 @@ func (m *Memory) noteFlood(parked int64) {
 	m.lookahead.Store(min(lookaheadGrowth*parked, maxLookahead))
 }
 
-// Skim returns the lookahead: how many keys of new events a fetch should read in addition to those of the events that it wants. It is 0
-// unless the last fetch has parked events behind their key. Then one key probably floods the log, and the fetch must look
-// further to find the events of other keys.
+// Skim returns the lookahead: how many keys of new events a fetch should read beyond those that it wants. It is 0
+// unless the last fetch parked events behind their key, which suggests that one key is flooding the log and the
+// fetch must look further ahead to find others.
 func (m *Memory) Skim(l *ledger.Ledger) int64 {
 	if l.Rows().Count == 0 {
 		return 0
@@ -65,8 +65,9 @@ func (m *Memory) Skim(l *ledger.Ledger) int64 {
 	return m.lookahead.Load()
 }
 
-// AllowsLateKeys reports whether a fetch may lease new events before it knows their keys, so that it can read keys and events together; see
-// [ledger.Keys]. It may not during a flood. If keys are ordered, the cache must also have all heads, to tell whether an event must wait behind a row.
+// AllowsLateKeys reports whether a fetch may lease new events before it knows their keys, so that it can read keys
+// and events together; see [ledger.Keys]. This is not allowed while one key is flooding the log. If keys are
+// ordered, the cache must also have all heads, to tell whether an event must wait behind a row.
 func (m *Memory) AllowsLateKeys(l *ledger.Ledger) bool {
 	if m.Skim(l) > 0 {
 		return false

@@ -12,11 +12,11 @@ import (
 // Opening a lane gives it the turn that a new lane would get. It changes only the head's turn, and never when an event is due, so a retry
 // still waits for its backoff. The case closedKeyWaits of package storetest checks opening, and TestOpenLanesGoesThroughAllPages the pages.
 
-// OpenLanes opens lanes that were closed through [Turns].Closed, and returns how many. The ledger l is a group's progress in one partition, and
-// source reads its parked rows. Store w, the changes to these rows, together with l.
+// OpenLanes reopens lanes that were closed by [Turns].Closed, and returns the number opened. The source reads the
+// rows that belong to the ledger l. Store the returned write together with l.
 //
-// ids selects lanes by the hash of their key. Without ids, it reads one page of the lanes whose turn is at the time from or later. If next is
-// not 0, store the result, and call OpenLanes again with next as from.
+// The ids select lanes by key hash. If there are none, OpenLanes reads one page of the lanes whose turn is at or
+// after from. If next is not 0, store the result and call it again with next as from.
 func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64, from, now int64) (w *Write, opened, next int64, err error) {
 	c := newChange(l, source, now)
 	if !c.hasRows() {

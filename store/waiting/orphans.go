@@ -17,17 +17,19 @@ import (
 
 // Sets is a table with the rows of many ledgers.
 type Sets interface {
-	// NextSet returns the lowest set above after that has rows, or 0. It also returns the ledger for which they were written,
-	// or nothing if that is gone. It must not read the ledger before the row: an older ledger may not name a new set yet, and
-	// the set would look like an orphan.
+	// NextSet returns the lowest set number greater than after that has rows, or 0 if there is none. It also
+	// returns the encoded ledger that the rows were written for, or nothing if that is gone. It must not read the
+	// ledger before the row, because an older ledger might not refer to a new set yet, making that set look
+	// orphaned.
 	NextSet(ctx context.Context, after int64) (set int64, encoded []byte, err error)
-	// Rows works like the method Rows of [Source].
+	// Rows works like [Source.Rows].
 	Rows(ctx context.Context, set, from int64, limit int) ([]Row, error)
-	// RemoveRows removes the rows of a set whose last sequence, [Row].To, is between from and to, inclusive. They are few.
+	// RemoveRows removes the rows of a set whose last sequence, [Row].To, is between from and to, inclusive. Each
+	// call covers only a few rows.
 	RemoveRows(ctx context.Context, set, from, to int64) error
 }
 
-// Orphans removes the rows that no ledger names. The zero value is ready for concurrent use.
+// Orphans removes rows that no ledger refers to. The zero value is ready to use, and it is safe for concurrent use.
 type Orphans struct {
 	after atomic.Int64 // where RemoveSome goes on
 }
@@ -38,7 +40,8 @@ func (*Orphans) RemoveAll(ctx context.Context, sets Sets) error {
 	return err
 }
 
-// RemoveSome takes a few steps, and the next call goes on from there. It finds what an interrupted RemoveAll has left.
+// RemoveSome does a small amount of cleanup, continuing where the previous call stopped. It eventually finds
+// whatever an interrupted RemoveAll left behind.
 func (o *Orphans) RemoveSome(ctx context.Context, sets Sets) error {
 	const steps = 20 // so that a trim returns soon; see TestOrphansAreRemovedInSteps
 	after, err := removeOrphans(ctx, sets, o.after.Load(), steps)

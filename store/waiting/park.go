@@ -20,9 +20,9 @@ import (
 // stay below it.
 const maxParked = ledger.MaxBehind
 
-// MakeRoom parks events of a ledger that has half as many runs as it may have, so that a replay, which reopens finished events, can
-// add more. The write is nil if there is nothing to do. Otherwise store it, and call MakeRoom again. InOrder says that the group keeps the
-// order of keys. After an error, the ledger may be half changed, so discard it.
+// MakeRoom parks events once a ledger has reached half its run limit, to make room for the runs that a replay adds.
+// The write is nil if there is nothing to do; otherwise, store it and call MakeRoom again. Set inOrder if the group
+// is ordered by key. Discard the ledger after an error, because it may be partly modified.
 func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, now int64) (w *Write, err error) {
 	if l.Len() < ledger.DefaultMaxRuns/2 {
 		return w, nil

@@ -15,7 +15,7 @@ import (
 // Nothing here changes a ledger or a row. All lists are ascending and do not overlap, which the binary searches rely on. If Row gets a field
 // that describes its events, Run must copy it, or loading the row would lose it.
 
-// Run returns the events of the row as a ledger would have them.
+// Run converts the row to a ledger run.
 func (r *Row) Run() ledger.Run {
 	return ledger.Run{From: r.From, To: r.To, State: ledger.Available, Attempt: r.Attempt, At: r.Due, Reason: r.Reason}
 }

@@ -1,59 +1,66 @@
-// Package waiting keeps the events that wait for a time, or behind their key, in rows beside the ledger.
+// Package waiting moves events that are delayed, or queued behind their key, out of the ledger and into separate
+// rows. You need it only to write your own store.
 //
-// A ledger is the state of a group in one partition. It keeps the open (unfinished) events as runs: ranges in the same state.
-// Each fetch and each settlement writes the whole ledger. If one customer is down and 200,000 of its events wait for a
-// retry, the ledger would have a run for each, and every healthy event would pay for them. In rows they cost nothing
-// until they are due.
+// A ledger is a group's state in one partition. It stores open (unfinished) events as runs, which are ranges in the
+// same state, and every fetch and settlement rewrites all of it. If one customer is down and 200,000 of its events
+// are waiting for a retry, each would need its own run, slowing down every healthy event. In rows, they cost
+// nothing until they are due.
 //
-// This package has the rules. A store has only the rows: it implements [Source], and stores each [Write] together with
-// its ledger.
+// This package contains the logic. Your store only implements [Source], and saves each [Write] together with its
+// ledger.
 //
-// # Words and an example
+// # Lanes
 //
-// A claim is the ledger's step that leases events. To park events is to move them from the ledger into rows, and to
-// load them is to move them back. The rows of one key are a lane, and the first row of a lane is its head. Lanes take
-// turns: a head has the time of the lane's next turn, and a lane that was served goes to the end of the queue. A lane
-// is closed if its turn was put off because its key must wait, as for a rate limit. An operation meets a lane when it
-// first looks it up (meetLane). A place is room for one event in a claim.
+// Parking moves events from the ledger into rows, and loading moves them back so that a claim can lease them. The
+// rows of one key form a lane, whose first row is its head. Lanes are served round-robin: the head records the
+// lane's next turn, and a lane that has been served moves to the back of the queue. A lane is closed while its turn
+// is postponed, for example by a rate limit.
 //
-// The backlog of a lane is its rows without a due time. If a lane waits for nothing, its turn is a position in the
-// queue: a number below all times, so that the lane stays due if the clock is set back.
+// A lane's backlog consists of its rows that have no due time. If a lane has nothing to wait for, its turn is a
+// queue position instead of a time. Positions sort before all times, so the lane stays due even if the clock is set
+// back.
 //
 //	lane   events    due    turn
 //	acme   101..900  09:00  09:00  the head of acme
 //	acme   950       09:02
 //	beta   920..925  09:01  09:01  the head of beta
 //
-// At 09:05 a fetch may lease 10 waiting events. The turns of both lanes have come, so each gets 5, although acme
-// has far more events. The fetch loads 101..105 and 920..924 into the ledger, and leases them there. Then it parks
-// again what it could not lease.
+// Suppose that at 09:05 a fetch may lease 10 waiting events. Both lanes are due, so each gets 5, although acme has
+// far more events. The fetch loads 101..105 and 920..924 into the ledger, leases them there, and parks any that it
+// could not lease.
 //
 // # Rules
 //
-//   - An open event is in the ledger or in one row, never in both. Only the ledger has leases and strikes (the score of
-//     a possible poison message).
-//   - Rows change only together with their ledger. So rows may be read without a lock: if the ledger still has its
-//     version when it is written, they were current.
-//   - The ledger has a summary of its rows, [ledger.Rows], so its frontier (committed offset), count and due time include them.
-//   - Redis and PostgreSQL repeat the rules for lanes and turns in Lua and SQL. docs/design/rules.md names the files
-//     that change together.
+//   - An open event is either in the ledger or in exactly one row. Leases and strikes (the evidence against a
+//     possible poison message) exist only in the ledger.
+//   - Rows change only together with their ledger, so they can be read without a lock: if the ledger's version is
+//     unchanged when it is written, the rows were current.
+//   - The ledger keeps a summary of its rows in [ledger.Rows], so its frontier (committed offset), counts and due
+//     time include them.
 //
-// A ledger names its rows by a random number, the set. Rows of a set that no ledger names are orphans, for example
-// after a seek or the deletion of a group. Nobody reads them, and no ledger will name them again. The store removes
-// them, many in small steps.
+// A ledger refers to its rows by a random number, called the set. After a seek or the deletion of a group, the old
+// set's rows become orphans that will never be read or referenced again. The store removes them in small batches;
+// see [Orphans].
 package waiting
+
+// Redis and PostgreSQL duplicate the rules for lanes and turns in Lua and SQL. docs/design/rules.md names the files
+// that change together.
+//
+// In the source, an operation meets a lane when it first looks it up (meetLane), and a place is room for one event
+// in a claim.
 
 import (
 	"cmp"
 	"context"
 )
 
-// Row has neighbouring events of one lane that wait in the same state. A store keeps all fields as they are, and never changes a row.
-// No number is negative. The rows of a set do not overlap, so To identifies a row in its set. Reason is the last error.
+// Row is a range of consecutive events in one lane that share the same state. A store must preserve every field
+// exactly, and never updates a row. Numeric fields are never negative, and Reason is the last error. Rows in a set
+// do not overlap, so To is unique within the set.
 type Row struct {
 	// ID is random, and never used again. A store that does not need it may leave it out, and return 0.
 	ID       int64
-	From, To int64 // sequences, both included
+	From, To int64 // sequence numbers, inclusive
 	Lane     int64 // a hash of the key, or 0 if the events have none
 	// Rank sorts the rows of a lane, together with To. It is a due time, or 0 if the row has none or the key must stay in
 	// the order of its sequences.
@@ -102,13 +109,13 @@ func compareTurns(a, b Row) int { return cmp.Or(cmp.Compare(a.Turn, b.Turn), cmp
 
 func compareInLane(a, b Row) int { return cmp.Or(cmp.Compare(a.Rank, b.Rank), cmp.Compare(a.To, b.To)) }
 
-// Source reads the rows of one ledger. Each method needs an index, so that its work does not grow with the number of rows. A
-// method returns fewer rows than the limit only if there are no more. It must not lag behind the ledger that the caller has
-// read: it sees the rows that were written with that ledger, and all earlier writes. The caller may keep and change the
-// slices.
+// Source reads the rows of one ledger. Each method needs an index, so that its work does not grow with the number
+// of rows. A method returns fewer rows than the limit only if there are no more. It must not lag behind the ledger
+// that the caller has read: it sees the rows that were written with that ledger, and all earlier writes. The caller
+// may keep and change the slices.
 //
-// A Source should also have the following method, which is Lanes for the rows with at least this Rank. Without it, a
-// due retry passes the backlog of its key only if it is among the 1,000 lowest rows.
+// A Source should also have the following method, which is like Lanes but returns only rows with at least this
+// Rank. Without it, a due retry overtakes its key's backlog only if it is among the 1,000 lowest rows.
 //
 //	LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]Row, error)
 type Source interface {
@@ -116,13 +123,14 @@ type Source interface {
 	Rows(ctx context.Context, set, from int64, limit int) ([]Row, error)
 	// Heads returns the first rows with Turn >= from, sorted by Turn and To. From is at least 1.
 	Heads(ctx context.Context, set, from int64, limit int) ([]Row, error)
-	// Lanes returns the first rows of each lane by Rank and To, up to limit for each. The result may have any order. The lanes are
-	// ascending, and may be many thousands.
+	// Lanes returns up to limit rows from the start of each lane, as sorted by Rank and To. The result may be in
+	// any order. The lanes are ascending, and there may be many thousands of them.
 	Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]Row, error)
 }
 
-// Write changes the rows of a set. Store it together with the ledger, or not at all. Remove comes first: a row of Add may have the same To
-// as one of Remove. Each list may be empty, or have many thousands of rows.
+// Write describes changes to a set's rows, and must be stored atomically with the ledger. Apply Remove first,
+// because a row in Add may have the same To as a removed one. Each list may be empty or contain many thousands of
+// rows.
 type Write struct {
 	Set         int64 // positive
 	Remove, Add []Row

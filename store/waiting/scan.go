@@ -10,10 +10,10 @@ import "slices"
 //
 // Whatever the queries return, the result must be that of Source.Lanes. TestScanLanes compares them.
 
-// ScanLanes implements [Source.Lanes] for a database in which a limit for each lane is expensive. You pass two queries. The
-// function scan gets up to 150 lanes, and returns their first rows by Lane, Rank (due time or 0) and To (last sequence), with one limit for all lanes
-// together. Most lanes are short or empty, so this is usually enough. If a long lane uses up that limit, ScanLanes asks the
-// function each for the remaining lanes. That is the slow query, with a limit for each lane.
+// ScanLanes implements [Source.Lanes] for a database in which a per-lane limit is expensive, using two queries that
+// you provide. The scan query receives up to 150 lanes and returns their first rows by Lane, Rank and To, under one
+// overall limit. That is usually enough, because most lanes are short or empty. If a long lane exhausts the limit,
+// ScanLanes reads the remaining lanes with the slower each query, which applies the limit per lane.
 func ScanLanes(lanes []int64, limit int, scan, each func(lanes []int64, limit int) ([]Row, error)) (all []Row, err error) {
 	const lanesAtOnce = 150 // from 200 values in an IN list on, MySQL plans by statistics in place of index dives (eq_range_index_dive_limit)
 	for some := range slices.Chunk(lanes, lanesAtOnce) {

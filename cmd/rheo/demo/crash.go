@@ -89,8 +89,8 @@ func (t *tour) runAndKill(ctx context.Context) error {
 
 const storeVariable = "RHEO_STORE"
 
-// Consume prints the events of the group alarms until ctx ends. Your program calls it if it is started with the arguments in
-// [Options.Consume]. It works only with the default store.
+// Consume prints the events of the alarms group until ctx is cancelled. Call it when your program is started with
+// the arguments in [Options].Consume. It works only with the default store.
 func Consume(ctx context.Context, stdout io.Writer) (err error) {
 	s := filestore.New(strings.TrimPrefix(os.Getenv(storeVariable), directoryScheme), nil)
 	defer func() { err = errors.Join(err, s.Close()) }()

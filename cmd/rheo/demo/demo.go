@@ -1,5 +1,5 @@
-// Package demo is a tour of Rheo on real events. `rheo demo` and the command in cmd/rheo/tour show it. It imports no driver and no
-// large library, so that the tour starts quickly on a new machine.
+// Package demo is a guided tour of Rheo that uses real events. It is run by `rheo demo` and by cmd/rheo/tour. It
+// imports no database drivers or large libraries, so that it compiles quickly on a new machine.
 package demo
 
 import (
@@ -19,18 +19,19 @@ import (
 type Options struct {
 	Stdout, Stderr io.Writer
 	Terminal       bool // Stdout is a terminal. Titles are bold, unless NO_COLOR is set.
-	// Consume has the arguments that make your program print the events of the group alarms, as one JSON object on each line. The
-	// tour starts your program a second time with these arguments, and kills it. RHEO_STORE has the URL of the store.
+	// Consume lists the arguments that make your program print the events of the alarms group as JSON Lines. The
+	// tour starts a second copy of your program with these arguments and the store's URL in RHEO_STORE, and later
+	// kills it.
 	Consume []string
-	// Store is the store to use. It stays when the tour ends. Default: a temporary directory.
+	// Store is the store to use. Its data is kept after the tour ends. Default: a temporary directory.
 	Store *Store
 }
 
-// Store says how to use a store.
+// Store describes how to connect to a store.
 type Store struct {
-	URL      string // as RHEO_STORE has it
+	URL      string // in the format of RHEO_STORE
 	ShownURL string // without passwords, and quoted for a shell
-	Code     string // how to make the store in Go
+	Code     string // the Go code that creates the store
 	// Open returns a client for the store, and a function that closes the store. If the store does not exist, Open creates it.
 	Open func(ctx context.Context) (client *rheo.Client, closeStore func() error, err error)
 }

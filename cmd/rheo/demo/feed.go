@@ -15,8 +15,8 @@ import (
 //go:embed earthquakes.ndjson.gz
 var feed []byte
 
-// Feed returns a week of real earthquakes in the order of their time, as one JSON object on each line. They are from the
-// U.S. Geological Survey, and in the public domain.
+// Feed returns a week of real earthquakes in chronological order, as JSON Lines. The data comes from the U.S.
+// Geological Survey, and is in the public domain.
 func Feed() ([]byte, error) {
 	unzip, err := gzip.NewReader(bytes.NewReader(feed))
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command playground serves a page on which you can crash consumers and see what Rheo does then. It is `rheo demo --web` without the
-// drivers of the databases, so that it starts quickly on a new machine.
+// Command playground serves a page on which you can crash consumers and watch Rheo recover. It is `rheo demo --web`
+// without the database drivers, so that it compiles quickly on a new machine.
 package main
 
 import (

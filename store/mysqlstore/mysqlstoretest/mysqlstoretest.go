@@ -1,5 +1,5 @@
-// Package mysqlstoretest gives each of your tests a store of its own in a real MySQL or MariaDB. Use it for code with transactions, which
-// the memory store of package rheotest cannot run:
+// Package mysqlstoretest gives each of your tests its own store on a real MySQL or MariaDB server. Use it for
+// transactional code, which rheotest's in-memory store cannot run:
 //
 //	func TestPlaceOrder(t *testing.T) {
 //		t.Parallel()
@@ -8,7 +8,8 @@
 //		rheotest.RequireAppended(t, client.Stream("orders"), rheo.Filter{})
 //	}
 //
-// Each call creates an empty database, and drops it when the test has ended. So your own tables are the test's, too.
+// Each call creates an empty database and drops it when the test ends, so the tables that you create are also
+// private to the test.
 package mysqlstoretest
 
 import (
@@ -26,11 +27,12 @@ import (
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
-// New returns a client that has the given streams, each with one partition, and a pool for your own statements. There is nothing to close.
+// New creates the given streams, each with one partition, and returns a client and a pool for your own statements.
+// Both are cleaned up when the test ends.
 //
-// The DSN is a URL as for the command line tool, such as "mysql://app:secret@localhost/", or one of the driver, such as
-// "app:secret@tcp(localhost)/". New keeps its parameters, and ignores its database and rheo_prefix. The user needs all
-// privileges on the databases whose names begin with rheo_test_.
+// Pass either a URL as accepted by the rheo command, such as "mysql://app:secret@localhost/", or a driver DSN, such
+// as "app:secret@tcp(localhost)/". New ignores the database name and rheo_prefix, and keeps all other parameters.
+// The user needs all privileges on databases whose names start with rheo_test_.
 func New(tb testing.TB, dsn string, streams ...string) (*rheo.Client, *sql.DB) {
 	tb.Helper()
 	if strings.TrimSpace(dsn) == "" { // the driver would connect to its default server

@@ -1,5 +1,5 @@
-// Package pgstoretest gives each of your tests a store of its own in a real PostgreSQL. Use it for code with transactions, which the
-// memory store of package rheotest cannot run:
+// Package pgstoretest gives each of your tests its own store in a real PostgreSQL database. Use it for
+// transactional code, which rheotest's in-memory store cannot run:
 //
 //	func TestPlaceOrder(t *testing.T) {
 //		t.Parallel()
@@ -8,8 +8,9 @@
 //		rheotest.RequireAppended(t, client.Stream("orders"), rheo.Filter{})
 //	}
 //
-// Each call creates an empty schema, and drops it when the test has ended. It is the only schema in the search_path of the pool. So your
-// own tables are the test's, too, and a test cannot change the tables of the schema public by mistake.
+// Each call creates an empty schema and drops it when the test ends. It is the only schema in the pool's
+// search_path, so the tables that you create are also private to the test, and the test cannot modify the public
+// schema by mistake.
 package pgstoretest
 
 import (
@@ -29,17 +30,18 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// New returns a client that has the given streams, each with one partition, and a pool for your own statements. There is nothing to close.
+// New creates the given streams, each with one partition, and returns a client and a pool for your own statements.
+// Both are cleaned up when the test ends.
 //
-// The URL is any connection string of pgx. The role must be allowed to create schemas in the database. Connect directly, because a pooler
-// does not pass on the search_path.
+// The URL can be any pgx connection string, and its role must be allowed to create schemas. Connect directly to the
+// database, because poolers do not forward the search_path.
 func New(tb testing.TB, url string, streams ...string) (*rheo.Client, *pgxpool.Pool) {
 	tb.Helper()
 	return newWithConfig(tb, parseURL(tb, url), streams)
 }
 
-// NewFromPool is like [New], for a pool that you have. The test gets a pool of its own with the same configuration, including hooks such
-// as BeforeConnect and AfterConnect. Your pool stays as it is.
+// NewFromPool is like [New], but takes an existing pool. The test gets its own pool with the same configuration,
+// including hooks such as BeforeConnect and AfterConnect. Your pool is not modified.
 func NewFromPool(tb testing.TB, pool *pgxpool.Pool, streams ...string) (*rheo.Client, *pgxpool.Pool) {
 	tb.Helper()
 	if pool == nil {

@@ -1,5 +1,5 @@
-// Package sqlitestoretest gives each of your tests a store of its own in a real SQLite. Use it for code with transactions, which the memory
-// store of package rheotest cannot run:
+// Package sqlitestoretest gives each of your tests its own store in a real SQLite database. Use it for
+// transactional code, which rheotest's in-memory store cannot run:
 //
 //	import _ "modernc.org/sqlite"
 //
@@ -10,7 +10,7 @@
 //		rheotest.RequireAppended(t, client.Stream("orders"), rheo.Filter{})
 //	}
 //
-// Each call creates a database in a temporary directory of the test.
+// Each call creates a database in a temporary directory that is removed when the test ends.
 package sqlitestoretest
 
 import (
@@ -29,9 +29,10 @@ const settings = "_txlock=immediate" +
 	"&_pragma=busy_timeout(60000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)" +
 	"&_busy_timeout=60000&_journal_mode=WAL&_synchronous=FULL"
 
-// New returns a client that has the given streams, each with one partition, and a pool for your own statements. There is nothing to close.
+// New creates the given streams, each with one partition, and returns a client and a pool for your own statements.
+// Both are cleaned up when the test ends.
 //
-// Import your driver, and pass its name: "sqlite" for modernc.org/sqlite, or "sqlite3" for github.com/mattn/go-sqlite3.
+// Import your driver and pass its name: "sqlite" for modernc.org/sqlite, or "sqlite3" for github.com/mattn/go-sqlite3.
 func New(tb testing.TB, driver string, streams ...string) (*rheo.Client, *sql.DB) {
 	tb.Helper()
 	file := filepath.ToSlash(filepath.Join(tb.TempDir(), "test.db"))

@@ -1,8 +1,8 @@
-// Package playground is the page of `rheo demo --web`. Earthquakes arrive in a stream, consumers send a warning for each, and visitors
-// break things.
+// Package playground implements the interactive page behind `rheo demo --web`. Earthquakes arrive in a stream,
+// consumers send a warning for each, and visitors break things.
 //
-// The store, the consumers and their leases are real, and the page draws what the store says. Two things are simulated: sending a warning
-// only takes time, and a consumer crashes by losing its connection to the store.
+// The store, the consumers and their leases are real, and the page shows the store's actual state. Two things are
+// simulated: sending a warning is just a delay, and a consumer crashes by losing its connection to the store.
 package playground
 
 import (
@@ -23,7 +23,8 @@ import (
 // DefaultAddress is an address that only this machine can reach.
 const DefaultAddress = "127.0.0.1:7437"
 
-// Run prints the URL of the page, and serves it until ctx ends. The store is in a temporary directory, which Run removes.
+// Run prints the URL of the page, and serves it until ctx is cancelled. The store is in a temporary directory,
+// which Run removes.
 func Run(ctx context.Context, address string, stdout io.Writer) (err error) {
 	dir, err := os.MkdirTemp("", "rheo-playground-")
 	if err != nil {
