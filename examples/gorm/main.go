@@ -1,74 +1,125 @@
-// Gorm stores an order and publishes its event in one transaction of GORM. A consumer writes an invoice for each order, and acknowledges
-// the event in the same transaction. So each order has exactly one invoice, even if the program is killed. Start it several times:
+// Gorm is a small but complete service: a clinic's appointment book, with three consumer groups, metrics, the dashboard
+// and graceful shutdown. It uses SQLite unless you give it the URL of a MySQL or PostgreSQL database:
 //
-//	go run ./gorm
+//	go run ./examples/gorm
+//	go run ./examples/gorm --database mysql://app:secret@localhost:3306/clinic
+//	go run ./examples/gorm --database postgres://localhost/clinic
 //
-// It uses SQLite and needs no server. docs/guides/transactions.md shows the same on PostgreSQL.
+// Book an appointment, move it, and cancel it:
+//
+//	curl -d '{"patient": "alice", "at": "2030-05-06T09:00:00Z"}' http://127.0.0.1:8080/appointments
+//	curl -X PATCH -d '{"at": "2030-05-08T14:00:00Z"}' http://127.0.0.1:8080/appointments/1
+//	curl -X DELETE http://127.0.0.1:8080/appointments/1
+//
+// The dashboard is at /rheo/, the metrics are at /metrics, and the readiness probe is at /ready.
+//
+// Start reading at appointments.go, which publishes the events, and groups.go, which handles them.
 package main
 
 import (
 	"context"
-	"crypto/rand"
+	"flag"
 	"fmt"
 	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
 
-	"github.com/glebarez/sqlite"
-	"gorm.io/gorm"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	otelprometheus "go.opentelemetry.io/otel/exporters/prometheus"
+	"go.opentelemetry.io/otel/sdk/metric"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/examples/internal/demo"
-	"github.com/rheo-go/rheo/store/sqlitestore"
+	"github.com/rheo-go/rheo/dashboard"
+	"github.com/rheo-go/rheo/rheohttp"
+	"github.com/rheo-go/rheo/rheootel"
 )
 
-type Order struct {
-	ID    string
-	Total int
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
+		log.Fatal(err)
+	}
 }
 
-type Invoice struct {
-	OrderID string
-	Total   int
-}
+func run(ctx context.Context, args []string, out io.Writer) error {
+	flags := flag.NewFlagSet("clinic", flag.ExitOnError)
+	url := flags.String("database", "sqlite:clinic.db", "sqlite:FILE, mysql://... or postgres://...")
+	address := flags.String("listen", "127.0.0.1:8080", "the address to serve")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
 
-func main() { demo.Main(run) }
-
-func run(ctx context.Context, _ []string, out io.Writer) error {
-	db, err := gorm.Open(sqlite.Open(demo.ShopFile))
+	// Requests have a pool of their own, so that a backlog of events cannot take their connections.
+	requestDB, err := openDatabase(*url)
 	if err != nil {
 		return err
 	}
-	pool, err := db.DB()
+	defer requestDB.pool.Close()
+	workerDB, err := openDatabase(*url)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	return demo.WithShop(ctx, pool, func(orders *rheo.Stream, billing *rheo.Group) error {
-		if err := placeOrder(ctx, db, orders, Order{ID: rand.Text(), Total: 12}); err != nil {
-			return err
-		}
-		return rheo.NewConsumer(billing, rheo.HandleJSON(writeInvoice(db, out)), nil).Run(ctx)
-	})
-}
-
-// placeOrder stores an order and publishes its event: both or neither.
-func placeOrder(ctx context.Context, db *gorm.DB, orders *rheo.Stream, order Order) error {
-	return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-		if err := tx.Create(&order).Error; err != nil {
-			return err
-		}
-		return orders.AppendTx(ctx, sqlitestore.SQLTx(tx.Statement.ConnPool), rheo.Event{Type: "order.placed", Payload: rheo.JSON(order)})
-	})
-}
-
-// writeInvoice writes an invoice and finishes the event of its order: both or neither.
-func writeInvoice(db *gorm.DB, out io.Writer) func(context.Context, *rheo.Delivery, Order) error {
-	return func(ctx context.Context, d *rheo.Delivery, order Order) error {
-		fmt.Fprintf(out, "invoice for order %s: %d\n", order.ID, order.Total)
-		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-			if err := tx.Create(&Invoice{OrderID: order.ID, Total: order.Total}).Error; err != nil {
-				return err
-			}
-			return rheo.AckTx(ctx, sqlitestore.SQLTx(tx.Statement.ConnPool), d)
-		})
+	defer workerDB.pool.Close()
+	store := workerDB.newStore()
+	defer store.Close()
+	if err := workerDB.migrate(ctx, store); err != nil {
+		return err
 	}
+
+	observer, metrics, err := newMetrics()
+	if err != nil {
+		return err
+	}
+	client := rheo.New(store, &rheo.Options{Observer: observer})
+	gauges, err := observer.RegisterGauges(client, &rheootel.GaugeOptions{AllGroups: true})
+	if err != nil {
+		return err
+	}
+	defer gauges.Unregister() //nolint:errcheck // the program is ending
+
+	stream, err := client.EnsureStream(ctx, "appointments", &rheo.StreamConfig{MaxAge: 30 * 24 * time.Hour, Revision: 1})
+	if err != nil {
+		return err
+	}
+	w := &worker{txs: workerDB.txs, stream: stream, mail: log.New(out, "", 0)}
+	consumers, err := w.newConsumers(ctx)
+	if err != nil {
+		return err
+	}
+
+	board := dashboard.New(client, nil)
+	defer board.Close()
+	mux := newRoutes(&calendar{txs: requestDB.txs, stream: stream})
+	mux.Handle("/rheo/", board) // shows payloads, so put it behind your login in production
+	mux.Handle("GET /metrics", metrics)
+	mux.Handle("GET /ready", rheohttp.NewReadinessHandler(client))
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", *address)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "listening on http://%s\n", listener.Addr())
+
+	all, ctx := errgroup.WithContext(ctx)
+	all.Go(func() error { return rheo.RunAll(ctx, consumers...) })
+	all.Go(func() error { return serve(ctx, listener, mux) })
+	return all.Wait()
+}
+
+// newMetrics returns an observer for the client, and a handler that serves its metrics to Prometheus.
+func newMetrics() (*rheootel.Observer, http.Handler, error) {
+	registry := prometheus.NewRegistry()
+	exporter, err := otelprometheus.New(otelprometheus.WithRegisterer(registry))
+	if err != nil {
+		return nil, nil, err
+	}
+	provider := metric.NewMeterProvider(metric.WithReader(exporter), metric.WithCardinalityLimit(100_000))
+	return rheootel.New(&rheootel.Options{MeterProvider: provider}), promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), nil
 }
