@@ -19,25 +19,27 @@ import (
 const insertInvoice = "INSERT INTO invoices (order_id, total) VALUES ($1, $2) ON CONFLICT (order_id) DO NOTHING"
 
 func newSQLHandler(db *sql.DB) rheo.Handler {
-	return pgstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, order Order) error {
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	return rheo.HandleJSON(rheo.InTx(txs, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, order Order) error {
 		_, err := tx.ExecContext(ctx, insertInvoice, order.ID, order.Total)
 		return err
-	})
+	}))
 }
 
 // newPgxHandler also publishes an event for each invoice. It appears in the stream when the transaction commits.
 func newPgxHandler(pool *pgxpool.Pool, invoices *rheo.Stream) rheo.Handler {
-	return pgstore.HandlePgxTx(pool, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error {
+	txs := pgstore.NewTransactor(pool)
+	return rheo.HandleJSON(rheo.InTx(txs, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error {
 		if _, err := tx.Exec(ctx, insertInvoice, order.ID, order.Total); err != nil {
 			return err
 		}
 		written := rheo.Event{ID: d.ID + "/invoice", Type: "invoice.written", Payload: d.Payload}.CausedBy(d.Event)
-		return invoices.AppendTx(ctx, pgstore.PgxTx(tx), written)
-	})
+		return invoices.AppendTx(ctx, txs.Tx(tx), written)
+	}))
 }
 
 // newBatchHandler writes up to 100 invoices in one transaction.
-func newBatchHandler(db *gorm.DB) rheo.BatchHandler {
+func newBatchHandler(txs rheo.Transactor[*gorm.DB]) rheo.BatchHandler {
 	return func(ctx context.Context, batch []*rheo.Delivery) error {
 		written := make([]Invoice, len(batch))
 		for i, d := range batch {
@@ -47,12 +49,7 @@ func newBatchHandler(db *gorm.DB) rheo.BatchHandler {
 			}
 			written[i] = Invoice{OrderID: order.ID, Total: order.Total}
 		}
-		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-			if err := tx.Save(&written).Error; err != nil {
-				return err
-			}
-			return rheo.AckTx(ctx, pgstore.SQLTx(tx.Statement.ConnPool), batch...)
-		})
+		return txs.Run(ctx, func(tx *gorm.DB) error { return tx.Save(&written).Error }, batch...)
 	}
 }
 

@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"log"
 	"os"
 
@@ -40,7 +41,8 @@ func run(ctx context.Context, url string) error {
 		return err
 	}
 	defer pool.Close()
-	pool.SetMaxIdleConns(16)
+	pool.SetMaxOpenConns(10)
+	pool.SetMaxIdleConns(10)
 	store := pgstore.NewSQL(pool, nil)
 	defer store.Close()
 	if err := store.EnsureSchema(ctx); err != nil {
@@ -54,32 +56,34 @@ func run(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	if err := placeOrder(ctx, db, orders, Order{Customer: "alice", Total: 12}); err != nil {
+	txs := newTransactor(db, pool)
+	if err := placeOrder(ctx, txs, orders, Order{Customer: "alice", Total: 12}); err != nil {
 		return err
 	}
-	return rheo.NewConsumer(billing, rheo.HandleJSON(writeInvoice(db)), nil).Run(ctx)
+	return rheo.NewConsumer(billing, rheo.HandleJSON(rheo.InTx(txs, writeInvoice)), nil).Run(ctx)
+}
+
+func newTransactor(db *gorm.DB, pool *sql.DB) rheo.Transactor[*gorm.DB] {
+	begin := func(ctx context.Context, options *sql.TxOptions) (*gorm.DB, error) {
+		tx := db.WithContext(ctx).Begin(options)
+		return tx, tx.Error
+	}
+	return rheo.NewTransactor(pool, begin, func(tx *gorm.DB) rheo.SQLExecutor { return tx.Statement.ConnPool })
 }
 
 // placeOrder stores an order and publishes its event: both or neither.
-func placeOrder(ctx context.Context, db *gorm.DB, orders *rheo.Stream, order Order) error {
-	return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+func placeOrder(ctx context.Context, txs rheo.Transactor[*gorm.DB], orders *rheo.Stream, order Order) error {
+	return txs.Run(ctx, func(tx *gorm.DB) error {
 		if err := tx.Create(&order).Error; err != nil {
 			return err
 		}
 		placed := rheo.Event{Type: "order.placed", Key: order.Customer, Payload: rheo.JSON(order)}
-		return orders.AppendTx(ctx, pgstore.SQLTx(tx.Statement.ConnPool), placed)
+		return orders.AppendTx(ctx, txs.Tx(tx), placed)
 	})
 }
 
-// writeInvoice writes an invoice and finishes the event of its order: both or neither.
-func writeInvoice(db *gorm.DB) func(context.Context, *rheo.Delivery, Order) error {
-	return func(ctx context.Context, d *rheo.Delivery, order Order) error {
-		log.Printf("invoice for order %d of %s", order.ID, d.Key)
-		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-			if err := tx.Save(&Invoice{OrderID: order.ID, Total: order.Total}).Error; err != nil {
-				return err
-			}
-			return rheo.AckTx(ctx, pgstore.SQLTx(tx.Statement.ConnPool), d)
-		})
-	}
+// writeInvoice writes an invoice in the transaction that acknowledges the order's event.
+func writeInvoice(_ context.Context, tx *gorm.DB, d *rheo.Delivery, order Order) error {
+	log.Printf("invoice for order %d of %s", order.ID, d.Key)
+	return tx.Save(&Invoice{OrderID: order.ID, Total: order.Total}).Error
 }

@@ -71,7 +71,8 @@ func TestInvoices(t *testing.T) {
 		}
 	}
 	billing := orders.Group("billing")
-	replayAndCheck(billing, rheo.NewConsumer(billing, rheo.HandleJSON(writeInvoice(db)), nil))
+	txs := newTransactor(db, sqlDB)
+	replayAndCheck(billing, rheo.NewConsumer(billing, rheo.HandleJSON(rheo.InTx(txs, writeInvoice)), nil))
 	for group, handler := range map[*rheo.Group]rheo.Handler{
 		ensureGroup(t, orders, "sql"):      newSQLHandler(sqlDB),
 		ensureGroup(t, orders, "pgx"):      newPgxHandler(pool, invoices),
@@ -81,8 +82,8 @@ func TestInvoices(t *testing.T) {
 		replayAndCheck(group, rheo.NewConsumer(group, handler, nil))
 	}
 	batches := ensureGroup(t, orders, "batches")
-	finishOrder(t, batches, rheo.NewBatchConsumer(batches, newBatchHandler(db), nil).Run)
-	replayAndCheck(batches, rheo.NewBatchConsumer(batches, newBatchHandler(db), nil))
+	finishOrder(t, batches, rheo.NewBatchConsumer(batches, newBatchHandler(txs), nil).Run)
+	replayAndCheck(batches, rheo.NewBatchConsumer(batches, newBatchHandler(txs), nil))
 
 	if info, err := invoices.Info(t.Context()); err != nil || info.Events != 1 {
 		t.Errorf("%d events of invoices, want 1; %v", info.Events, err)

@@ -9,22 +9,20 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // runCronJob writes an invoice for each order that was paid since its last run, and returns. An event that fails waits for the next run.
 func (s *shop) runCronJob(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	invoicing, err := s.orders.EnsureGroup(ctx, "invoicing", &rheo.GroupConfig{
-		Filter:   rheo.Filter{Types: Decided.Names(), Where: []rheo.Condition{{Field: "payload.state", Op: "=", Value: "paid"}}},
-		Revision: 1,
-	})
+	handler := Decided.Handle(rheo.InTx(s.txs, writeInvoice))
+	onlyPaid := rheo.FilterFor(handler)
+	onlyPaid.Where = []rheo.Condition{{Field: "payload.state", Op: "=", Value: "paid"}}
+	invoicing, err := s.orders.EnsureGroup(ctx, "invoicing", &rheo.GroupConfig{Filter: onlyPaid, Revision: 1})
 	if err != nil {
 		return err
 	}
-	handler := rheo.Route(Decided.HandleWith(pgstore.HandlePgxTx(s.pool, writeInvoice)))
-	result, err := rheo.NewConsumer(invoicing, handler, nil).Drain(ctx)
+	result, err := rheo.NewConsumer(invoicing, rheo.Route(handler), nil).Drain(ctx)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // The order list is a read model. Its second version also says when each order was placed, which only the events know. To rebuild it without downtime:
@@ -37,19 +36,19 @@ func (s *shop) addLists(ctx context.Context) error {
 		if !ok || slices.Contains(s.lists[:i], version) {
 			return fmt.Errorf("the lists are %q; name v1, v2 or both", s.lists)
 		}
+		handlers := []rheo.TypeHandler{
+			Placed.Handle(rheo.InTx(s.txs, list.addOrder)),
+			Decided.Handle(rheo.InTx(s.txs, list.setState)),
+		}
 		group, err := s.orders.EnsureGroup(ctx, "list-"+version, &rheo.GroupConfig{
-			Filter:   rheo.Filter{Types: slices.Concat(Placed.Names(), Decided.Names())},
+			Filter:   rheo.FilterFor(handlers...),
 			Ordering: rheo.OrderingKey,
 			Revision: 1,
 		})
 		if err != nil {
 			return err
 		}
-		handler := rheo.Route(
-			Placed.HandleWith(pgstore.HandlePgxTx(s.pool, list.addOrder)),
-			Decided.HandleWith(pgstore.HandlePgxTx(s.pool, list.setState)),
-		)
-		s.addConsumer(group, handler, databaseHandlers)
+		s.addConsumer(group, rheo.Route(handlers...), databaseHandlers)
 		if i == 0 {
 			s.list = group
 		}

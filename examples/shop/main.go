@@ -35,11 +35,14 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
@@ -52,10 +55,11 @@ import (
 var schema string
 
 const (
-	// databaseHandlers is the concurrency of each group whose handlers have a transaction.
+	// databaseHandlers is the concurrency of each group whose handlers have a transaction. At 20 ms per transaction, that
+	// is enough for 200 events per second.
 	databaseHandlers = 4
-	// poolSize has room for five such groups, for Rheo, and for requests.
-	poolSize = 5*databaseHandlers + 8 + 4
+	// poolSize leaves connections for requests even while all five of those groups work through a backlog.
+	poolSize = 28
 )
 
 // config has what differs between deployments, and in tests.
@@ -71,6 +75,7 @@ type config struct {
 type shop struct {
 	config
 	pool                                 *pgxpool.Pool
+	txs                                  rheo.Transactor[pgx.Tx]
 	orders, receipts, webhooks, erasures *rheo.Stream
 	checkout, list                       *rheo.Group
 	consumers                            map[string]*rheo.Consumer // by the name of their group
@@ -144,7 +149,7 @@ func openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
 
 // newShop creates the tables and streams that do not exist yet.
 func newShop(ctx context.Context, client *rheo.Client, pool *pgxpool.Pool, c config) (*shop, error) {
-	s := &shop{config: c, pool: pool, consumers: make(map[string]*rheo.Consumer)}
+	s := &shop{config: c, pool: pool, txs: pgstore.NewTransactor(pool), consumers: make(map[string]*rheo.Consumer)}
 	_, err := pool.Exec(ctx, schema)
 	if err != nil {
 		return nil, err
@@ -189,9 +194,5 @@ func (s *shop) runUntilStopped(ctx context.Context, listener net.Listener) error
 
 // consume runs all consumers, until ctx is cancelled or one of them fails.
 func (s *shop) consume(ctx context.Context) error {
-	all, ctx := errgroup.WithContext(ctx)
-	for _, consumer := range s.consumers {
-		all.Go(func() error { return consumer.Run(ctx) })
-	}
-	return all.Wait()
+	return rheo.RunAll(ctx, slices.Collect(maps.Values(s.consumers))...)
 }

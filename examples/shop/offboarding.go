@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // The erasure of a tenant is itself an event, so it is retried until it succeeds, even after a crash. It runs twice, because a request or a
@@ -21,16 +20,16 @@ var tenantTables = []string{"orders", "steps", "invoices", "endpoints", "order_l
 
 // closeTenant refuses further requests of a tenant, and orders both erasures: all or nothing.
 func (s *shop) closeTenant(ctx context.Context, tenant string) error {
-	return pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
+	return s.txs.Run(ctx, func(tx pgx.Tx) error {
 		inserted, err := tx.Exec(ctx, "INSERT INTO closed_tenants (tenant) VALUES ($1) ON CONFLICT DO NOTHING", tenant)
 		if err != nil || inserted.RowsAffected() == 0 {
 			return err
 		}
 		due := ErasureDue.New(tenant, struct{}{})
-		if err := s.erasures.AppendTx(ctx, pgstore.PgxTx(tx), due); err != nil {
+		if err := s.erasures.AppendTx(ctx, s.txs.Tx(tx), due); err != nil {
 			return err
 		}
-		return s.erasures.ScheduleTx(ctx, pgstore.PgxTx(tx), rheo.ScheduledEvent{At: time.Now().Add(secondErasure), Event: due})
+		return s.erasures.ScheduleTx(ctx, s.txs.Tx(tx), rheo.ScheduledEvent{At: time.Now().Add(secondErasure), Event: due})
 	})
 }
 

@@ -3,13 +3,11 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // paymentTime is how long an order waits for its payment.
@@ -19,17 +17,17 @@ const paymentTime = 30 * time.Minute
 // has its name, the error is [rheo.ErrConflict].
 func (s *shop) placeOrder(ctx context.Context, order Order) (placed rheo.Event, err error) {
 	placed = order.label(Placed.New(order.key(), order), "placed")
-	return placed, pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
+	return placed, s.txs.Run(ctx, func(tx pgx.Tx) error {
 		inserted, err := tx.Exec(ctx, "INSERT INTO orders (tenant, id, cents) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING", order.Tenant, order.ID, order.Cents)
 		if err != nil {
 			return err
 		}
-		err = s.orders.AppendTx(ctx, pgstore.PgxTx(tx), placed)
+		err = s.orders.AppendTx(ctx, s.txs.Tx(tx), placed)
 		if err != nil || inserted.RowsAffected() == 0 {
 			return err
 		}
 		deadline := DeadlinePassed.New(order.key(), order.OrderName).CausedBy(placed)
-		return s.orders.ScheduleTx(ctx, pgstore.PgxTx(tx), rheo.ScheduledEvent{At: time.Now().Add(paymentTime), Event: deadline})
+		return s.orders.ScheduleTx(ctx, s.txs.Tx(tx), rheo.ScheduledEvent{At: time.Now().Add(paymentTime), Event: deadline})
 	})
 }
 
@@ -47,8 +45,12 @@ func (s *shop) readState(ctx context.Context, order OrderName) (state string, er
 // addCheckout adds the group that gets the payment and the deadline of each order, in the order of the log. The first of the two decides. So the result
 // is the same if the group is hours behind, and after a replay.
 func (s *shop) addCheckout(ctx context.Context) (err error) {
+	handlers := []rheo.TypeHandler{
+		Paid.Handle(rheo.InTx(s.txs, s.markPaid)),
+		DeadlinePassed.Handle(rheo.InTx(s.txs, s.markExpired)),
+	}
 	s.checkout, err = s.orders.EnsureGroup(ctx, "checkout", &rheo.GroupConfig{
-		Filter:      rheo.Filter{Types: slices.Concat(Paid.Names(), DeadlinePassed.Names())},
+		Filter:      rheo.FilterFor(handlers...),
 		Ordering:    rheo.OrderingKey,
 		MaxAttempts: -1, // so that a deadline never passes a payment whose handler fails
 		Revision:    1,
@@ -56,11 +58,7 @@ func (s *shop) addCheckout(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	handler := rheo.Route(
-		Paid.HandleWith(pgstore.HandlePgxTx(s.pool, s.markPaid)),
-		DeadlinePassed.HandleWith(pgstore.HandlePgxTx(s.pool, s.markExpired)),
-	)
-	s.addConsumer(s.checkout, handler, databaseHandlers)
+	s.addConsumer(s.checkout, rheo.Route(handlers...), databaseHandlers)
 	return nil
 }
 
@@ -71,7 +69,7 @@ func (s *shop) markPaid(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order 
 		return err
 	}
 	done := StepDone.New(order.key(), Step{OrderName: order, Name: stepPaid})
-	if err := s.orders.AppendTx(ctx, pgstore.PgxTx(tx), done.CausedBy(d.Event)); err != nil {
+	if err := s.orders.AppendTx(ctx, s.txs.Tx(tx), done.CausedBy(d.Event)); err != nil {
 		return err
 	}
 	return s.requestReceipt(ctx, tx, d, order)
@@ -92,5 +90,5 @@ func (s *shop) decideOrder(ctx context.Context, tx pgx.Tx, cause *rheo.Delivery,
 		return "", err
 	}
 	decided := Decided.New(order.key(), Decision{OrderName: order, State: state})
-	return state, s.orders.AppendTx(ctx, pgstore.PgxTx(tx), decided.CausedBy(cause.Event))
+	return state, s.orders.AppendTx(ctx, s.txs.Tx(tx), decided.CausedBy(cause.Event))
 }

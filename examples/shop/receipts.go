@@ -8,13 +8,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // The mail service allows each tenant only so many calls in a minute. A rate limit counts by key, so receipts have a stream of their own, whose key is the tenant.
 
 func (s *shop) requestReceipt(ctx context.Context, tx pgx.Tx, cause *rheo.Delivery, order OrderName) error {
-	return s.receipts.AppendTx(ctx, pgstore.PgxTx(tx), ReceiptDue.New(order.Tenant, order).CausedBy(cause.Event))
+	return s.receipts.AppendTx(ctx, s.txs.Tx(tx), ReceiptDue.New(order.Tenant, order).CausedBy(cause.Event))
 }
 
 // addMailer adds the group that sends receipts. All processes together keep the quota, and a tenant that has used it up delays no other.

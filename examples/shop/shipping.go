@@ -6,7 +6,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // A fan-in: an order ships when it is paid and packed. The two steps run in parallel, and either can be the last.
@@ -25,15 +24,16 @@ func (s *shop) publishPacked(ctx context.Context, order OrderName) error {
 }
 
 func (s *shop) addShipping(ctx context.Context) error {
+	handler := StepDone.Handle(rheo.InTx(s.txs, s.joinSteps))
 	shipping, err := s.orders.EnsureGroup(ctx, "shipping", &rheo.GroupConfig{
-		Filter:   rheo.Filter{Types: StepDone.Names()},
+		Filter:   rheo.FilterFor(handler),
 		Ordering: rheo.OrderingKey, // or both steps could be handled at once, and each would count only itself
 		Revision: 1,
 	})
 	if err != nil {
 		return err
 	}
-	s.addConsumer(shipping, rheo.Route(StepDone.HandleWith(pgstore.HandlePgxTx(s.pool, s.joinSteps))), databaseHandlers)
+	s.addConsumer(shipping, rheo.Route(handler), databaseHandlers)
 	return nil
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheohttp"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // Each tenant can have an endpoint, which hears of each decision about its orders:
@@ -43,22 +42,23 @@ func (s *shop) setEndpoint(ctx context.Context, tenant, url string) (secret stri
 }
 
 func (s *shop) addCopier(ctx context.Context) error {
+	handler := Decided.Handle(rheo.InTx(s.txs, s.copyDecision))
 	copier, err := s.orders.EnsureGroup(ctx, "copier", &rheo.GroupConfig{
-		Filter:   rheo.Filter{Types: Decided.Names()},
+		Filter:   rheo.FilterFor(handler),
 		Ordering: rheo.OrderingKey,
 		Revision: 1,
 	})
 	if err != nil {
 		return err
 	}
-	s.addConsumer(copier, rheo.Route(Decided.HandleWith(pgstore.HandlePgxTx(s.pool, s.copyDecision))), databaseHandlers)
+	s.addConsumer(copier, rheo.Route(handler), databaseHandlers)
 	return nil
 }
 
 // copyDecision also copies for a tenant without an endpoint, so that a replay can send what it has missed.
 func (s *shop) copyDecision(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, decision Decision) error {
 	copied := rheo.Event{ID: d.ID + "/webhook", Key: decision.Tenant, Type: d.Type, Timestamp: d.Timestamp, Payload: d.Payload}
-	return s.webhooks.AppendTx(ctx, pgstore.PgxTx(tx), copied.CausedBy(d.Event))
+	return s.webhooks.AppendTx(ctx, s.txs.Tx(tx), copied.CausedBy(d.Event))
 }
 
 func (s *shop) addSender(ctx context.Context) error {

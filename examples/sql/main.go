@@ -17,13 +17,14 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/examples/internal/demo"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 type Order struct {
 	ID    string
 	Total int
 }
+
+var Placed = rheo.NewType[Order]("order.placed")
 
 func main() { demo.Main(run) }
 
@@ -33,31 +34,27 @@ func run(ctx context.Context, _ []string, out io.Writer) error {
 		return err
 	}
 	defer db.Close()
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
 	return demo.WithShop(ctx, db, func(orders *rheo.Stream, billing *rheo.Group) error {
-		if err := placeOrder(ctx, db, orders, Order{ID: rand.Text(), Total: 12}); err != nil {
+		if err := placeOrder(ctx, txs, orders, Order{ID: rand.Text(), Total: 12}); err != nil {
 			return err
 		}
-		return rheo.NewConsumer(billing, sqlitestore.HandleSQLTx(db, writeInvoice(out)), nil).Run(ctx)
+		handler := rheo.Route(Placed.Handle(rheo.InTx(txs, writeInvoice(out))))
+		return rheo.NewConsumer(billing, handler, nil).Run(ctx)
 	})
 }
 
 // placeOrder stores an order and publishes its event: both or neither.
-func placeOrder(ctx context.Context, db *sql.DB, orders *rheo.Stream, order Order) error {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback() //nolint:errcheck // does nothing after the commit
-	if _, err := tx.ExecContext(ctx, "INSERT INTO orders (id, total) VALUES ($1, $2)", order.ID, order.Total); err != nil {
-		return err
-	}
-	if err := orders.AppendTx(ctx, sqlitestore.SQLTx(tx), rheo.Event{Type: "order.placed", Payload: rheo.JSON(order)}); err != nil {
-		return err
-	}
-	return tx.Commit()
+func placeOrder(ctx context.Context, txs rheo.Transactor[*sql.Tx], orders *rheo.Stream, order Order) error {
+	return txs.Run(ctx, func(tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO orders (id, total) VALUES ($1, $2)", order.ID, order.Total); err != nil {
+			return err
+		}
+		return orders.AppendTx(ctx, txs.Tx(tx), Placed.New(order.ID, order))
+	})
 }
 
-// writeInvoice writes an invoice. HandleSQLTx finishes the event of the order in the same transaction: both or neither.
+// writeInvoice writes an invoice in the transaction that acknowledges the order's event.
 func writeInvoice(out io.Writer) func(context.Context, *sql.Tx, *rheo.Delivery, Order) error {
 	return func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, order Order) error {
 		fmt.Fprintf(out, "invoice for order %s: %d\n", order.ID, order.Total)

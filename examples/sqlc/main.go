@@ -19,10 +19,17 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/examples/internal/demo"
 	"github.com/rheo-go/rheo/examples/sqlc/queries"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 //go:generate go run github.com/sqlc-dev/sqlc/cmd/sqlc@v1.31.1 generate
+
+// Tx is a transaction that has the generated queries as its methods.
+type Tx struct {
+	*sql.Tx
+	*queries.Queries
+}
+
+var Placed = rheo.NewType[queries.Order]("order.placed")
 
 func main() { demo.Main(run) }
 
@@ -32,34 +39,34 @@ func run(ctx context.Context, _ []string, out io.Writer) error {
 		return err
 	}
 	defer db.Close()
+	begin := func(ctx context.Context, options *sql.TxOptions) (Tx, error) {
+		tx, err := db.BeginTx(ctx, options)
+		return Tx{tx, queries.New(tx)}, err
+	}
+	txs := rheo.NewTransactor(db, begin, nil)
 	return demo.WithShop(ctx, db, func(orders *rheo.Stream, billing *rheo.Group) error {
-		if err := placeOrder(ctx, db, orders, queries.AddOrderParams{ID: rand.Text(), Total: 12}); err != nil {
+		if err := placeOrder(ctx, txs, orders, queries.Order{ID: rand.Text(), Total: 12}); err != nil {
 			return err
 		}
-		return rheo.NewConsumer(billing, sqlitestore.HandleSQLTx(db, writeInvoice(out)), nil).Run(ctx)
+		handler := rheo.Route(Placed.Handle(rheo.InTx(txs, writeInvoice(out))))
+		return rheo.NewConsumer(billing, handler, nil).Run(ctx)
 	})
 }
 
 // placeOrder stores an order and publishes its event: both or neither.
-func placeOrder(ctx context.Context, db *sql.DB, orders *rheo.Stream, order queries.AddOrderParams) error {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback() //nolint:errcheck // does nothing after the commit
-	if err := queries.New(tx).AddOrder(ctx, order); err != nil {
-		return err
-	}
-	if err := orders.AppendTx(ctx, sqlitestore.SQLTx(tx), rheo.Event{Type: "order.placed", Payload: rheo.JSON(order)}); err != nil {
-		return err
-	}
-	return tx.Commit()
+func placeOrder(ctx context.Context, txs rheo.Transactor[Tx], orders *rheo.Stream, order queries.Order) error {
+	return txs.Run(ctx, func(tx Tx) error {
+		if err := tx.AddOrder(ctx, queries.AddOrderParams(order)); err != nil {
+			return err
+		}
+		return orders.AppendTx(ctx, txs.Tx(tx), Placed.New(order.ID, order))
+	})
 }
 
-// writeInvoice writes an invoice. HandleSQLTx finishes the event of the order in the same transaction: both or neither.
-func writeInvoice(out io.Writer) func(context.Context, *sql.Tx, *rheo.Delivery, queries.Order) error {
-	return func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, order queries.Order) error {
+// writeInvoice writes an invoice in the transaction that acknowledges the order's event.
+func writeInvoice(out io.Writer) func(context.Context, Tx, *rheo.Delivery, queries.Order) error {
+	return func(ctx context.Context, tx Tx, _ *rheo.Delivery, order queries.Order) error {
 		fmt.Fprintf(out, "invoice for order %s: %d\n", order.ID, order.Total)
-		return queries.New(tx).AddInvoice(ctx, queries.AddInvoiceParams{OrderID: order.ID, Total: order.Total})
+		return tx.AddInvoice(ctx, queries.AddInvoiceParams{OrderID: order.ID, Total: order.Total})
 	}
 }

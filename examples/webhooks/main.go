@@ -99,7 +99,7 @@ func (p *play) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	copier := rheo.NewConsumer(s.copier, sqlitestore.HandleSQLTx(s.db, s.copyEvent), nil)
+	copier := rheo.NewConsumer(s.copier, rheo.HandleJSON(rheo.InTx(s.txs, s.copyEvent)), nil)
 	sender := rheo.NewConsumer(s.sender, s.disableDead(send), &rheo.ConsumerOptions{Concurrency: 100})
 
 	ctx, stop := context.WithCancel(ctx)
@@ -113,8 +113,7 @@ func (p *play) run(ctx context.Context) error {
 		}
 		return nil
 	})
-	all.Go(func() error { return copier.Run(ctx) })
-	all.Go(func() error { return sender.Run(ctx) })
+	all.Go(func() error { return rheo.RunAll(ctx, copier, sender) })
 	all.Go(func() error {
 		defer stop()
 		return p.placeOrders(ctx)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheohttp"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 const tables = `
@@ -35,13 +34,14 @@ type Order struct {
 //	your transaction → stream orders → group copier → stream webhooks, with the endpoint as the key → group sender → the customer
 type shop struct {
 	db               *sql.DB
+	txs              rheo.Transactor[*sql.Tx]
 	orders, webhooks *rheo.Stream
 	copier, sender   *rheo.Group
 	out              io.Writer
 }
 
 func newShop(ctx context.Context, db *sql.DB, client *rheo.Client, out io.Writer) (*shop, error) {
-	s := &shop{db: db, out: out}
+	s := &shop{db: db, txs: rheo.NewTransactor(db, db.BeginTx, nil), out: out}
 	_, err := db.ExecContext(ctx, tables)
 	if err != nil {
 		return nil, err
@@ -75,19 +75,13 @@ func (s *shop) addEndpoint(ctx context.Context, name, url string) (secret string
 
 // placeOrder stores an order and publishes one event: both or neither.
 func (s *shop) placeOrder(ctx context.Context, order Order) error {
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback() //nolint:errcheck // does nothing after the commit
-	if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ($1)", order.Number); err != nil {
-		return err
-	}
-	placed := rheo.Event{Type: "order.placed", Payload: rheo.JSON(order)}
-	if err := s.orders.AppendTx(ctx, sqlitestore.SQLTx(tx), placed); err != nil {
-		return err
-	}
-	return tx.Commit()
+	return s.txs.Run(ctx, func(tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ($1)", order.Number); err != nil {
+			return err
+		}
+		placed := rheo.Event{Type: "order.placed", Payload: rheo.JSON(order)}
+		return s.orders.AppendTx(ctx, s.txs.Tx(tx), placed)
+	})
 }
 
 // copyEvent appends a copy of an event for each endpoint. Disabled ones get theirs, too, so that a replay can send what they have missed.
@@ -101,7 +95,7 @@ func (s *shop) copyEvent(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payl
 		copied := rheo.Event{ID: d.ID + "/" + name, Key: name, Type: d.Type, Timestamp: d.Timestamp, Payload: payload}
 		copies = append(copies, copied.CausedBy(d.Event))
 	}
-	return s.webhooks.AppendTx(ctx, sqlitestore.SQLTx(tx), copies...)
+	return s.webhooks.AppendTx(ctx, s.txs.Tx(tx), copies...)
 }
 
 func listEndpoints(ctx context.Context, tx *sql.Tx) (names []string, err error) {
