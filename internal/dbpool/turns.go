@@ -24,6 +24,8 @@ const (
 	// busy timeout of five seconds.
 	gap    = 150 * time.Millisecond
 	period = 800 * time.Millisecond
+	// maxExtensions is how often a gap is extended because the application is still using it.
+	maxExtensions = 4
 	// retryDelay is the wait after SQLITE_BUSY. A BEGIN that takes longer has probably waited for the lock.
 	retryDelay = 5 * time.Millisecond
 )
@@ -73,9 +75,11 @@ func (t *turns) run(ctx context.Context, begin beginFunc, finish func() error) e
 // takeLock begins a transaction outside a gap. It outlasts the busy timeout, so that a backlog in another process does
 // not cost the event an attempt.
 func (t *turns) takeLock(ctx context.Context, begin beginFunc) (func(), error) {
+	extensionsLeft := 0
 	for ctx.Err() == nil {
 		if t.startPeriod() {
-			sleep(ctx, gap-time.Since(t.busyUntil))
+			t.leaveGap(ctx, gap-time.Since(t.busyUntil))
+			extensionsLeft = maxExtensions
 		}
 		askedAt := time.Now()
 		tx, release, err := begin()
@@ -85,16 +89,30 @@ func (t *turns) takeLock(ctx context.Context, begin beginFunc) (func(), error) {
 			continue
 		}
 		t.addBusyTime(askedAt)
-		if err != nil || time.Since(askedAt) < retryDelay || !t.startPeriod() {
+		if err != nil || time.Since(askedAt) < retryDelay {
 			return release, err
 		}
-		// The lock became free because another process is leaving a gap, part of which has already passed. The jitter
-		// gives each process a chance to be the first one back.
+		length := longestSleep
+		switch {
+		case t.startPeriod(): // the lock became free because another process is leaving a gap
+			length -= rand.N(length / 2) // gives each process a chance to be the first one back
+		case extensionsLeft > 0: // the application was still writing when the gap ended
+			extensionsLeft--
+		default:
+			return release, nil
+		}
 		_ = tx.Rollback() // the transaction is empty
 		release()
-		sleep(ctx, longestSleep-rand.N(longestSleep/2))
+		t.leaveGap(ctx, length)
 	}
 	return nil, newLockWaitError(ctx)
+}
+
+// leaveGap counts half of the gap as busy time, so that a long gap does not make a backlog look like a light load.
+func (t *turns) leaveGap(ctx context.Context, length time.Duration) {
+	start := time.Now()
+	sleep(ctx, length)
+	t.busy += time.Since(start) / 2
 }
 
 // startPeriod moves on to the clock's period, and reports whether that must start with a gap. None is needed if the

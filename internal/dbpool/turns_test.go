@@ -48,15 +48,21 @@ func TestBacklogLeavesTheLockToTheApplication(t *testing.T) {
 		for _, work := range []time.Duration{7 * time.Millisecond, 80 * time.Millisecond, 450 * time.Millisecond} {
 			t.Run(fmt.Sprint(processes, " processes, ", work), func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) { writeDuringBacklog(t, processes, work) })
+				synctest.Test(t, func(t *testing.T) { writeDuringBacklog(t, processes, work, time.Millisecond) })
 			})
 		}
 	}
 }
 
-func writeDuringBacklog(t *testing.T, processes int, work time.Duration) {
+// These writes need more of the lock than the regular gaps provide.
+func TestGapsGrowForSlowWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { writeDuringBacklog(t, 1, 80*time.Millisecond, 40*time.Millisecond) })
+}
+
+func writeDuringBacklog(t *testing.T, processes int, work, write time.Duration) {
 	t.Helper()
-	const duration = time.Minute
+	const duration, writeEvery = time.Minute, 173_001 * time.Microsecond // avoids ties with other timers
 	ctx, cancel := context.WithTimeout(t.Context(), duration)
 	defer cancel()
 	var lock writeLock
@@ -78,13 +84,13 @@ func writeDuringBacklog(t *testing.T, processes int, work time.Duration) {
 	}
 	var failed atomic.Int64
 	for ctx.Err() == nil {
-		time.Sleep(173 * time.Millisecond)
+		time.Sleep(writeEvery)
 		running.Go(func() {
 			if _, err := lock.begin(); err != nil {
 				failed.Add(1)
 				return
 			}
-			time.Sleep(time.Millisecond)
+			time.Sleep(write)
 			_ = lock.Commit()
 		})
 	}
@@ -99,8 +105,9 @@ func writeDuringBacklog(t *testing.T, processes int, work time.Duration) {
 			t.Errorf("process %d handled only %d events", p, n)
 		}
 	}
-	if worked < duration*3/4 {
-		t.Errorf("the handlers worked for %v of %v, want at least three quarters", worked, duration)
+	available := duration - duration/writeEvery*write
+	if worked < available*3/4 {
+		t.Errorf("the handlers worked for %v of %v, want at least three quarters", worked, available)
 	}
 }
 
