@@ -1,10 +1,12 @@
 package sqlitetest_test
 
 import (
+	"database/sql"
 	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -71,4 +73,47 @@ func TestOneStatementWatchesAllStreams(t *testing.T) {
 		t.Cleanup(stop)
 		<-hints // of the first look
 	}
+}
+
+func TestIdleWatcherBacksOff(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		db, faults := openFaulty(t, newPath(t))
+		r := createReader(t, db, rheo.GroupConfig{})
+		other := newReader(newStore(t, db, nil))
+		var polls atomic.Int64
+		faults.observe(func(query string, _ bool) error {
+			if strings.Contains(query, "data_version") {
+				polls.Add(1)
+			}
+			return nil
+		})
+		hints, stop := r.store.Notify(r.stream.Name())
+		defer stop()
+		<-hints // of the first poll
+		txs := rheo.NewTransactor(db, db.BeginTx, nil)
+		expectHint := func(what string, stream *rheo.Stream, within time.Duration) {
+			t.Helper()
+			if err := txs.Run(ctx, func(tx *sql.Tx) error { return stream.AppendTx(ctx, txs.Tx(tx), rheo.Event{}) }); err != nil {
+				t.Fatal(err)
+			}
+			start := time.Now()
+			<-hints
+			if took := time.Since(start); took > within {
+				t.Errorf("%s was noticed after %v, want at most %v", what, took, within)
+			}
+		}
+
+		time.Sleep(10 * time.Second)
+		polls.Store(0)
+		time.Sleep(10 * time.Second)
+		if n := polls.Load(); n > 41 {
+			t.Errorf("an idle store polled %d times in ten seconds, want four times per second", n)
+		}
+		expectHint("the first event of another process", other.stream, 250*time.Millisecond)
+		expectHint("its second event", other.stream, 10*time.Millisecond)
+		time.Sleep(10 * time.Second)
+		expectHint("the first event of this process", r.stream, 10*time.Millisecond)
+	})
 }
