@@ -92,7 +92,8 @@ type Store interface {
 	// group has never had. Within a partition, lower sequences go first. But while more than 64 events of a partition wait for a time, these come in
 	// the order in which they became due, keys may take turns, and new events get half of each fetch. If a partition has always something to deliver, the
 	// others get their turn, too. Keys may also take turns while more than 64 events are open, and more than 64 expired
-	// leases may come in any order that the group's ordering allows.
+	// leases may come in any order that the group's ordering allows. New events also get a share of each fetch while long
+	// backlogs wait behind their keys.
 	//
 	// Fetch may return fewer events than Max although more are due. It returns none only after it has looked at all partitions, or if it
 	// has skipped events. The report says what else the fetch has found; see [store.FetchReport]. It is also valid if Fetch returns an

@@ -2,6 +2,7 @@ package pgstore_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -82,4 +83,26 @@ func TestFetchesStayOnOneConnection(t *testing.T) {
 		t.Error("no fetch has kept its connection")
 	}
 	waitUntil(t, "the connection is back in the pool", func() bool { return d.pool.Stat().AcquiredConns() == 0 })
+}
+
+func TestLimitedKeyDoesNotReadItsQueue(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	options := pgstore.Options{WithoutNotify: true, Clock: storetest.NewClock()}
+	d := openDatabase(t, testservers.Postgres(t).Database(t), options, func(c *pgxpool.Config) { c.MaxConns = 1 })
+	orders := d.createStream(t, "orders", 1)
+	failOn(t, errorOf(orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{MaxPerKey: 1})))
+	failOn(t, errorOf(orders.Append(ctx, slices.Repeat([]rheo.Event{{Key: "alice"}}, 1000)...)))
+	handleAndCount := func() int64 {
+		deliveries, err := d.fetch(ctx, "orders", "g", 1000, time.Minute)
+		failOn(t, err)
+		failOn(t, d.acknowledge(ctx, deliveries...))
+		failOn(t, errorOf(d.pool.Exec(ctx, "SELECT pg_stat_force_next_flush()")))
+		return d.queryNumber(t, "SELECT sum(idx_tup_read) FROM pg_stat_user_indexes")
+	}
+	before := handleAndCount()
+	cost := handleAndCount() - before
+	if cost == 0 || cost > 100 {
+		t.Errorf("an event costs %d index entries in a backlog of 1,000", cost)
+	}
 }

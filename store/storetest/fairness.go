@@ -25,6 +25,12 @@ func fairnessCases() []testCase {
 		{name: "retries come before new events, the lowest sequence first", run: retriesComeFirst},
 		{name: "many delayed events come in the order in which they became due", run: delayedComeInTheirOrder},
 		{name: "many delayed events leave a share for new events", run: delayedLeaveAShare},
+		{name: "small keys are served beside many backlogs, with a limit per key", run: func(s *subject) {
+			serveSmallKeys(s, rheo.GroupConfig{MaxPerKey: 2})
+		}},
+		{name: "small keys are served beside many backlogs, with ordering key", run: func(s *subject) {
+			serveSmallKeys(s, rheo.GroupConfig{Ordering: rheo.OrderingKey})
+		}},
 		{name: "a fetch returns no more events than it asks for", run: fetchIsNotLarger},
 		{name: "a small fetch returns the lowest sequences", run: smallFetchReturnsLowest},
 		{name: "concurrent consumers get each event of a backlog once", run: backlogComesOnce},
@@ -129,6 +135,42 @@ func delayedLeaveAShare(s *subject) {
 			}
 		}
 	}
+}
+
+// Twenty keys import two batches each, which is enough to fill every fetch. Five small keys come last.
+func serveSmallKeys(s *subject, config rheo.GroupConfig) {
+	const largeKeys, smallKeys, batchSize = 20, 5, 50
+	const backlog = 2 * largeKeys * batchSize
+	const handlers, fetchSize = 12, 4
+	s.createStream(1)
+	s.createGroup("g", config)
+	events := make([]rheo.Event, backlog+smallKeys)
+	for i := range backlog {
+		events[i].Key = fmt.Sprint("large ", i/batchSize%largeKeys)
+	}
+	for i := range smallKeys {
+		events[backlog+i].Key = fmt.Sprint("small ", i)
+	}
+	s.appendTo(0, events...)
+
+	var inFlight []*rheo.Delivery
+	var small, large int
+	for fetches := 0; fetches < backlog && small < smallKeys && large < backlog/3; fetches++ {
+		if len(inFlight) == handlers {
+			s.ack(inFlight[:fetchSize]...)
+			inFlight = inFlight[fetchSize:]
+		}
+		fetched := s.fetchOnce("g", store.FetchRequest{Max: min(fetchSize, handlers-len(inFlight))})
+		inFlight = append(inFlight, fetched...)
+		for _, d := range fetched {
+			if d.Sequence > backlog {
+				small++
+			} else {
+				large++
+			}
+		}
+	}
+	equal(s, fmt.Sprintf("small keys served after %d of %d imported events", large, backlog), small, smallKeys)
 }
 
 func retriesHoldUpNobody(s *subject) {

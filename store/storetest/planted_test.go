@@ -14,6 +14,7 @@ import (
 
 // plantedBugs has, for each bug that the simple store can have, a case that must fail.
 var plantedBugs = map[string]string{
+	"backlogs starve small keys":                         "fairness/small keys are served beside many backlogs, with a limit per key",
 	"delayed events starve new ones":                     "fairness/many delayed events leave a share for new events",
 	"delayed events come by their sequence":              "fairness/many delayed events come in the order in which they became due",
 	"the filter of the caller counts":                    "filters/only the stored filter passes events",

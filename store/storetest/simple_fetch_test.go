@@ -3,6 +3,7 @@ package storetest_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -141,12 +142,13 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 	return append(due, fresh...)
 }
 
-// takeTurns returns the due events for which the fetch has room, if many events wait for a time.
+// takeTurns returns the due events for which the fetch has room, if many events wait for a time or for their keys.
 func (f *simpleFetch) takeTurns(p int, due []int64, sparesRoom bool) []int64 {
+	limit, inOrder := f.keyLimit()
 	turns, latest := make(map[int64]time.Time), make(map[string]time.Time)
 	for _, sequence := range due {
 		at, key := f.group.events[place{p, sequence}].at, f.findEvent(f.stream, place{p, sequence}).Key
-		if _, inOrder := f.keyLimit(); inOrder && key != "" && at.Before(latest[key]) {
+		if inOrder && key != "" && at.Before(latest[key]) {
 			at = latest[key]
 		}
 		turns[sequence], latest[key] = at, at
@@ -154,7 +156,8 @@ func (f *simpleFetch) takeTurns(p int, due []int64, sparesRoom bool) []int64 {
 	delayed := slices.DeleteFunc(f.group.openSequences(p), func(sequence int64) bool {
 		return !f.group.events[place{p, sequence}].isDelayed
 	})
-	if len(delayed) <= ledger.FewDelayed || f.Alone || f.group.config.Ordering == rheo.OrderingPartition {
+	hasBacklogs := limit < math.MaxInt && len(f.group.openSequences(p)) > ledger.FewDelayed && !f.has("backlogs starve small keys")
+	if len(delayed) <= ledger.FewDelayed && !hasBacklogs || f.Alone || f.group.config.Ordering == rheo.OrderingPartition {
 		return due
 	}
 	room := f.Max - len(f.deliveries)

@@ -41,7 +41,7 @@ func IsNeeded(l *ledger.Ledger, isOrdered, hasKeys bool) bool {
 		return false
 	}
 	delayed, undelayed := countParkable(l) // events that wait until a time, and events that are due but may be blocked by their keys
-	mayHaveManyBlocked := hasKeys && undelayed > fewBlocked
+	mayHaveManyBlocked := hasKeys && undelayed > ledger.FewDelayed
 	return delayed > ledger.FewDelayed || mayHaveManyBlocked
 }
 
@@ -73,6 +73,8 @@ type fetch struct {
 	*change // the ledger, and the rows that were read; see change.go
 	storage Storage
 	waits   keyWaits
+	// hasFreeBacklog says that a key with parked events, other than retries, competes with the new events.
+	hasFreeBacklog bool
 }
 
 func newFetch(l *ledger.Ledger, s Storage, now int64) *fetch {

@@ -14,8 +14,8 @@ import (
 // function Claim chooses other fetches for special cases, such as an ordered partition or a group with rate limits.
 //
 // These decisions only say where events wait, never whether they may be leased. So a bound of this file changes only
-// the cost of a fetch, as long as it stays below ledger.MaxBehind. The tests that are named beside the bounds count
-// that cost.
+// the cost and the fairness of a fetch, as long as it stays below ledger.MaxBehind. The tests that are named beside the
+// bounds count that cost.
 
 // Up to fewBlocked events may wait behind their keys in a ledger before they are parked, or fewBlockedWithRows if the
 // ledger has rows already. A busy group always has some that wait for a moment, and to park those would only cost writes.
@@ -28,6 +28,28 @@ const (
 // The more leases a ledger has, the more events wait for a moment, and the less it would shrink without them. So two
 // may wait for each leased run, up to this number (TestManyLeasesWriteNoRows in package delivery).
 const maxBlockedBesideLeases = 4000
+
+// minBacklog is the number of blocked events from which a key has a backlog, rather than waiting for a moment.
+const minBacklog = 16
+
+// areBacklogs reports whether the blocked events are many, and belong to few keys. In the ledger they would always come
+// before new events and starve all other keys, whereas lanes leave half of each fetch to the log.
+func areBacklogs(runs []ledger.Run, count int64, keys *ledger.Keys) bool {
+	if count <= ledger.FewDelayed {
+		return false
+	}
+	distinct := make(map[uint64]bool)
+	for _, run := range runs {
+		for sequence := run.From; sequence <= run.To; sequence++ {
+			key, _ := keys.Of(sequence) // the claim has looked it up
+			distinct[key] = true
+			if int64(len(distinct))*minBacklog > count {
+				return false
+			}
+		}
+	}
+	return true
+}
 
 func countLeasedRuns(l *ledger.Ledger) (runs int64) {
 	for run := range l.All() {
@@ -60,13 +82,16 @@ func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (l
 	// Park the blocked events last, because only the claim has found out which they are. Behind has the new ones, and Blocked the older ones.
 	blocked := slices.Concat(claimed.Blocked, claimed.Behind)
 	hasRows := f.hasRows() || parkedDelayed > 0
-	parkedBlocked, err := f.parkRuns(ctx, f.chooseBlocked(blocked, hasRows), claim.Keys)
+	starvesNew := f.ledger.Cursor() == cursorBefore && cursorBefore < claim.High
+	parkedBlocked, err := f.parkRuns(ctx, f.chooseBlocked(blocked, claim.Keys, hasRows, starvesNew), claim.Keys)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
 	hasSeenEvents := len(blocked) > 0 || f.ledger.Cursor() > cursorBefore
 	// If one key floods the log, the next fetch looks further ahead for other keys. An idle fetch cannot tell whether that is over.
-	if hasSeenEvents {
+	if f.hasFreeBacklog { // the lanes would take each place that the new events leave
+		f.storage.Memory.noteFlood(max(parkedBlocked, minBacklog))
+	} else if hasSeenEvents {
 		f.storage.Memory.noteFlood(parkedBlocked)
 	}
 
@@ -101,8 +126,8 @@ func (f *fetch) parkDelayed(ctx context.Context, keys *ledger.Keys) (parked int6
 }
 
 // chooseBlocked returns the blocked events if they should be parked, and otherwise none. They should if they are many. They also should if
-// one waits behind a row, because that may take long.
-func (f *fetch) chooseBlocked(blocked []ledger.Range, hasRows bool) (runs []ledger.Run) {
+// one waits behind a row, because that may take long, or if they are backlogs and the claim has not reached the new events.
+func (f *fetch) chooseBlocked(blocked []ledger.Range, keys *ledger.Keys, hasRows, starvesNew bool) (runs []ledger.Run) {
 	if len(blocked) == 0 {
 		return nil
 	}
@@ -116,8 +141,8 @@ func (f *fetch) chooseBlocked(blocked []ledger.Range, hasRows bool) (runs []ledg
 		few = fewBlockedWithRows
 	}
 	few = max(few, min(2*countLeasedRuns(f.ledger), maxBlockedBesideLeases))
-	if count <= few && !f.waits.hasEventBehindRow {
-		return nil
+	if count > few || f.waits.hasEventBehindRow || starvesNew && areBacklogs(runs, count, keys) {
+		return runs
 	}
-	return runs
+	return nil
 }

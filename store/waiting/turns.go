@@ -44,6 +44,9 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 	lanes = make([]dueLane, len(heads))
 	for i, head := range heads {
 		lanes[i] = dueLane{id: head.Lane, room: f.findRoom(&head, claim.Keys, busy[head.Lane])}
+		if claim.Keys != nil && head.Due == dueAtOnce && lanes[i].room > 0 {
+			f.hasFreeBacklog = true
+		}
 	}
 	return lanes, min(places, int64(claim.Max)-readyShare), nil
 }

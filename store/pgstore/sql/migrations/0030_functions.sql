@@ -160,6 +160,186 @@ END $$;
 
 CALL {set_search_path}($n${lease_events}$n$);
 
+CREATE OR REPLACE FUNCTION {lease_in_partition}(
+    before {cursors}, last_sequence bigint, request {fetch_request}, wanted integer, deadline timestamptz,
+    OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT skipped bigint, OUT missed bigint, OUT deleted bigint,
+    OUT key_waits boolean, OUT suspect_due boolean, OUT dead {queued}[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    progress       {cursors} := before;
+    expired        {queued}[];       -- the events of expired leases that it may still take over, or null
+    has_expired    boolean := false; -- it has found any
+    has_more_open  boolean := false; -- it has not seen all open events that are due, so new ones must wait
+    with_delayed   boolean;
+    goal           integer;          -- the value of leased at which a round of step 4 ends
+    spares_for_new boolean;
+    spared         integer;          -- how much of that goal the open events leave to new ones
+    expired_page   record;
+    from_open      record;
+    from_log       record;
+    queued_page    record;
+BEGIN
+    leased := 0;
+    must_repeat := false;
+    skipped := 0;
+    missed := 0;
+    deleted := 0;
+    key_waits := false;
+    suspect_due := false;
+
+    -- 1. Adapt the queues to a new ordering. Until all follow it, nothing may be leased.
+    IF {needs_reorder}(progress, request.ordering) THEN
+        progress := {reorder_queues}(progress, request.now, request.ordering = 'key');
+        IF {needs_reorder}(progress, request.ordering) THEN
+            must_repeat := true;
+            left_over := greatest(last_sequence - progress.cursor, 1);
+            PERFORM {save_cursor}(progress);
+            RETURN;
+        END IF;
+    END IF;
+
+    -- 2. Find expired leases. The sweep makes the time of the first expiry exact, and often shows that there are none.
+    IF {needs_sweep}(progress, request.now) THEN
+        progress := {sweep_leases}(progress);
+        has_expired := {needs_sweep}(progress, request.now);
+        IF has_expired THEN
+            expired_page := {find_expired}(progress, request, wanted);
+            progress := expired_page.progress;
+            expired := expired_page.events;
+            has_more_open := expired_page.has_more;
+        ELSE
+            PERFORM {refresh_stand_in}(progress);
+        END IF;
+    END IF;
+
+    -- 3. With rate limits (store.Turns), queue up to 5,000 new events, and postpone the keys that are over their rate.
+    IF {has_rate_limits}(request) THEN
+        IF progress.cursor < last_sequence AND request.turn_new > 0 THEN
+            queued_page := {lease_page}(progress, request, deadline, max_read => least(request.turn_new, 5000)::integer, max_leased => 0);
+            skipped := (queued_page.progress).cursor - progress.cursor - ((queued_page.progress).queued_count - progress.queued_count);
+            missed := (queued_page.progress).missed - progress.missed;
+            deleted := queued_page.deleted;
+            progress := queued_page.progress;
+            last_sequence := queued_page.last_sequence;
+            must_repeat := progress.cursor < last_sequence;
+        END IF;
+        IF request.closed IS NOT NULL AND {has_due_queue}(progress, request.now) THEN
+            progress := {close_queues}(progress, request.now, request.closed);
+        END IF;
+    END IF;
+
+    -- 4. Lease open events, and then new ones. If many are delayed, a first round offers half of the fetch to the others.
+    -- If many wait for their keys, new events get half of the first round, or enough backlogs would starve all other keys.
+    spares_for_new := progress.queued_count > {few_events}() AND {keys_can_block}(progress, request) AND progress.cursor < last_sequence
+                      AND NOT (request.ordering = 'partition' OR request.is_open_first OR request.for_suspect OR {has_rate_limits}(request));
+    with_delayed := request.ordering = 'partition' OR NOT {spares_half}(progress, request);
+    LOOP
+        IF request.ordering = 'partition' THEN -- a valid lease blocks all other events
+            EXIT WHEN EXISTS (SELECT FROM {leases_in}(progress) OFFSET coalesce(cardinality(expired), 0));
+        END IF;
+        goal := CASE WHEN with_delayed THEN wanted ELSE (wanted + (request.claim & 1)) / 2 END; -- it rounds at random
+        spared := CASE WHEN spares_for_new THEN least((goal + (request.claim >> 2 & 1)) / 2, last_sequence - progress.cursor) ELSE 0 END;
+        IF progress.queued_count > 0 OR expired IS NOT NULL THEN
+            from_open := {lease_open}(progress, expired, request, goal - spared - leased, with_delayed);
+            progress := from_open.progress;
+            expired := from_open.expired;
+            leased := leased + from_open.leased;
+            skipped := skipped + from_open.gone;
+            missed := missed + from_open.deleted;
+            deleted := deleted + from_open.deleted;
+            dead := dead || from_open.dead;
+            suspect_due := suspect_due OR from_open.suspect_due;
+            has_more_open := has_more_open OR from_open.has_more;
+            EXIT WHEN request.ordering = 'partition' AND (progress.queued_count > 0 OR expired IS NOT NULL);
+        END IF;
+        -- A new event is never a suspect. With rate limits, step 3 has queued the new events.
+        IF leased < goal AND progress.cursor < last_sequence AND NOT (has_more_open OR request.for_suspect OR {has_rate_limits}(request)) THEN
+            from_log := {lease_from_log}(progress, request, goal - leased, deadline);
+            leased := leased + from_log.leased;
+            skipped := skipped + (from_log.progress).cursor - progress.cursor - from_log.leased;
+            missed := missed + (from_log.progress).missed - progress.missed;
+            deleted := deleted + from_log.deleted;
+            progress := from_log.progress;
+            last_sequence := from_log.last_sequence;
+        END IF;
+        EXIT WHEN with_delayed AND (NOT spares_for_new OR leased = wanted);
+        with_delayed := true;
+        spares_for_new := false;
+    END LOOP;
+
+    -- 5. Save the cursor. Progress without a lease schedules a sweep, too, because that refreshes the stand-in.
+    IF leased > 0 OR has_expired OR progress.cursor > before.cursor OR progress.queued_count < before.queued_count THEN
+        IF has_expired THEN
+            progress := {sweep_leases}(progress);
+        END IF;
+        IF leased > {few_events}() OR hashint8(request.now + progress.cursor) & 7 = 0 THEN -- or one small fetch in eight
+            progress := {raise_marks}(progress, request);
+        END IF;
+        progress.sweep_at := least(progress.sweep_at, request.expires);
+    END IF;
+    IF progress IS DISTINCT FROM before THEN
+        PERFORM {save_cursor}(progress);
+    END IF;
+
+    -- 6. Say what is left.
+    left_over := greatest(last_sequence - progress.cursor, 0);
+    IF progress.queued_count > 0 OR has_expired OR has_more_open THEN
+        must_repeat := must_repeat OR (has_more_open AND leased = 0);
+        key_waits := {keys_can_block}(progress, request) AND {has_due_queue}(progress, request.now);
+        IF left_over = 0 AND (has_expired OR has_more_open OR {leaves_queued}(progress, request, before.queued_count, is_full => leased = wanted)) THEN
+            left_over := 1;
+        END IF;
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {next_by_lane}(
+    progress {cursors}, request {fetch_request}, expired {queued}[], expired_sequences int8multirange, wanted integer, with_delayed boolean)
+RETURNS {queued}[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    takes_turns CONSTANT boolean := {is_round_robin}(progress.queued_count, request);
+    -- Without round-robin, at most few_events are queued, so this covers all of them.
+    max_listed  CONSTANT integer := CASE WHEN takes_turns THEN wanted ELSE greatest(wanted, {few_events}()) END;
+    lanes       {due_lane}[] := {due_lanes}(progress, request, expired_sequences, with_delayed, max_lanes => max_listed);
+    coin_flip   CONSTANT boolean := request.claim & 2 = 0; -- lease_in_partition uses the lowest bit
+    per_lane    integer;
+BEGIN
+    IF expired IS NOT NULL THEN
+        lanes := {add_expired_lanes}(lanes, progress, request, expired, expired_sequences, max_lanes => max_listed);
+    END IF;
+    IF cardinality(lanes) = 0 THEN
+        RETURN '{}';
+    END IF;
+    per_lane := CASE WHEN takes_turns THEN (wanted - 1) / cardinality(lanes) + 1 ELSE max_listed END; -- the division rounds up
+    RETURN ARRAY(
+        SELECT candidate.event
+        FROM unnest(lanes) AS due_lane(lane, first_queued, turn, room) -- turn is the time since which the lane has waited to be served
+        CROSS JOIN LATERAL (SELECT {is_ordered_lane}(progress, due_lane.lane) AS is_ordered, greatest(least(per_lane, due_lane.room), 0) AS max_events) lane
+        LEFT JOIN LATERAL (SELECT * FROM {find_queue}(progress, due_lane.lane) WHERE NOT lane.is_ordered LIMIT 1) unordered ON true
+        CROSS JOIN LATERAL (
+            SELECT waiting.event, (waiting.event).sequence,
+                   row_number() OVER (ORDER BY CASE WHEN takes_turns AND NOT lane.is_ordered THEN waiting.place END, (waiting.event).sequence) AS place_in_lane
+            FROM (
+                SELECT front.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place
+                FROM (
+                    SELECT event FROM {events_in_lane}(progress, due_lane.lane, due_lane.first_queued) event WHERE lane.is_ordered
+                    UNION ALL
+                    SELECT event FROM {undelayed_in_lane}(progress, due_lane.lane, unordered.first_undelayed) event
+                    LIMIT lane.max_events
+                ) front
+                UNION ALL
+                SELECT retry.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) + CASE WHEN coin_flip THEN 1 ELSE -1 END
+                FROM (
+                    SELECT event FROM {delayed_in_lane}(progress, due_lane.lane, unordered.first_due) event
+                    WHERE event.due <= request.now LIMIT lane.max_events
+                ) retry
+                UNION ALL
+                SELECT lapsed, 0 FROM unnest(expired) lapsed WHERE lapsed.lane = due_lane.lane
+            ) waiting
+        ) candidate
+        WHERE candidate.place_in_lane <= lane.max_events
+        ORDER BY CASE WHEN takes_turns THEN candidate.place_in_lane END, CASE WHEN takes_turns THEN due_lane.turn END, candidate.sequence);
+END $$;
+
 CREATE OR REPLACE FUNCTION {settle_events}(
     of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], afters bigint[],
     outcomes text[], delays bigint[], reasons text[], held_flags boolean[])

@@ -14,6 +14,8 @@ DECLARE
     has_more_open  boolean := false; -- it has not seen all open events that are due, so new ones must wait
     with_delayed   boolean;
     goal           integer;          -- the value of leased at which a round of step 4 ends
+    spares_for_new boolean;
+    spared         integer;          -- how much of that goal the open events leave to new ones
     expired_page   record;
     from_open      record;
     from_log       record;
@@ -69,14 +71,18 @@ BEGIN
     END IF;
 
     -- 4. Lease open events, and then new ones. If many are delayed, a first round offers half of the fetch to the others.
+    -- If many wait for their keys, new events get half of the first round, or enough backlogs would starve all other keys.
+    spares_for_new := progress.queued_count > {few_events}() AND {keys_can_block}(progress, request) AND progress.cursor < last_sequence
+                      AND NOT (request.ordering = 'partition' OR request.is_open_first OR request.for_suspect OR {has_rate_limits}(request));
     with_delayed := request.ordering = 'partition' OR NOT {spares_half}(progress, request);
     LOOP
         IF request.ordering = 'partition' THEN -- a valid lease blocks all other events
             EXIT WHEN EXISTS (SELECT FROM {leases_in}(progress) OFFSET coalesce(cardinality(expired), 0));
         END IF;
         goal := CASE WHEN with_delayed THEN wanted ELSE (wanted + (request.claim & 1)) / 2 END; -- it rounds at random
+        spared := CASE WHEN spares_for_new THEN least((goal + (request.claim >> 2 & 1)) / 2, last_sequence - progress.cursor) ELSE 0 END;
         IF progress.queued_count > 0 OR expired IS NOT NULL THEN
-            from_open := {lease_open}(progress, expired, request, goal - leased, with_delayed);
+            from_open := {lease_open}(progress, expired, request, goal - spared - leased, with_delayed);
             progress := from_open.progress;
             expired := from_open.expired;
             leased := leased + from_open.leased;
@@ -98,8 +104,9 @@ BEGIN
             progress := from_log.progress;
             last_sequence := from_log.last_sequence;
         END IF;
-        EXIT WHEN with_delayed;
+        EXIT WHEN with_delayed AND (NOT spares_for_new OR leased = wanted);
         with_delayed := true;
+        spares_for_new := false;
     END LOOP;
 
     -- 5. Save the cursor. Progress without a lease schedules a sweep, too, because that refreshes the stand-in.

@@ -15,7 +15,7 @@
 --   - An ordered lane is listed from its lowest sequence on, without gaps, even if an event is not due. So choose_open sees what blocks the later ones.
 --   - No lane lists more events than its room, which is what the limits per key still allow.
 --   - Without round-robin, no event that may be leased is left out. leaves_queued relies on that.
---   - It reads no more than per_lane rows of each kind in a lane. TestWaitingEventsCostOthersNoRows checks that long queues cost nothing.
+--   - It reads no more rows of each kind than the lane may list. TestWaitingEventsCostOthersNoRows checks that long queues cost nothing.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {next_by_lane}(
@@ -39,7 +39,7 @@ BEGIN
     RETURN ARRAY(
         SELECT candidate.event
         FROM unnest(lanes) AS due_lane(lane, first_queued, turn, room) -- turn is the time since which the lane has waited to be served
-        CROSS JOIN LATERAL (SELECT {is_ordered_lane}(progress, due_lane.lane) AS is_ordered) lane
+        CROSS JOIN LATERAL (SELECT {is_ordered_lane}(progress, due_lane.lane) AS is_ordered, greatest(least(per_lane, due_lane.room), 0) AS max_events) lane
         LEFT JOIN LATERAL (SELECT * FROM {find_queue}(progress, due_lane.lane) WHERE NOT lane.is_ordered LIMIT 1) unordered ON true
         CROSS JOIN LATERAL (
             SELECT waiting.event, (waiting.event).sequence,
@@ -50,18 +50,18 @@ BEGIN
                     SELECT event FROM {events_in_lane}(progress, due_lane.lane, due_lane.first_queued) event WHERE lane.is_ordered
                     UNION ALL
                     SELECT event FROM {undelayed_in_lane}(progress, due_lane.lane, unordered.first_undelayed) event
-                    LIMIT per_lane
+                    LIMIT lane.max_events
                 ) front
                 UNION ALL
                 SELECT retry.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) + CASE WHEN coin_flip THEN 1 ELSE -1 END
                 FROM (
                     SELECT event FROM {delayed_in_lane}(progress, due_lane.lane, unordered.first_due) event
-                    WHERE event.due <= request.now LIMIT per_lane
+                    WHERE event.due <= request.now LIMIT lane.max_events
                 ) retry
                 UNION ALL
                 SELECT lapsed, 0 FROM unnest(expired) lapsed WHERE lapsed.lane = due_lane.lane
             ) waiting
         ) candidate
-        WHERE candidate.place_in_lane <= least(per_lane, due_lane.room)
+        WHERE candidate.place_in_lane <= lane.max_events
         ORDER BY CASE WHEN takes_turns THEN candidate.place_in_lane END, CASE WHEN takes_turns THEN due_lane.turn END, candidate.sequence);
 END $$;
