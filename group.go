@@ -389,7 +389,7 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 func (g *Group) Delete(ctx context.Context) error {
 	err := g.checkCall(ctx)
 	if err == nil {
-		err = g.stream.warnOfConsumers(ctx, "deleting a group that has consumers; they end with an error, and their restart may create it again", g.name)
+		err = g.stream.warnOfConsumers(ctx, "deleting a group that has consumers; they will stop with an error and may recreate it when they restart", g.name)
 	}
 	if err == nil {
 		err = g.stream.client.store.DeleteGroup(ctx, g.stream.name, g.name)

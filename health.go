@@ -51,7 +51,7 @@ func (c *Client) Ready() error {
 		}
 	}
 	if len(errs) == 0 && len(c.runs.running) == 0 {
-		return fmt.Errorf("rheo: %w: no consumer or receiver runs", ErrClosed)
+		return fmt.Errorf("rheo: %w: no consumer or receiver is running", ErrClosed)
 	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errors.Join(errs...)

@@ -54,7 +54,7 @@ func checkPause(reason string, until time.Time) error {
 		return invalidf("reason", "is empty; tell your colleagues why the group is paused")
 	}
 	if checkTimestamp(until) != nil {
-		return invalidf("until", "must lie in the years 1 to 9999; for a pause without an end, pass the zero time")
+		return invalidf("until", "must be in the years 1 to 9999; for an indefinite pause, pass the zero time")
 	}
 	return checkText("reason", reason, store.MaxReasonBytes)
 }

@@ -104,7 +104,7 @@ func (s *Stream) resolveIn(ctx context.Context, info *StreamInfo, p Position) ([
 	}
 	if hasID && info.ID != "" && id != info.ID {
 		return nil, fmt.Errorf("%w: the position %q belongs to another stream, perhaps a deleted one with this name; "+
-			"if this stream is a copy with the same sequences, leave out the part from the @ on", ErrNotFound, excerpt.Of(string(p)))
+			"if this stream is a copy with the same sequences, leave out the @ and everything after it", ErrNotFound, excerpt.Of(string(p)))
 	}
 	if len(after) != len(info.Last) {
 		return nil, invalidf("position", "%q does not belong to this stream, which has %d partitions", p, len(info.Last))

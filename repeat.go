@@ -76,7 +76,7 @@ const (
 
 func newRepetition(s *Stream, name string, times Recurrence, event Event) (*repetition, error) {
 	if event.ID != "" || !event.Timestamp.IsZero() {
-		return nil, invalidf("event", "must have no ID and no timestamp, because each time gets its own")
+		return nil, invalidf("event", "must have no ID and no timestamp, because each occurrence gets its own")
 	}
 	times, err := agreeOnTimes(times)
 	if err := cmp.Or(err, checkName("name", name)); err != nil {
@@ -88,7 +88,7 @@ func newRepetition(s *Stream, name string, times Recurrence, event Event) (*repe
 
 func (r *repetition) run(ctx context.Context) error {
 	if lacksZone(r.times) {
-		r.logger.WarnContext(ctx, "the times of a recurring event have no time zone, so they count in UTC; name a zone, as in CRON_TZ=Europe/Berlin")
+		r.logger.WarnContext(ctx, "the schedule of a recurring event has no time zone, so UTC is used; name a zone, as in CRON_TZ=Europe/Berlin")
 	}
 	failures := maintenance.FailureLog{Logger: r.logger, Message: "cannot schedule a recurring event; trying again"}
 	hasWorked := false
@@ -212,7 +212,7 @@ func (r *repetition) appendOpenTimes(ctx context.Context, first int64) error {
 			}
 		}
 		if len(missing) > 0 && first > r.earliest {
-			r.logger.WarnContext(ctx, "times of a recurring event are skipped: they are so late that retention may have removed their events",
+			r.logger.WarnContext(ctx, "occurrences of a recurring event are skipped: they are so late that retention may have removed their events",
 				slog.Int("count", len(missing)), slog.Time("first", missing[0].Timestamp))
 			r.mayBeOverdue = true
 		} else if len(missing) > 0 {
@@ -341,7 +341,7 @@ func (r *repetition) stillWaits(ctx context.Context) (bool, error) {
 	}
 	due, err := r.stream.findDue(ctx)
 	if err == nil && due.now.Before(r.scheduled) { // otherwise it may just have been appended
-		r.logger.WarnContext(ctx, "the waiting event of Repeat was replaced or cancelled; if another version has other times, each gets its own events",
+		r.logger.WarnContext(ctx, "the waiting event of Repeat was replaced or cancelled; if another version has a different schedule, each gets its own events",
 			slog.Time("next", r.scheduled))
 		r.warnedAt = time.Now()
 	}

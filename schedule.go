@@ -220,7 +220,7 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (b
 	named[0].ID = ids[0]
 	logged, err := s.findLogged(ctx, in, named)
 	if err != nil && !in.inTx { // a transaction can still roll the removal back
-		err = fmt.Errorf("%w: the event no longer waits, but the log cannot be read: %w", ErrAmbiguous, err)
+		err = fmt.Errorf("%w: the event is no longer scheduled, but the log cannot be read: %w", ErrAmbiguous, err)
 	}
 	return err == nil && len(logged) == 0, err
 }

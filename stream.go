@@ -143,7 +143,7 @@ func (c *StreamConfig) checkLimits() error {
 func (s *Stream) Delete(ctx context.Context) error {
 	err := s.checkCall(ctx)
 	if err == nil {
-		err = s.warnOfConsumers(ctx, "deleting a stream that has consumers; they end with an error, and their restart may create it again")
+		err = s.warnOfConsumers(ctx, "deleting a stream that has consumers; they will stop with an error and may recreate it when they restart")
 	}
 	if err == nil {
 		err = s.client.store.DeleteStream(ctx, s.name)

@@ -288,7 +288,7 @@ func (t *tracer) addStates(ctx context.Context, events []*TracedEvent) error {
 	}
 	if len(unrecorded) > 0 {
 		t.addNote(`For %s, "finished" can also mean discarded or skipped long ago: `+
-			"a group that a copy or an earlier release has created has no record of that.", listSome(unrecorded))
+			"a group created by a copy or an earlier release has no record of that.", listSome(unrecorded))
 	}
 	return nil
 }

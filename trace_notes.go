@@ -73,7 +73,7 @@ func (t *tracer) noteMissing(roots []*TracedEvent) {
 			trimmed = append(trimmed, t.streams[i].Name)
 		}
 		if sample := t.searches.kept[t.streams[i].Name]; sample != nil && sample.isCut {
-			t.addNote("Of the events that retention keeps beside the log of %s, only the first %s were fully searched.",
+			t.addNote("Of the events that retention keeps outside the log of %s, only the first %s were fully searched.",
 				t.streams[i].Name, wording.Number(int64(len(sample.events))))
 		}
 	}

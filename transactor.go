@@ -78,7 +78,7 @@ func resultAfterRollback(err error) error {
 // findStore returns the store that the delivery came from, without its wrappers.
 func (d *Delivery) findStore() (Store, error) {
 	if d == nil || d.held == nil {
-		return nil, invalidf("delivery", "has no lease; pass a delivery that your handler or Receive got")
+		return nil, invalidf("delivery", "has no lease; pass a delivery that came from your handler or Receive")
 	}
 	return groupOf(consumer.RunOf(d.held)).stream.client.store.innermost(), nil
 }

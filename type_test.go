@@ -285,7 +285,7 @@ func TestCheckFindsChangedValues(t *testing.T) {
 		At     time.Time
 		Items  []struct{ ID float64 }
 	}
-	const rounded = "the number is rounded, or is another one"
+	const rounded = "the number is rounded or differs"
 	for stored, want := range map[string]string{
 		`{"ID":12,"Price":1.50,"Weight":0.10000000000000001,"Count":"7","Sizes":[1,2],"At":"2026-01-01T00:00:00.100+00:00"}`: "",
 		`{"Price":null,"Items":[]}`:           "",
@@ -293,7 +293,7 @@ func TestCheckFindsChangedValues(t *testing.T) {
 		`{"ID":9007199254740993}`:             `"ID": ` + rounded,
 		`{"Price":1234567.89}`:                `"Price": ` + rounded,
 		`{"Items":[{"ID":9007199254740993}]}`: `"Items.*.ID": ` + rounded,
-		`{"Sizes":[1,2,3]}`:                   `"Sizes": the list is cut`,
+		`{"Sizes":[1,2,3]}`:                   `"Sizes": the list is truncated`,
 		`{"Sizes":[1]}`:                       `"Sizes": the list gets more elements`,
 	} {
 		report := checkType(t, rheo.NewType[payload]("t"), streamWith(t, rawEvent("t", stored)))

@@ -141,7 +141,7 @@ func checkPayload(payload json.RawMessage, limit int) error {
 
 func checkTimestamp(t time.Time) error {
 	if t.Before(minTimestamp) || !t.Before(endTimestamp) {
-		return invalidf("timestamp", "must lie in the years 1 to 9999")
+		return invalidf("timestamp", "must be in the years 1 to 9999")
 	}
 	return nil
 }

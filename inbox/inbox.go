@@ -116,7 +116,7 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		kind, err := known.find(ctx, db)
 		if err != nil {
-			return fmt.Errorf("rheo: note the event in the table rheo_inbox: %w", err)
+			return fmt.Errorf("rheo: record the event in the table rheo_inbox: %w", err)
 		}
 		if kind == sqlite {
 			dbpool.TakeTurns(db)
@@ -156,8 +156,8 @@ type inboxTx struct {
 
 // Bind implements [rheo.Tx].
 func (t inboxTx) Bind(rheo.Store) (rheo.Store, error) {
-	return nil, fmt.Errorf("%w: an inbox can only acknowledge; to publish from a handler, call Append with an ID that you make from the "+
-		"ID of the event", rheo.ErrUnsupported)
+	return nil, fmt.Errorf("%w: an inbox can only acknowledge; to publish from a handler, call Append with an ID that you derive from "+
+		"the ID of the event", rheo.ErrUnsupported)
 }
 
 // NoteEvents notes events in the transaction. For each, it reports whether that had been done before. [rheo.AckTx] calls it.
@@ -170,7 +170,7 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 	}
 	d, err := t.dialect.find(ctx, t.tx)
 	if err != nil {
-		return nil, fmt.Errorf("note the event in the table rheo_inbox: %w", err)
+		return nil, fmt.Errorf("record the event in the table rheo_inbox: %w", err)
 	}
 	if d == sqlite && hasEnded(ctx, t.tx) {
 		return nil, storekit.ErrRolledBack
@@ -183,7 +183,7 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 	added := make(map[place]bool, len(events))
 	for some := range slices.Chunk(events, most) {
 		if err := note(ctx, t.tx, stream, group, some, added); err != nil {
-			return nil, fmt.Errorf("note the event in the table rheo_inbox, which inbox.EnsureTable creates: %w", err)
+			return nil, fmt.Errorf("record the event in the table rheo_inbox, which inbox.EnsureTable creates: %w", err)
 		}
 	}
 	isRepeated := make([]bool, len(events))

@@ -43,7 +43,7 @@ func (c *copier) compareAll(ctx context.Context) error {
 		return err
 	}
 	if last := &c.journal.last; last.Source != c.source.ID || last.Target != c.target.ID {
-		return differencef("the target is no copy of this stream, or the stream %s was deleted", c.journal.name)
+		return differencef("the target is not a copy of this stream, or the stream %s was deleted", c.journal.name)
 	}
 	if err := c.compareEvents(ctx); err != nil {
 		return err
@@ -127,10 +127,10 @@ func compareEvent(original, copied *rheo.Event) error {
 	case copied.ID != original.ID:
 		return differencef("the target has the event %q where %q belongs", copied.ID, original.ID)
 	case !copied.Timestamp.Equal(original.Timestamp) || !maps.Equal(copied.Metadata, original.Metadata):
-		return differencef("the event %q has another time or other metadata in the target", original.ID)
+		return differencef("the event %q has a different time or different metadata in the target", original.ID)
 	}
 	if part := match.Difference((*match.Event)(original), (*match.Event)(copied)); part != "" {
-		return differencef("the event %q has another %s in the target", original.ID, part)
+		return differencef("the event %q has a different %s in the target", original.ID, part)
 	}
 	return nil
 }

@@ -108,7 +108,7 @@ func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Op
 		err = c.catchUp(ctx, isAway)
 		if passes := errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous); passes && ctx.Err() == nil {
 			if !isAway {
-				c.options.Logger.WarnContext(ctx, "the copy waits for a store", "stream", stream, "error", err)
+				c.options.Logger.WarnContext(ctx, "the copy is waiting for a store", "stream", stream, "error", err)
 			}
 			isAway = true
 			err = nil

@@ -81,7 +81,7 @@ func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) error {
 		err = confirmer.Confirm(ctx, r.to.name)
 	}
 	if r.mayHaveStandIns && len(paused) > 0 {
-		return fmt.Errorf("%w; repeat this within %v: the groups stay paused for so long, and then may get empty events", err, longestPause)
+		return fmt.Errorf("%w; repeat this within %v: the groups stay paused for that long, and then may get empty events", err, longestPause)
 	}
 	return errors.Join(err, r.to.resumeGroups(ctx, paused))
 }

@@ -111,7 +111,7 @@ func (x *exporter) exportAll(ctx context.Context) error {
 		return err
 	}
 	if x.leftOut > 0 {
-		x.from.logger.WarnContext(ctx, "the export leaves out kept events whose ID another event has; "+
+		x.from.logger.WarnContext(ctx, "the export leaves out kept events that share an ID with another event; "+
 			"to see them, use rheo query --kept", "stream", x.from.name, "left_out", x.leftOut)
 	}
 	return x.exportErased(ctx, &now)

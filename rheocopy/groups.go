@@ -164,7 +164,7 @@ func (g *groupCopier) addDeadLetters(ctx context.Context, letters []rheo.DeadLet
 		return err
 	}
 	if len(failures) > 0 {
-		return fmt.Errorf("%w: another consumer takes events of the target; stop it, and copy again", rheo.ErrConflict)
+		return fmt.Errorf("%w: another consumer is fetching events from the target; stop it, and copy again", rheo.ErrConflict)
 	}
 	g.result.DeadLetters += int64(len(letters))
 	return nil

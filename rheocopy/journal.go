@@ -120,7 +120,7 @@ func (j *journal) write(ctx context.Context) error {
 	}
 	_, _, err := j.store.Append(ctx, store.AppendRequest{Stream: j.name, Expected: map[int]int64{0: j.sequence}}, []rheo.Event{e})
 	if errors.Is(err, store.ErrOtherLast) {
-		return fmt.Errorf("%w: another copy to this target runs or has run meanwhile", rheo.ErrConflict)
+		return fmt.Errorf("%w: another copy to this target is running or has run in the meantime", rheo.ErrConflict)
 	}
 	j.sequence++
 	return err

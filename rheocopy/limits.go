@@ -23,7 +23,7 @@ func (g *groupCopier) copyLimits(ctx context.Context) error {
 	from, isSourceKeeper := wrapped.As[store.LimitKeeper](g.from.store)
 	to, isTargetKeeper := wrapped.As[store.LimitKeeper](g.to.store)
 	if !isSourceKeeper || !isTargetKeeper {
-		return fmt.Errorf("%w: the group has a rate or keys that wait, so both stores must be a store.LimitKeeper", rheo.ErrUnsupported)
+		return fmt.Errorf("%w: the group has a rate limit or waiting keys, so both stores must be a store.LimitKeeper", rheo.ErrUnsupported)
 	}
 	source := store.LimitGroup{Stream: g.from.name, Group: g.group.Name}
 	records, _, err := from.ReadLimits(ctx, store.ReadLimitsRequest{LimitGroup: source, Latest: most})

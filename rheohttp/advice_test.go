@@ -68,7 +68,7 @@ func TestAdviceForTheOnlyEndpoint(t *testing.T) {
 
 func TestAdviceForTheEndpointOfAKey(t *testing.T) {
 	t.Parallel()
-	const advice = "change its URL or disable it, and they go on within 10 minutes"
+	const advice = "change its URL or disable it, and they resume within 10 minutes"
 	for _, err := range []error{nil, rheohttp.ErrDisabled} {
 		withGoneEndpoint(t, func(g *goneEndpoint) {
 			options := &rheohttp.WebhooksOptions{Transport: func(*http.Transport) http.RoundTripper { return g }, Logger: g.logger()}

@@ -95,7 +95,7 @@ func (h *cloudEventsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, rheo.ErrInvalid):
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	case errors.Is(err, rheo.ErrConflict):
-		http.Error(w, "an event with this source and id is stored, and has other content; use a new id", http.StatusConflict)
+		http.Error(w, "an event with this source and id already exists with different content; use a new id", http.StatusConflict)
 	default:
 		h.answerUnavailable(w, r, err)
 	}
@@ -107,7 +107,7 @@ func (h *cloudEventsHandler) answerUnavailable(w http.ResponseWriter, r *http.Re
 		h.options.Logger.LogAttrs(r.Context(), slog.LevelError, "cannot append a CloudEvent", slog.Any("error", err))
 	}
 	w.Header().Set("Retry-After", "1")
-	http.Error(w, "the event may not be stored; send it again with the same id", http.StatusServiceUnavailable)
+	http.Error(w, "the event may not have been stored; send it again with the same id", http.StatusServiceUnavailable)
 }
 
 func (h *cloudEventsHandler) readEvent(w http.ResponseWriter, r *http.Request) (rheo.Event, error) {

@@ -113,7 +113,7 @@ func parseStructured(body []byte) (cloudEvent, error) {
 	delete(e.attributes, "data_base64")
 	data, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil || e.payload != nil {
-		return e, badRequestf("data_base64 must be in base64, and cannot stand beside data")
+		return e, badRequestf("data_base64 must be in base64, and cannot be combined with data")
 	}
 	err = e.setData(data)
 	return e, err

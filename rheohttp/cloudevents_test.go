@@ -106,7 +106,7 @@ func TestBadCloudEvents(t *testing.T) {
 		{structured, envelope + `,"subject":{}}`, 400, `"subject" must be a string`},
 		{structured, envelope + `,"data":1,"data_base64":"AA=="}`, 400, "data_base64"},
 		{structured, envelope + `,"data_base64":"%"}`, 400, "data_base64"},
-		{binary + "Ce-Id: first", "2", 409, "other content"},
+		{binary + "Ce-Id: first", "2", 409, "different content"},
 	} {
 		if w := post(t.Context(), stream, tt.headers, tt.body); w.Code != tt.status || !strings.Contains(w.Body.String(), tt.cause) {
 			t.Errorf("%.200q %.200q: status %d: %s", tt.headers, tt.body, w.Code, w.Body)

@@ -141,7 +141,7 @@ func (w *webhooks) deliver(ctx context.Context, d *rheo.Delivery) error {
 		return err
 	}
 	err = w.sender.post(ctx, to, messageID(&d.Event), body)
-	warnIfGone(ctx, w.logger, d, err, "change its URL or disable it, and they go on within 10 minutes")
+	warnIfGone(ctx, w.logger, d, err, "change its URL or disable it, and they resume within 10 minutes")
 	// If the endpoint asks for a break, as with the status 429, only its key is throttled. The other customers go on.
 	var status *StatusError
 	if errors.As(err, &status) && status.quietTime() > findInterval {

@@ -83,7 +83,7 @@ func (s *Supervisor) Start(consumer *rheo.Consumer) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.services[consumer] != nil {
-		return fmt.Errorf("%w: the consumer was started already", rheo.ErrInvalid)
+		return fmt.Errorf("%w: the consumer was already started", rheo.ErrInvalid)
 	}
 	service := &service{consumer: consumer, onEnd: func() { s.removeConsumer(consumer) }}
 	// Each consumer has a supervisor of its own. So if one keeps failing, only this one has to wait.

@@ -21,8 +21,8 @@ import (
 // that has become idle, as in recordPoll (TestHealthOfIdleConsumer). A drain does not end while Health has an error.
 
 var (
-	errNotRunning = fmt.Errorf("%w: it does not run", errkind.ErrClosed)
-	errStarting   = fmt.Errorf("%w: it has just started and waits for the store", errkind.ErrUnavailable)
+	errNotRunning = fmt.Errorf("%w: it is not running", errkind.ErrClosed)
+	errStarting   = fmt.Errorf("%w: it has just started and is waiting for the store", errkind.ErrUnavailable)
 )
 
 // callKind says why a run calls the store. A store can fail for one kind only: a read-only database answers a fetch that finds nothing.

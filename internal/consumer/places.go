@@ -44,6 +44,6 @@ func (r *Run) cancelHandlers(ctx context.Context) {
 	r.leases.Submit(taken...)
 	if len(taken) > 0 {
 		r.report.logger.WarnContext(ctx, "cannot renew this process's share of MaxConcurrent, so its handlers are canceled; "+
-			"their events come again", "events", len(taken))
+			"their events will be redelivered", "events", len(taken))
 	}
 }

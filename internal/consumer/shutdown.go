@@ -30,7 +30,7 @@ const (
 )
 
 // errInterrupted is why the contexts of handlers are cancelled if the consumer stops.
-var errInterrupted = fmt.Errorf("%w: the consumer stops, and its StopTimeout is over", errkind.ErrClosed)
+var errInterrupted = fmt.Errorf("%w: the consumer is stopping, and its StopTimeout has expired", errkind.ErrClosed)
 
 // stopHandlers waits until the consumer begins to stop, and then takes the steps above. Finished is closed when no handler works any more.
 func (r *Consumer) stopHandlers(ctx context.Context, endHandling context.CancelCauseFunc, finished <-chan struct{}) {
@@ -62,8 +62,8 @@ func (r *Consumer) giveUpHandlers(ctx context.Context) {
 		}
 	}
 	r.submit(taken...)
-	r.report.logHangingHandlers(ctx, taken, "handlers still work 3s after StopTimeout, so the consumer stops without them and gives back their "+
-		"events; make them return when their contexts are canceled")
+	r.report.logHangingHandlers(ctx, taken, "handlers are still running 3s after StopTimeout, so the consumer stops without them and releases "+
+		"their events; make them return when their contexts are canceled")
 	close(r.gaveUp)
 }
 

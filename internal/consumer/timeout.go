@@ -114,7 +114,7 @@ func (r *Consumer) retryHanging(ctx context.Context, leases []*lease.Lease) {
 		}
 	}
 	r.submit(taken...)
-	r.report.logHangingHandlers(ctx, taken, "a handler still works 10s after its HandlerTimeout, so its events are tried again; "+
+	r.report.logHangingHandlers(ctx, taken, "a handler is still running 10s after its HandlerTimeout, so its events are retried; "+
 		"make it return when its context is canceled")
 }
 

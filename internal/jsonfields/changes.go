@@ -26,17 +26,17 @@ func describeChange(stored, kept any) string {
 		list, isList := kept.([]any)
 		switch {
 		case isList && len(list) < len(stored):
-			return "the list is cut"
+			return "the list is truncated"
 		case isList && len(list) > len(stored):
 			return "the list gets more elements"
 		}
 	case bool:
 		if other, isBool := kept.(bool); isBool && other != stored {
-			return "the value is another one"
+			return "the value differs"
 		}
 	case json.Number:
 		if number, isNumber := numberOf(kept); isNumber && !isSameNumber(string(stored), number) {
-			return "the number is rounded, or is another one"
+			return "the number is rounded or differs"
 		}
 	case string:
 		storedNumber, wasNumber := numberOf(stored)
@@ -44,10 +44,10 @@ func describeChange(stored, kept any) string {
 		text, isText := kept.(string)
 		switch {
 		case wasNumber && isNumber && !isSameNumber(storedNumber, number):
-			return "the number is rounded, or is another one"
+			return "the number is rounded or differs"
 		case wasNumber && isNumber:
 		case isText && !isSameText(stored, text):
-			return "the text is another one"
+			return "the text differs"
 		}
 	}
 	return ""

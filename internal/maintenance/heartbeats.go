@@ -17,7 +17,7 @@ import (
 // take the KeepAlive for that of an earlier release, which saves no heartbeat.
 func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
 	saves := FailureLog{Logger: c.Logger, Message: "cannot save the heartbeat, so tools may not list this process; trying again every 15s"}
-	calls := FailureLog{Logger: c.Logger, Message: "cannot tell the store that consumers run; trying again every minute"}
+	calls := FailureLog{Logger: c.Logger, Message: "cannot tell the store that consumers are running; trying again every minute"}
 	tick := time.NewTicker(heartbeat.Interval)
 	defer tick.Stop()
 	var ticks time.Duration

@@ -53,5 +53,5 @@ func markAmbiguous(err error, hasWritten bool) error {
 	if err == nil || !hasWritten || errors.Is(err, rheo.ErrAmbiguous) {
 		return err
 	}
-	return fmt.Errorf("%w: only a part of the call was stored; repeat it: %w", rheo.ErrAmbiguous, err)
+	return fmt.Errorf("%w: the change was only partly stored; repeat it: %w", rheo.ErrAmbiguous, err)
 }

@@ -129,7 +129,7 @@ func TestDatabaseCutWhileOpen(t *testing.T) {
 			t.Errorf("it printed %q", line)
 		}
 	}
-	refused(t, s.Dir(), rheo.ErrRefused, "rheo.db was cut")
+	refused(t, s.Dir(), rheo.ErrRefused, "rheo.db was truncated")
 }
 
 // populate adds events, groups, dead letters and open events to the first two partitions, removes the first events and erases some.

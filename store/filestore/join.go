@@ -201,7 +201,7 @@ func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 }
 
 func (j *joinedStore) noAnswerError(kind, cause error) error {
-	return fmt.Errorf("%w: no answer from the process that uses %s; check that it still runs: %w", kind, j.local.path, cause)
+	return fmt.Errorf("%w: no answer from the process that uses %s; check that it is still running: %w", kind, j.local.path, cause)
 }
 
 // Notify implements [store.Notifier].

@@ -188,7 +188,7 @@ func TestMissingFiles(t *testing.T) {
 		"database and format": {func(dir string) error { return errors.Join(os.Remove(db(dir)), os.Remove(format(dir))) }, []string{"rheo.db is missing", "leases.log"}},
 		"empty database":      {func(dir string) error { return os.Truncate(db(dir), 0) }, []string{"rheo.db is empty"}},
 		"short database":      {func(dir string) error { return os.Truncate(db(dir), 4096) }, []string{"rheo.db is damaged"}},
-		"cut database":        {func(dir string) error { return os.Truncate(db(dir), 4*4096) }, []string{"rheo.db was cut", "16384 bytes"}},
+		"cut database":        {func(dir string) error { return os.Truncate(db(dir), 4*4096) }, []string{"rheo.db was truncated", "16384 bytes"}},
 		"not a database":      {func(dir string) error { return os.WriteFile(db(dir), make([]byte, 1<<16), 0o600) }, []string{"rheo.db is damaged"}},
 		"damaged format":      {func(dir string) error { return os.WriteFile(format(dir), []byte("hello"), 0o600) }, []string{"FORMAT is damaged"}},
 		"newer format": {func(dir string) error {

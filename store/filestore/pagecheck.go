@@ -61,7 +61,7 @@ func checkPages(path string) error {
 		return fileError(path, "is damaged in its second meta page, and may lack its last commit")
 	}
 	if need := max(first.pages, second.pages) * first.pageSize; info.Size() < need {
-		return fileError(path, "was cut: it has %d bytes and needs %d", info.Size(), need)
+		return fileError(path, "was truncated: it has %d bytes and needs %d", info.Size(), need)
 	}
 	newer := first
 	if second.tx > first.tx {

@@ -99,7 +99,7 @@ func (d *decoder) readLedger(version byte) Ledger {
 	for range count {
 		d.readRun(&run)
 		if previous.canMergeWith(&run) {
-			d.fail("two runs that are one")
+			d.fail("two runs that should be merged")
 		}
 		if d.fault != "" {
 			break
@@ -125,7 +125,7 @@ func (d *decoder) readRows() (r Rows) {
 	fitsBelowCursor := r.Count <= d.cursor-r.Floor+1
 	countsAddUp := r.Failed <= r.Count-r.PutOff // no event is both failed and put off (released with a delay)
 	if !hasRows || !fitsBelowCursor || !countsAddUp {
-		d.fail("rows that cannot be")
+		d.fail("invalid rows")
 	}
 	return r
 }
@@ -168,7 +168,7 @@ func (d *decoder) readStrikes(run *Run) {
 	run.Alone = isAlone
 	isAloneWithoutLease := isAlone && run.State != Leased
 	if strikes == 0 || isAloneWithoutLease {
-		d.fail("strikes that cannot be")
+		d.fail("invalid strikes")
 	}
 }
 

@@ -72,7 +72,7 @@ func (p *partitionAppend) addedEvents() []*stagedEvent {
 	return added
 }
 
-var errPassedByRetention = fmt.Errorf("%w: the append was so slow that retention has passed its place in the log", rheo.ErrUnavailable)
+var errPassedByRetention = fmt.Errorf("%w: the append was so slow that retention has trimmed past its position in the log", rheo.ErrUnavailable)
 
 // checkPlace checks the run's commit with the sequences from first to last.
 func (a *appendRun) checkPlace(ctx context.Context, p *partitionAppend, first, last int64) error {

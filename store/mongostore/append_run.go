@@ -454,7 +454,7 @@ func (a *appendRun) readDuplicates(ctx context.Context) error {
 	for _, e := range duplicates {
 		c := searchCommits(commits[partitionName{a.stream.log, e.partition}], e.sequence)
 		if c == nil {
-			return fmt.Errorf("%w: the log has just lost the event %q, which you append again; repeat the call", rheo.ErrUnavailable, e.id)
+			return fmt.Errorf("%w: the log has just lost the event %q, which you are appending again; repeat the call", rheo.ErrUnavailable, e.id)
 		}
 		earlier := &c.Events[e.sequence-c.First]
 		if err := e.checkDuplicate(earlier); err != nil {

@@ -139,7 +139,7 @@ func (m *mongoStore) convertServerError(err error, server mongo.ServerError, wri
 	case server.HasErrorLabel("NoWritesPerformed"), has(codesNotDone...) && !hasConcernError(err):
 		return storekit.BusyError("MongoDB", err)
 	case hasConcernError(err):
-		return fmt.Errorf("%w: too few servers of MongoDB confirmed the write in time; repeat the call: %w", rheo.ErrAmbiguous, err)
+		return fmt.Errorf("%w: too few MongoDB servers confirmed the write in time; repeat the call: %w", rheo.ErrAmbiguous, err)
 	case has(codeAuthenticationFailed):
 		return refusedLogin(err)
 	case has(codeUnauthorized):

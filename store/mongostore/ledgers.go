@@ -113,7 +113,7 @@ func (m *mongoStore) readLedgersIn(
 			return documents, nil
 		}
 		if creations == maxCreations {
-			return nil, fmt.Errorf("%w: somebody deletes the ledgers of the group", rheo.ErrRefused)
+			return nil, fmt.Errorf("%w: the group's ledgers are being deleted", rheo.ErrRefused)
 		}
 		if _, err := m.checkGroupExists(ctx, g); err != nil {
 			return nil, err

@@ -81,7 +81,7 @@ func (m *mongoStore) checkCollection(ctx context.Context, c *collectionSettings)
 		}
 	}
 	if c.Type != "collection" {
-		add(true, false, "is a "+c.Type+", which cannot have the indexes of Rheo; drop it, or choose another prefix")
+		add(true, false, "is a "+c.Type+", which cannot have Rheo's indexes; drop it, or choose another prefix")
 		return found, nil
 	}
 	indexes, err := m.listIndexes(ctx, c.Name)
@@ -90,7 +90,7 @@ func (m *mongoStore) checkCollection(ctx context.Context, c *collectionSettings)
 	add(o.Collation.Locale != "", false, "has a default collation, so different keys and IDs can count as equal; create it again without one")
 	add(o.Capped, false, "is capped, so MongoDB removes what Rheo still needs; create it again without a cap")
 	add(expires, false, "has expireAfterSeconds, so MongoDB may remove what Rheo still needs; drop the TTL index, and give the stream a MaxAge")
-	add(len(o.Validator) > 0, true, "has a validator, which may refuse the writes of Rheo; remove it with collMod")
+	add(len(o.Validator) > 0, true, "has a validator, which may reject Rheo's writes; remove it with collMod")
 	return found, err
 }
 

@@ -25,7 +25,7 @@ type sessionTx struct{ session *mongo.Session }
 func (t sessionTx) Bind(s rheo.Store) (rheo.Store, error) {
 	own, ok := s.(*Store)
 	if !ok {
-		return nil, fmt.Errorf("%w: this is a transaction of MongoDB, but the store is a %T", rheo.ErrUnsupported, s)
+		return nil, fmt.Errorf("%w: this is a MongoDB transaction, but the store is a %T", rheo.ErrUnsupported, s)
 	}
 	return &txStore{backend: own, mongo: own.mongo, session: t.session}, nil
 }
@@ -90,7 +90,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 // convertError returns the error of a write in the transaction. Nothing was changed, because you will not commit the transaction.
 func (t *txStore) convertError(ctx context.Context, err error) error {
 	if onlyDuplicates(err) {
-		return fmt.Errorf("%w: another process was faster; repeat the transaction: %w", rheo.ErrUnavailable, transientError{err})
+		return fmt.Errorf("%w: write conflict with another process; retry the transaction: %w", rheo.ErrUnavailable, transientError{err})
 	}
 	return t.mongo.readError(ctx, err)
 }

@@ -135,7 +135,7 @@ func serverError(err error, does intent) error {
 	}
 	switch {
 	case canRetry(err):
-		return fmt.Errorf("%w: another transaction was in the way; roll back yours if you have one, and try again: %w", rheo.ErrUnavailable, err)
+		return fmt.Errorf("%w: conflict with another transaction; roll back yours if you have one, and try again: %w", rheo.ErrUnavailable, err)
 	case needsOtherServer(err):
 		return fmt.Errorf("%w: the server is read-only, or has lost its cluster: %w", rheo.ErrUnavailable, err)
 	case storekit.BlamesCall(string(server.SQLState[:])):

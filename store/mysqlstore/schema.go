@@ -129,7 +129,7 @@ func (m *mysqlStore) runSchemaStatement(ctx context.Context, holder int64, state
 			return err
 		}
 		waitsFor := "a transaction or a dump with a lock on " + quotedName.FindString(statement)
-		m.logger().WarnContext(ctx, "the change of the schema waits for a lock, and will try again", "waits_for", waitsFor)
+		m.logger().WarnContext(ctx, "the schema change is waiting for a lock and will retry", "waits_for", waitsFor)
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():

@@ -112,7 +112,7 @@ func chooseOverrides(settings map[string]string) ([]string, error) {
 		// If MariaDB repeats a statement after a conflict, it leaves the changed settings on your connection. So the store repeats it.
 		changed = append(changed, "wsrep_retry_autocommit=0")
 	case wait&readsAndUpdates != readsAndUpdates:
-		return nil, fmt.Errorf("%w: this node of a Galera cluster may return old data; add wsrep_sync_wait=3 to the connection string",
+		return nil, fmt.Errorf("%w: this node of a Galera cluster may return stale data; add wsrep_sync_wait=3 to the connection string",
 			rheo.ErrRefused)
 	}
 	return changed, nil

@@ -51,7 +51,7 @@ type sqlTx struct {
 func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	own, ok := s.(*Store)
 	if !ok {
-		return nil, fmt.Errorf("%w: a transaction of MySQL needs a store of package mysqlstore, not %T", rheo.ErrUnsupported, s)
+		return nil, fmt.Errorf("%w: a MySQL transaction needs a store from package mysqlstore, not %T", rheo.ErrUnsupported, s)
 	}
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ func unwrapConn(inner any) (*pgx.Conn, error) {
 		return unwrapConn(c.Raw())
 	}
 	return nil, fmt.Errorf(`%w: the database has connections of the type %T; open it with the driver "pgx" of github.com/jackc/pgx/v5/stdlib, `+
-		"or pass a pool of pgx to pgstore.New", rheo.ErrInvalid, inner)
+		"or pass a pgx pool to pgstore.New", rheo.ErrInvalid, inner)
 }
 
 // connect copies the settings of a connection of the pool, because database/sql does not show its hooks. If the server refuses the password
@@ -91,7 +91,7 @@ func (s sqlPool) connect(ctx context.Context) (*pgx.Conn, error) {
 		return conn, err
 	}
 	if s.isFull() {
-		return nil, fmt.Errorf("%w; the pool is full, so it gets no new password; set Options.ConnectListener", err)
+		return nil, fmt.Errorf("%w; the pool is full, so the listener cannot get a new password; set Options.ConnectListener", err)
 	}
 	return s.connectBeside(ctx, s.db.Stats().Idle)
 }

@@ -49,7 +49,7 @@ func (g *rowsGroup) repair(ctx context.Context, r store.RepairRequest) (total in
 	for isFirst := true; isFirst || len(remaining) > 0; isFirst = false {
 		changed, err := g.takeRepairStep(ctx, &r, remaining)
 		if err != nil && !isFirst {
-			return 0, fmt.Errorf("%w: only a part of the events was repaired; repeat the call: %w", rheo.ErrAmbiguous, err)
+			return 0, fmt.Errorf("%w: only some of the events were repaired; repeat the call: %w", rheo.ErrAmbiguous, err)
 		}
 		if err != nil {
 			return 0, err

@@ -106,7 +106,7 @@ func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) er
 			return err
 		}
 		if try%triesBetweenLogs == 0 {
-			p.logger().WarnContext(ctx, "waiting for another process that changes the schema")
+			p.logger().WarnContext(ctx, "waiting for another process that is changing the schema")
 		}
 		if err := sleep(ctx, interval); err != nil {
 			return fmt.Errorf("%w: %w", errSchemaBusy, err)
@@ -146,7 +146,7 @@ func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttem
 		return err
 	}
 	waitsFor := describeHolders(holders)
-	p.logger().WarnContext(ctx, "the change of the schema waits for a lock, and will try again", "waits_for", waitsFor)
+	p.logger().WarnContext(ctx, "the schema change is waiting for a lock and will retry", "waits_for", waitsFor)
 	for end := time.Now().Add(maxLockWait); time.Now().Before(end); {
 		var left []lockHolder
 		err := sleep(ctx, time.Second)

@@ -206,11 +206,11 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 		return d
 	case "missing":
 		return unrepairable(problem, "The schema of Rheo's tables lacks "+r.Object+".",
-			"Move what lies in another schema, or restore it from a dump. Then run rheo migrate.", r.Detail)
+			"Move whatever is in another schema, or restore it from a dump. Then run rheo migrate.", r.Detail)
 	case "later in the path":
 		return unrepairable(warning,
 			"The search_path begins with "+r.Detail+", but leads to the store in the schema "+r.Object+", which others may use, too.",
-			fmt.Sprintf("Set Options.Prefix, or rheo_prefix in the URL: %q keeps this store, and %q begins a new one.",
+			fmt.Sprintf("Set Options.Prefix, or rheo_prefix in the URL: %q keeps this store, and %q starts a new one.",
 				r.Object+"."+p.names.prefix, r.Detail+"."+p.names.prefix), "")
 	case "partitioned", "inherited":
 		if r.Kind == "partitioned" && slices.Contains(partitionedTables, name) {
@@ -223,7 +223,7 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 		return unrepairable(warning, "Row-level security applies to the role "+r.Detail+" in "+r.Object+". If it hides rows, events can be skipped.",
 			"Turn it off for these tables, or give the role BYPASSRLS.", "")
 	case "trigger":
-		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has got the event.",
+		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has received the event.",
 			p.readTriggerRepair("repair_trigger"))
 	case "trigger of rows":
 		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so groups in rows can miss a commit, an erasure or a deletion.",
@@ -244,18 +244,18 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 			"ALTER FUNCTION "+r.Object+" SECURITY DEFINER", // changes nothing, but fails unless the role owns it; REVOKE would only warn
 			r.Detail)
 	case "open function":
-		return unrepairable(warning, "Every role may call "+r.Object+", which writes with the rights of its owner.",
+		return unrepairable(warning, "Every role may call "+r.Object+", which writes with its owner's privileges.",
 			"Grant it to the roles that need it, also through a trigger. Then run:", r.Detail)
 	case "no execute":
 		return unrepairable(problem, "The role "+r.Object+" may write Rheo's tables, but may not execute all of its functions.",
 			"If a program uses Rheo with this role, run this as the owner of the tables:", r.Detail)
 	case "web roles":
-		return unrepairable(problem, "Roles of web requests have rights on Rheo's tables or functions: "+r.Object+". "+
-			"Through an HTTP API such as that of Supabase or PostgREST, anybody may be able to read or change events.",
+		return unrepairable(problem, "Roles used for web requests have privileges on Rheo's tables or functions: "+r.Object+". "+
+			"Through an HTTP API such as Supabase or PostgREST, anybody may be able to read or change events.",
 			"If a trigger of yours appends for these roles, make its function SECURITY DEFINER. Then run this as the owner of the tables:", r.Detail)
 	case "writable schema":
 		return unrepairable(warning,
-			r.Detail+" may create functions in the schema "+r.Object+", which "+p.names.prefix+"append would call with the rights of its owner.",
+			r.Detail+" may create functions in the schema "+r.Object+", which "+p.names.prefix+"append would call with its owner's privileges.",
 			"Give Rheo a schema of its own. Or, if no program needs that right, run:", "REVOKE CREATE ON SCHEMA "+r.Object+" FROM "+r.Detail+";")
 	}
 	return unrepairable(problem, r.Kind+": "+r.Object, r.Detail, "")

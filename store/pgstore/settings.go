@@ -52,10 +52,10 @@ func (p *pgStore) findBadSettings(ctx context.Context) (found []storekit.BadSett
 		}
 	}
 	isUTF8 := settings["server_encoding"] == "UTF8"
-	addUnless(isUTF8, "server_encoding", "the database cannot keep all texts; create a database with ENCODING 'UTF8'")
-	addUnless(!isUTF8 || settings["client_encoding"] == "UTF8", "client_encoding", "texts are changed; add client_encoding=UTF8 to the URL")
+	addUnless(isUTF8, "server_encoding", "the database cannot store all characters; create a database with ENCODING 'UTF8'")
+	addUnless(!isUTF8 || settings["client_encoding"] == "UTF8", "client_encoding", "text gets corrupted; add client_encoding=UTF8 to the URL")
 	addUnless(settings["session_replication_role"] != "replica", "session_replication_role",
-		"triggers do not run, so AckTx can commit after another consumer has got the event; set it to origin")
+		"triggers do not run, so AckTx can commit after another consumer has received the event; set it to origin")
 	if mode == pgx.QueryExecModeExec || mode == pgx.QueryExecModeSimpleProtocol {
 		const remedy = "without prepared statements, pgx cannot exchange all values; run ALTER ROLE CURRENT_USER SET "
 		addUnless(strings.HasPrefix(settings["DateStyle"], "ISO"), "DateStyle", remedy+"DateStyle = ISO")

@@ -24,7 +24,7 @@ func (p *pgStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
 	return []store.Defect{{
 		Severity: store.SeverityWarning,
 		Text:     subject + " progress in ledgers. With many processes, that is much slower than rows.",
-		Remedy: "A switch pauses each group, for some seconds if 100,000 events wait. " +
+		Remedy: "A switch pauses each group, for a few seconds if 100,000 events are waiting. " +
 			"When no process of an earlier release consumes such a group any more, call Store.Switch, or run:",
 		Command: "rheo switch rows",
 	}}, nil

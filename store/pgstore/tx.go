@@ -76,7 +76,7 @@ func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
 func ownStore(s rheo.Store) (*pgStore, error) {
 	own, ok := s.(*Store)
 	if !ok {
-		return nil, fmt.Errorf("%w: a transaction of PostgreSQL needs a store of package pgstore, not %T", rheo.ErrUnsupported, s)
+		return nil, fmt.Errorf("%w: a PostgreSQL transaction needs a store from package pgstore, not %T", rheo.ErrUnsupported, s)
 	}
 	return own.store, nil
 }

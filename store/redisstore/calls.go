@@ -121,7 +121,7 @@ type command struct{ *redis.Cmd }
 // NoRetry implements [redis.Cmder].
 func (command) NoRetry() bool { return true }
 
-var errNoReply = errors.New("a command has got no reply")
+var errNoReply = errors.New("a command received no reply")
 
 // sendCommands sends commands together. Each has a reply or an error afterwards.
 func (rs *redisStore) sendCommands(ctx context.Context, commands []command) {

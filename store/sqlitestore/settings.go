@@ -29,7 +29,7 @@ func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storekit.Bad
 	const remedy = "run PRAGMA journal_mode = WAL, and remove any other mode from the data source name"
 	switch {
 	case journal == "off":
-		found = append(found, storekit.BadSetting{Text: "journal_mode is OFF: a call that fails can leave half of its change; " + remedy})
+		found = append(found, storekit.BadSetting{Text: "journal_mode is OFF: a failed call can leave a partial change; " + remedy})
 	case journal != "wal" && file != "":
 		found = append(found, storekit.BadSetting{
 			Text: "SQLite is not in WAL mode: events can be lost if two processes write; " + remedy, IsTolerated: true,
@@ -37,7 +37,7 @@ func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storekit.Bad
 	}
 	if encoding != "UTF-8" {
 		found = append(found, storekit.BadSetting{
-			Text: "the encoding is " + encoding + ": queries compare texts in another order; use a database file with UTF-8",
+			Text: "the encoding is " + encoding + ": queries compare text in a different order; use a database file with UTF-8",
 		})
 	}
 	return found, nil

@@ -47,8 +47,8 @@ type sqlTx struct{ tx SQLExecutor }
 func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	own, ok := s.(*Store)
 	if !ok {
-		return nil, fmt.Errorf("%w: the transaction is of package sqlitestore, but the client uses a %T; "+
-			"make the transaction with the package of your store", rheo.ErrUnsupported, s)
+		return nil, fmt.Errorf("%w: the transaction is from package sqlitestore, but the client uses a %T; "+
+			"create the transaction with your store's package", rheo.ErrUnsupported, s)
 	}
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err

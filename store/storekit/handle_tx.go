@@ -65,7 +65,7 @@ func CheckSQLTx(tx any) error {
 		return fmt.Errorf("%w: a %s is not a transaction; pass what Begin has returned", rheo.ErrInvalid, kind)
 	}
 	if kind == "bun.Tx" {
-		return fmt.Errorf("%w: a bun.Tx changes the statements of others; pass the *sql.Tx in it, which is tx.Tx", rheo.ErrInvalid)
+		return fmt.Errorf("%w: a bun.Tx rewrites Rheo's statements; pass the *sql.Tx in it, which is tx.Tx", rheo.ErrInvalid)
 	}
 	return nil
 }

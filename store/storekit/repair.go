@@ -64,8 +64,8 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 	}
 	err := l.ReopenEach(LedgerRanges(selected), ledger.DefaultMaxRuns)
 	if errors.Is(err, ledger.ErrTooManyRuns) {
-		return Repaired{}, fmt.Errorf("%w: these events lie too far apart: more than %d separate ranges of one partition would be open; "+
-			"let the consumers finish the open events, and then go on with the others: %w", rheo.ErrInvalid, ledger.DefaultMaxRuns, err)
+		return Repaired{}, fmt.Errorf("%w: these events are too far apart: more than %d separate ranges of one partition would be open; "+
+			"let the consumers finish the open events, and then continue with the rest: %w", rheo.ErrInvalid, ledger.DefaultMaxRuns, err)
 	}
 	return Repaired{Count: countSequences(selected), Removed: selected}, err
 }

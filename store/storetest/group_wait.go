@@ -133,7 +133,7 @@ func waitBehindFailures(s *subject) {
 	later := s.appendEvents(rheo.Event{ID: "behind", Key: "a"}, rheo.Event{ID: "other", Key: "b"})
 	s.ack(s.fetchAll("g", 3)...)
 	s.noError(s.tryWait(later[1]))
-	s.checkWaits(forEvents(failing...), "waits for a retry, after attempt 1 has failed: the bank is down")
+	s.checkWaits(forEvents(failing...), "is waiting for a retry, after attempt 1 has failed: the bank is down")
 	s.checkWaits(forEvents(later...), `event "behind"`)
 
 	s.clock.Advance(2 * time.Hour)
@@ -170,7 +170,7 @@ func waitAmongMany(s *subject) {
 	s.ack(s.fetchAll("g", failed/2)...)
 	finished := []rheo.Event{events[failed/2-1], events[failed]}
 	s.noError(s.tryWait(finished...))
-	s.checkWaits(forEvents(append(finished, events[failed-1])...), events[failed-1].ID+`" waits for a retry`)
+	s.checkWaits(forEvents(append(finished, events[failed-1])...), events[failed-1].ID+`" is waiting for a retry`)
 }
 
 func waitForDeadLetter(s *subject) {
@@ -292,7 +292,7 @@ func waitForPosition(s *subject) {
 	s.ack(s.fetchOnce("g", store.FetchRequest{Partitions: []int{0}})...)
 	s.retry("down", time.Hour, s.fetchAll("g", 1)...)
 	s.noError(s.stream.Group("g").WaitFor(s.Context(), "1.0"))
-	s.checkWaits(forPosition(rheo.End), "event 1 of partition 1 waits for a retry, after attempt 1 has failed: down")
+	s.checkWaits(forPosition(rheo.End), "event 1 of partition 1 is waiting for a retry, after attempt 1 has failed: down")
 
 	result := s.beginWait(s.Context(), forPosition(rheo.End))
 	s.fillPartition(0, 1) // after the position

@@ -69,7 +69,7 @@ func warnOfSkippedTimes(s *subject) {
 		s.trimAll(1)
 	}
 	w := s.repeatWithSteps(timeList{s.timeAfter(tick)}, appendAndTrim)
-	s.checkWarning(w, "times of a recurring event are skipped", "count=1")
+	s.checkWarning(w, "occurrences of a recurring event are skipped", "count=1")
 	equal(s, "events in the log", len(s.allIDs()), 0)
 }
 

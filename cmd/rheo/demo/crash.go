@@ -24,9 +24,9 @@ const killAfter = 600
 // killConsumer kills a process that consumes, and opens the store again.
 func (t *tour) killConsumer(ctx context.Context) error {
 	t.printTitle("A consumer is killed")
-	t.printText("Another process works for alarms. It leases events: while a lease lasts,\n"+
-		"nobody else gets them. After %d events it is killed, kill -9, with no chance\n"+
-		"to tidy up.", killAfter)
+	t.printText("A second process joins the alarms group. It leases events, so nobody else gets\n"+
+		"them until the lease expires. After %d events we stop it with kill -9, which\n"+
+		"gives it no chance to clean up.", killAfter)
 	t.printCommand("rheo consume quakes alarms &\nkill -9 $!", "")
 	if err := t.disconnect(); err != nil { // the other process needs the directory
 		return err
@@ -103,9 +103,9 @@ func Consume(ctx context.Context, stdout io.Writer) (err error) {
 // takeOver consumes what the killed process has left.
 func (t *tour) takeOver(ctx context.Context) error {
 	t.printTitle("Another one takes over")
-	t.printText("The leases of the dead process end: at once if the store is a directory, and\n" +
-		"in a shared store when their time is over. Their events are delivered again.\n" +
-		"What was printed but not acknowledged comes twice. Nothing is lost.")
+	t.printText("The dead process's leases are released: immediately in a file store, and on\n" +
+		"expiry in a shared database. Its events are redelivered, so anything that it\n" +
+		"printed but did not acknowledge is handled twice. Nothing is lost.")
 	t.printCommand("rheo consume quakes alarms --until-empty", "")
 	seen := make(chan string, 2048)
 	elapsed, err := t.consumeAll(ctx, t.alarms, func(_ context.Context, d *rheo.Delivery) error {

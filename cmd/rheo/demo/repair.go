@@ -18,8 +18,8 @@ func (t *tour) failEvent(ctx context.Context) error {
 	const id = "us-broken-1"
 	t.printTitle("An event that nobody can handle")
 	t.printText("A sensor reports the magnitude \"strong\" instead of a number, and the handler\n"+
-		"of alarms fails on it. It is tried %d times, with longer and longer delays.\n"+
-		"Then it becomes a dead letter, with the reason. It holds nobody up.", maxAttempts)
+		"of alarms fails on it. It is tried %d times, with exponential backoff.\n"+
+		"Then it becomes a dead letter, stored with its error, and blocks nothing.", maxAttempts)
 	t.printCommand("rheo append quakes broken.ndjson ...\nrheo dead-letters quakes alarms",
 		"alarms.DeadLetters(ctx, rheo.Filter{})")
 	broken := rheo.Event{
@@ -81,7 +81,7 @@ var strongQuakes = rheo.Filter{Where: []rheo.Condition{{Field: "payload.properti
 
 func (t *tour) searchStream(ctx context.Context) error {
 	t.printTitle("Finished is not gone: search the stream")
-	t.printText("Reading takes nothing out of the stream. You can search every field.")
+	t.printText("Reading removes nothing from the stream. You can search every field.")
 	t.printCommand("rheo query quakes --where 'payload.properties.mag >= 5' --by-time", "quakes.Query(ctx, filter, nil)")
 	began := time.Now()
 	found, err := rheo.Collect(t.quakes.Query(ctx, strongQuakes, &rheo.QueryOptions{ByTime: true}))
@@ -115,8 +115,8 @@ func (t *tour) searchStream(ctx context.Context) error {
 // replayEvents delivers the strong earthquakes to alarms again.
 func (t *tour) replayEvents(ctx context.Context) error {
 	t.printTitle("And do it again")
-	t.printText("The rule for alarms has changed? Deliver the strong earthquakes again, with\n" +
-		"the same search. No event is copied, and archive does not notice.")
+	t.printText("Suppose the rule for alarms changes. Replay the strong earthquakes, using\n" +
+		"the same search. No event is copied, and archive is not affected.")
 	t.printCommand("rheo replay quakes alarms --where 'payload.properties.mag >= 5'\nrheo consume quakes alarms --until-empty",
 		"alarms.Replay(ctx, filter)")
 	replayed, err := t.alarms.Replay(ctx, strongQuakes)

@@ -23,7 +23,7 @@ const (
 
 func (t *tour) createStore(ctx context.Context) error {
 	if _, err := t.quakes.Info(ctx); err == nil {
-		return errors.New("the store has a stream quakes already; the tour needs a store without it")
+		return errors.New("the store already has a stream named quakes; the tour needs a store without it")
 	}
 	if _, err := t.client.EnsureStream(ctx, t.quakes.Name(), &rheo.StreamConfig{Partitions: 4}); err != nil {
 		return err
@@ -46,7 +46,7 @@ func (t *tour) fillStream(ctx context.Context) error {
 	t.printText("A stream is a log: events are added at its end, and never change. This one\n" +
 		"gets a real week of earthquakes (February 2018; source: U.S. Geological\n" +
 		"Survey, public domain). It has 4 partitions. The key, here the seismic\n" +
-		"network, picks the partition, so each network's events lie in order.")
+		"network, picks the partition, so each network's events stay in order.")
 	t.printCommand("rheo stream create quakes --partitions 4\n"+
 		"rheo append quakes quakes.ndjson --id id --key properties.net \\\n"+
 		"         --type properties.type --time properties.time",
@@ -96,8 +96,8 @@ func countEvents(lastSequences []int64) (total int64) {
 // readTwice creates two groups and runs one.
 func (t *tour) readTwice(ctx context.Context) error {
 	t.printTitle("Two readers, each at its own pace")
-	t.printText("A group is a reader with a memory that is kept in the store: which events it\n" +
-		"has finished, which are being worked on, which have failed. Groups do not\n" +
+	t.printText("A group is a reader whose progress is saved in the store: which events it\n" +
+		"has finished, which are in flight, and which have failed. Groups do not\n" +
 		"affect each other. \"archive\" copies everything; \"alarms\" will look for\n" +
 		"strong earthquakes.")
 	t.printCommand("rheo group create quakes archive\n"+

@@ -14,7 +14,7 @@ import (
 )
 
 func main() {
-	address := flag.String("listen", playground.DefaultAddress, "the `address` of the page; with port 0, any free port")
+	address := flag.String("listen", playground.DefaultAddress, "the `address` to listen on; port 0 picks a free port")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := playground.Run(ctx, *address, os.Stdout)

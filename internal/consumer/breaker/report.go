@@ -45,8 +45,8 @@ func (b *Breaker) logOutage(ctx context.Context) {
 		logged.outageSince = all.Since
 		logged.triesBefore = tries
 		reason := all.Describe().Reason
-		b.config.Logger.WarnContext(ctx, "everything fails, so the circuit breaker opens; the consumer probes a few events from time to "+
-			"time, and goes on by itself when one succeeds", "failures", all.CountFailures(), "error", reason)
+		b.config.Logger.WarnContext(ctx, "all events are failing, so the circuit breaker opens; the consumer probes a few events from "+
+			"time to time, and resumes automatically when one succeeds", "failures", all.CountFailures(), "error", reason)
 		b.config.Owner.Notify(ctx, observe.Paused, errors.New(reason))
 	case !logged.outageSince.IsZero() && !all.Since.Equal(logged.outageSince):
 		b.config.Logger.InfoContext(ctx, "an event has succeeded, so the circuit breaker closes",
@@ -71,10 +71,10 @@ func (b *Breaker) logHolds(ctx context.Context, present []circuits.Hold) {
 		case h.IsSlow:
 			room--
 			b.config.Logger.InfoContext(ctx, "the events of one key or type are slow and need more handlers than are spare, so the "+
-				"circuit breaker defers some; the others go on", string(h.Field), h.Value)
+				"circuit breaker defers some; the others continue", string(h.Field), h.Value)
 		default:
 			room--
-			b.config.Logger.WarnContext(ctx, "the events of one key or type fail, so the circuit breaker defers them; the others go on",
+			b.config.Logger.WarnContext(ctx, "the events of one key or type fail, so the circuit breaker defers them; the others continue",
 				string(h.Field), h.Value, "error", h.Reason)
 		}
 		b.logged.byScope[h.Scope] = h

@@ -136,6 +136,6 @@ func (b *Breaker) logWake(ctx context.Context, err error) {
 	failures := b.waker.failures
 	isRefusedAtOnce := failures == 1 && !errkind.IsTemporary(err)
 	if failures == warnAtFailure || isRefusedAtOnce {
-		b.config.Logger.WarnContext(ctx, "cannot wake deferred events, so they come when their delay is over", "error", err)
+		b.config.Logger.WarnContext(ctx, "cannot wake deferred events, so they will be delivered when their delay expires", "error", err)
 	}
 }

@@ -69,7 +69,7 @@ func TestInbox(t *testing.T) {
 				expectEqual(b.t, "committed", inbox.committed, []string{"e"})
 				expectEqual(b.t, "settled", b.settlements(), []string{"retry e", "acknowledge e"})
 				expectEqual(b.t, "dead letters", b.deadLetters(), nil)
-				if logged := b.logs.at(slog.LevelInfo, "event"); len(logged) != 2 || !strings.Contains(logged[1], "without a second effect") {
+				if logged := b.logs.at(slog.LevelInfo, "event"); len(logged) != 2 || !strings.Contains(logged[1], "skipped because it was already handled") {
 					b.t.Errorf("logged: %v", logged)
 				}
 				b.expectLag(0)

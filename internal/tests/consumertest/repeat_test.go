@@ -135,7 +135,7 @@ func TestVersionsWithOtherTimesEachGetTheirOwn(t *testing.T) {
 		passTime(24 * time.Hour)
 		expectEqual(t, "log", b.loggedIDs(), []string{"tick 02:30:00Z", "tick/2000-01-02T02:30:00Z", "tick/2000-01-02T03:00:00Z"})
 		warnings := b.logs.at(slog.LevelWarn, "")
-		if len(warnings) == 0 || len(warnings) > 3 || !strings.Contains(warnings[0], "another version has other times") {
+		if len(warnings) == 0 || len(warnings) > 3 || !strings.Contains(warnings[0], "another version has a different schedule") {
 			b.t.Errorf("warnings: %q, want at most one a day from each process", warnings)
 		}
 	})
@@ -256,7 +256,7 @@ func TestTimesWithoutAZoneGetAWarning(t *testing.T) {
 		b.repeat(rheo.Daily(9, 0, time.UTC))()
 		expectEqual(t, "warnings", b.logs.at(slog.LevelWarn, ""), nil)
 		b.repeat(nextFunc(func(t time.Time) time.Time { return rheo.Daily(9, 0, t.Location()).Next(t) }))()
-		if warnings := b.logs.at(slog.LevelWarn, ""); len(warnings) != 1 || !strings.Contains(warnings[0], "count in UTC") {
+		if warnings := b.logs.at(slog.LevelWarn, ""); len(warnings) != 1 || !strings.Contains(warnings[0], "so UTC is used") {
 			b.t.Errorf("warnings: %q", warnings)
 		}
 	})

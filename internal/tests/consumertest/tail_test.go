@@ -119,7 +119,7 @@ func TestTailWaitsForStore(t *testing.T) {
 		endOutage()
 		time.Sleep(30 * time.Second)
 		expectEqual(b.t, "after the outage", tail.received(), []string{"e1"})
-		if warnings := b.logs.at(slog.LevelWarn, ""); !slices.Equal(warnings, []string{"tail waits for the store"}) {
+		if warnings := b.logs.at(slog.LevelWarn, ""); !slices.Equal(warnings, []string{"tail is waiting for the store"}) {
 			b.t.Errorf("warnings: %v", warnings)
 		}
 		b.store.Inject(faultstore.Fail(fmt.Errorf("%w: no schema", rheo.ErrRefused)))

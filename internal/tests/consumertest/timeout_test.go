@@ -94,7 +94,7 @@ func TestHangingHandler(t *testing.T) {
 			if n := len(seen.events()); n != 9 || seen.mostAtOnce() != 4 {
 				b.t.Errorf("%s: handled %v, %d at once", ordering, seen.events(), seen.mostAtOnce())
 			}
-			hint := "a handler still works 10s after its HandlerTimeout, so its events are tried again; make it return when its context is canceled: "
+			hint := "a handler is still running 10s after its HandlerTimeout, so its events are retried; make it return when its context is canceled: "
 			expectEqual(b.t, "logged", b.logs.at(slog.LevelError, "events"), []string{hint + "[hang1]", hint + "[hang2]", hint + "[hang3]"})
 			expectEqual(b.t, "working", b.logs.at(slog.LevelError, "working")[:1], []string{hint + "1m10s"})
 			b.append(numbered("f", 10)...)

@@ -24,7 +24,7 @@ func (w *world) runAction(ctx context.Context, a action) error {
 	switch a.name {
 	case "add":
 		if len(w.consumers) < maxConsumers {
-			w.setStory("*%s* joins in. Nothing is set up for it: it takes the next event that is free.", w.addConsumer(ctx).name)
+			w.setStory("*%s* joins in. It needs no setup and takes the next available event.", w.addConsumer(ctx).name)
 		}
 	case "pause":
 		w.isPaused = !w.isPaused
@@ -41,7 +41,7 @@ func (w *world) runAction(ctx context.Context, a action) error {
 	case "break":
 		broken := w.takeQuake()
 		broken.Magnitude = "strong"
-		w.setStory("A sensor reports the magnitude *“strong”*. No consumer can read that. The event is tried again, while the others go on.")
+		w.setStory("A sensor reports the magnitude *“strong”*. No consumer can read that. The event is retried while the others continue.")
 		return w.appendQuakes(ctx, broken)
 	case "redrive":
 		return w.fixAndRedrive(ctx)
@@ -65,11 +65,11 @@ func (w *world) changeConsumer(ctx context.Context, c *consumer, change string) 
 		w.setStory("*%s* is slow now. The others take more of the work.", c.name)
 	case change == "stop":
 		c.stop()
-		then := "Nobody works now, so the events wait in the log."
+		then := "No consumer is running now, so the events wait in the log."
 		if w.hasRunningConsumer() {
 			then = "The others share its work."
 		}
-		w.setStory("*%s* finishes what it has, then stops. %s", c.name, then)
+		w.setStory("*%s* finishes its current work, then stops. %s", c.name, then)
 	case change == "crash":
 		w.crashConsumer(c)
 	}
@@ -96,7 +96,7 @@ func (w *world) crashConsumer(c *consumer) {
 		w.setStory("*%s* crashed. It had nothing to do, so nobody notices.", c.name)
 		return
 	}
-	w.setStory("*%s* crashed in the middle of a warning. In a few seconds its lease ends, and another consumer takes over.", c.name)
+	w.setStory("*%s* crashed in the middle of a warning. In a few seconds its lease expires, and another consumer takes over.", c.name)
 }
 
 func (w *world) toggleOutage() {
@@ -112,7 +112,7 @@ func (w *world) toggleNetwork() {
 		w.setStory("Alaska’s network is back. Each town gets its warnings, in order.")
 		return
 	}
-	w.setStory("Warnings for Alaska are tried again, and later ones wait behind them. *The rest of the world goes on.*")
+	w.setStory("Warnings for Alaska are retried, and later ones wait behind them. *The rest of the world is unaffected.*")
 }
 
 func (w *world) fixAndRedrive(ctx context.Context) error {
@@ -134,6 +134,6 @@ func (w *world) replayDay(ctx context.Context) error {
 		w.setStory("There is nothing to replay: the events of the last day are all still waiting.")
 		return err
 	}
-	w.setStory("*%d events* are waiting again. The log keeps what is done, so after you have fixed a bug, you can run a day once more.", n)
+	w.setStory("*%d events* are waiting again. The log keeps finished events, so you can reprocess a day after fixing a bug.", n)
 	return err
 }

@@ -24,21 +24,21 @@ const appendHelp = `Appends the content of FILE, or of standard input. An event'
   jsonl     each line, or each JSON value if it is indented
   json      each element of an array; without --format, an array on one line
             is one event, unless only its elements have the paths
-  csv, tsv  each row, as an object with the names of the header; its values are
+  csv, tsv  each row, as an object with the header's names; its values are
             text, except for --number. A file named .csv or .tsv is a table,
             unless its lines are JSON objects or arrays
 
-The input may be compressed with gzip. --id, --key, --type and --time say where
-the payload has these fields, for example at properties.net or items.0.name. If
+The input may be compressed with gzip. --id, --key, --type and --time give the
+paths of these fields in the payload, such as properties.net or items.0.name. If
 no payload has the path, nothing is appended.
 
 With --id, you can append the same input again with the same flags: an event
-that the stream has already is not stored twice.
+that is already in the stream is not stored twice.
 
-A file is checked before the first event is appended. If a line is wrong,
-nothing is appended. Events from a pipe are appended as they come, once each
-path was found, and for a table after 20 rows. If a line is wrong, those before
-it are in the stream, and the message says how many.
+A file is validated first, so an invalid line means that nothing is appended.
+Events from a pipe are appended as they arrive, once every path has been seen
+(and, for a table, after 20 rows). If a piped line is invalid, the earlier lines
+stay in the stream, and the error says how many there are.
 
 With --at or --delay, the events wait outside the stream until they are due.
 "rheo scheduled" shows them.`
@@ -91,7 +91,7 @@ func (a *app) newAppendCommand() *cobra.Command {
 			case o.paths.name != nil && !o.isScheduled():
 				return usagef("--name needs --at or --delay")
 			case o.partition != routeByKey && o.isScheduled():
-				return usagef("--partition does not work with --at or --delay, because the key or the name decides")
+				return usagef("--partition does not work with --at or --delay, because the key or the name determines the partition")
 			}
 			return a.withStore(ctx, func(c *connection) error {
 				ap := a.newAppender(c.store, args[0])
@@ -105,18 +105,18 @@ func (a *app) newAppendCommand() *cobra.Command {
   rheo append orders orders.csv --id id --key customer --number total
   tail -f app.log | rheo append logs --id request_id`
 	flags := cmd.Flags()
-	flags.Var(&o.paths.id, "id", "where the ID is (default: a new ID for each event)")
-	flags.Var(&o.paths.key, "key", "where the key is; it decides about the partition")
-	flags.Var(&o.paths.eventType, "type", "where the type is")
-	flags.Var(&o.paths.time, "time", "where the time is (default: now)")
-	addChoice(cmd, &o.paths.times.Unit, "time-unit", []string{"s", "ms", "us", "ns"}, "of a number at --time (default: s from 1e9 on, ms from 1e11 on)")
-	addChoice(cmd, &o.paths.times.Order, "date-order", []string{"dmy", "mdy"}, "of a date such as 01/02/2026")
+	flags.Var(&o.paths.id, "id", "path of the ID (default: a new ID for each event)")
+	flags.Var(&o.paths.key, "key", "path of the key, which determines the partition")
+	flags.Var(&o.paths.eventType, "type", "path of the type")
+	flags.Var(&o.paths.time, "time", "path of the timestamp (default: now)")
+	addChoice(cmd, &o.paths.times.Unit, "time-unit", []string{"s", "ms", "us", "ns"}, "unit of a numeric --time (default: s from 1e9, ms from 1e11)")
+	addChoice(cmd, &o.paths.times.Order, "date-order", []string{"dmy", "mdy"}, "field order in a date such as 01/02/2026")
 	flags.Var(textFlag{"TIME", func(s string) (err error) {
 		o.at, err = times.Reader{}.ParseNear(s, time.Now(), true)
 		return err
 	}}, "at", "schedule the events for this time")
-	flags.Var(durationFlag{&o.delay, time.Millisecond, store.MaxScheduleYears * 365 * day}, "delay", "schedule the events for this much later")
-	flags.Var(&o.paths.name, "name", "where the name of a scheduled event is (default: its ID)")
+	flags.Var(durationFlag{&o.delay, time.Millisecond, store.MaxScheduleYears * 365 * day}, "delay", "schedule the events with this delay")
+	flags.Var(&o.paths.name, "name", "path of a scheduled event's name (default: its ID)")
 	addFormat(cmd, &o.format)
 	addInt(cmd, &o.batchSize, "batch-size", defaultBatchSize, 1, store.MaxBatch, "how many events to append at once")
 	addInt(cmd, &o.partition, "partition", routeByKey, 0, store.MaxPartitions-1, "append all events to this partition (default: by key)")
@@ -259,7 +259,7 @@ func (ap *appender) newEvent(ctx context.Context, r readResult) (rheo.ScheduledE
 		err = ap.appendEvents(ctx, ap.dryRun, e)
 	}
 	if len(r.JSON) > maxPayload && r.JSON[0] == '[' && r.Element == 0 && err != nil {
-		err = fmt.Errorf("%w; for an event from each element, add --format json", err)
+		err = fmt.Errorf("%w; for one event per element, add --format json", err)
 	}
 	return e, err
 }

@@ -42,7 +42,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"append", "quakes", "/nowhere/at/all"}, 1, []string{"/nowhere/at/all"}},
 		{[]string{"append", "quakes", filepath.Dir(strings.TrimPrefix(store, "file:"))}, 1, []string{"is a directory"}},
 		{[]string{"--store", "file:" + filepath.Join(t.TempDir(), "none"), "stream", "list"}, 1, []string{"there is no store in", "stream create NAME"}},
-		{[]string{"demo"}, 1, []string{"has a stream quakes already", "a store without it"}},
+		{[]string{"demo"}, 1, []string{"already has a stream named quakes", "a store without it"}},
 
 		{[]string{"--store", "quakes", "stream", "list"}, 2, []string{
 			`"quakes" must begin with one of embedded:, file:, memory:, mongodb:, mongodb+srv:, mysql:, postgres:, postgresql:, redis:, redis+cluster:, ` +
@@ -63,7 +63,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"group", "create", "quakes", "g", "--start", "soon"}, 2, []string{"must be beginning, end, a time"}},
 		{[]string{"append", "quakes", "--bogus"}, 2, []string{"unknown flag: --bogus", "rheo append --help"}},
 		{[]string{"append", "quakes", "--batch-size", "10001"}, 2, []string{"from 1 to 10000"}},
-		{[]string{"append", "quakes", "--id", "a..b"}, 2, []string{"names with dots between them"}},
+		{[]string{"append", "quakes", "--id", "a..b"}, 2, []string{"a dot-separated path"}},
 		{[]string{"query", "quakes", "--where", "payload.mag == 5"}, 2, []string{"write = instead"}},
 		{[]string{"query", "quakes", "--since", "noon"}, 2, []string{`"noon" is not a time`}},
 		{[]string{"consume", "quakes", "alarms", "--stop-timeout", "1us"}, 2, []string{"must be a duration from 1ms to"}},

@@ -17,25 +17,27 @@ import (
 
 const benchHelp = `Measures how fast a store is. Without --store, it measures memory and a
 temporary directory, and ignores RHEO_STORE. With --store, it creates streams
-that stay there. The rows:
+and leaves them there. The rows:
 
   append        callers append batches to a new stream
   fetch+settle  callers fetch and acknowledge batches, without a consumer
   cycle         callers append while a consumer handles the events
   latency       the same with one event at a time
 
-Each row ends after --events events or after --time. ALLOCS are the allocations
-for each event. P50 and P99 are milliseconds from the append to the handler. In
-a cycle, most of that is waiting, because the callers append without a break.
+Each row ends after --events events or after --time. ALLOCS is the number of
+allocations per event. P50 and P99 are milliseconds from the append to the
+handler. In a cycle, most of that is queueing time, because the callers append
+continuously.
 
-With --processes, it shows whether more processes do more work on your server.
-Each simulated process has its own connections. Run it where your service runs,
-so that the network is the same. It deletes its streams. The rows:
+With --processes, it shows whether throughput scales with the number of
+processes on your server. Each simulated process has its own connections. Run it
+where your service runs, so that network latency is the same. It deletes its
+streams. The rows:
 
-  append        each process appends one event after the other
+  append        each process appends one event at a time
   consume       each process runs a consumer of one group, on a backlog
 
-BUSY is the share of the time in which the handlers had an event. For example:
+BUSY is the share of time that the handlers spent working. For example:
 
   rheo --store URL bench --processes 20 --handler-time 100ms --partitions 1`
 
@@ -60,16 +62,16 @@ func (a *app) newBenchCommand() *cobra.Command {
 		return a.runBenchmark(ctx, &o)
 	})
 	cmd.Long = benchHelp
-	addInt(cmd, &o.events, "events", 100_000, 1, 1_000_000_000, "the largest number of events in each row")
-	addInts(cmd, &o.batchSizes, "batch-size", []int{1, 100}, 1, store.MaxBatch, "events of one append; the other rows use the largest")
-	addInts(cmd, &o.callers, "callers", []int{1, 8, 64}, 1, 10_000, "how many append or fetch at the same time")
-	addInt(cmd, &o.partitions, "partitions", 4, 1, store.MaxPartitions, "the partitions of each stream")
-	addInt(cmd, &o.payload, "payload", 200, 2, maxPayload, "the bytes of each payload")
-	addInt(cmd, &o.concurrency, "concurrency", 10, 1, store.MaxBatch, "the handlers of the consumer")
+	addInt(cmd, &o.events, "events", 100_000, 1, 1_000_000_000, "maximum number of events per row")
+	addInts(cmd, &o.batchSizes, "batch-size", []int{1, 100}, 1, store.MaxBatch, "events per append; the other rows use the largest")
+	addInts(cmd, &o.callers, "callers", []int{1, 8, 64}, 1, 10_000, "number of concurrent callers that append or fetch")
+	addInt(cmd, &o.partitions, "partitions", 4, 1, store.MaxPartitions, "partitions per stream")
+	addInt(cmd, &o.payload, "payload", 200, 2, maxPayload, "payload size in bytes")
+	addInt(cmd, &o.concurrency, "concurrency", 10, 1, store.MaxBatch, "number of concurrent handlers")
 	addInt(cmd, &o.maxInFlight, "max-in-flight", 1000, 1, 2*store.MaxBatch, "how many events the consumer may prefetch")
 	o.limit = time.Second
-	cmd.Flags().Var(durationFlag{&o.limit, 10 * time.Millisecond, time.Hour}, "time", "the longest time for each row")
-	addInts(cmd, &o.processes, "processes", nil, 1, 1000, "simulate so many processes, as in 20 or 1,5,20")
+	cmd.Flags().Var(durationFlag{&o.limit, 10 * time.Millisecond, time.Hour}, "time", "time limit per row")
+	addInts(cmd, &o.processes, "processes", nil, 1, 1000, "simulate this many processes, as in 20 or 1,5,20")
 	o.handlerTime = 100 * time.Millisecond
 	cmd.Flags().Var(durationFlag{&o.handlerTime, time.Millisecond, time.Minute}, "handler-time", "with --processes: how long each handler takes")
 	return cmd

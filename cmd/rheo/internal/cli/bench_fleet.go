@@ -245,8 +245,8 @@ func judgeFleet(results []benchResult) string {
 		return appends + "\n" + consumers
 	}
 	return appends + "\n" + consumers + `
-To find the limit, try more --partitions. If that changes nothing, it is the
-server, or this machine, which runs all processes.`
+To find the limit, try more --partitions. If that changes nothing, the
+bottleneck is the server or this machine, which runs all the processes.`
 }
 
 func judgeStep(what string, fewer, more benchResult) (verdict string, scales bool) {

@@ -59,7 +59,7 @@ func (k busyKeys) print(a *app) error {
 	for _, key := range busy[:min(most, len(busy))] {
 		t.add(formatNumber(key.behind), formatText(key.first.Key), formatText(key.first.ID), describeHolder(&key.first))
 	}
-	if err := a.printText("\nevents that wait for an earlier one with the same key:"); err != nil {
+	if err := a.printText("\nevents waiting for an earlier one with the same key:"); err != nil {
 		return err
 	}
 	return a.printTable(t)

@@ -94,19 +94,19 @@ groups. A group is a named reader that remembers which events it has finished.
 "rheo demo" is a tour on real events, and takes a few seconds.
 
 The store is --store, or else $RHEO_STORE, or else file:./rheo-data:
-  file:DIR         a directory, also while your service uses it
-  sqlite:FILE      a SQLite database, for the processes of one machine
+  file:DIR         a directory, even while your service is using it
+  sqlite:FILE      a SQLite database, for processes on one machine
   postgres://...   a PostgreSQL database; run "rheo migrate" first
   mysql://...      a MySQL or MariaDB database; run "rheo migrate" first
   mongodb://...    a MongoDB database; run "rheo migrate" first
   redis://...      a Redis server, or a cluster: redis+cluster://HOST1,HOST2
   memory:          memory, which is gone when the command ends
-The connection strings of the drivers work, too, such as "host=db user=app".
-To choose how the names of tables, collections or keys begin, add
-?rheo_prefix=NAME to the URL or to the SQLite file.
+Driver connection strings also work, such as "host=db user=app". To set the
+prefix of table, collection or key names, add ?rheo_prefix=NAME to the URL or to
+the SQLite file.
 
 Data goes to stdout, everything else to stderr. With --json, each line of data
-is one JSON object. Exit code: 0 done, 1 failed, 2 the command line is wrong.`
+is one JSON object. Exit code: 0 success, 1 failure, 2 invalid command line.`
 
 func (a *app) newRootCommand() *cobra.Command {
 	root := &cobra.Command{
@@ -142,7 +142,7 @@ func (a *app) newRootCommand() *cobra.Command {
 			a.newStreamCommand(), a.newAppendCommand(), a.newQueryCommand(), a.newTraceCommand(), a.newTailCommand(),
 			a.newExportCommand(), a.newImportCommand(), a.newCopyCommand(), a.newTrimCommand(), a.newEraseCommand(),
 		}},
-		{"Events at a chosen time:", []*cobra.Command{a.addWatch(a.newScheduledCommand()), a.newCancelCommand()}},
+		{"Scheduled events:", []*cobra.Command{a.addWatch(a.newScheduledCommand()), a.newCancelCommand()}},
 		{"Groups:", []*cobra.Command{
 			a.newGroupCommand(), a.newConsumeCommand(), a.addWatch(a.newLagCommand()), a.newWaitCommand(), a.newReplayCommand(),
 		}},

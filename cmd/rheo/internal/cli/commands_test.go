@@ -242,8 +242,8 @@ func TestCreateAgain(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		contains(s.t, s.ok("stream", "create", "n", "--partitions", "3"), "created stream n with 3 partitions")
-		contains(s.t, s.ok("stream", "create", "n"), "stream n exists already, with 3 partitions")
-		contains(s.t, s.ok("stream", "create", "n", "--partitions", "3"), "exists already")
+		contains(s.t, s.ok("stream", "create", "n"), "stream n already exists, with 3 partitions")
+		contains(s.t, s.ok("stream", "create", "n", "--partitions", "3"), "already exists")
 		contains(s.t, s.ok("group", "create", "n", "g", "--max-attempts", "7"), "created group g of stream n: 0 events unfinished")
 		contains(s.t, s.ok("group", "create", "n", "g"), "group g of stream n exists already: 0 events unfinished")
 		contains(s.t, s.ok("group", "create", "n", "g", "--max-retry-delay", "5m"), "changed group g of stream n")

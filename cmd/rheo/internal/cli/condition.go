@@ -99,7 +99,7 @@ func parseValue(field, op, text string) (any, error) {
 	case op == "exists":
 		return nil, nil
 	case text == "":
-		return nil, errors.New(`has no value; for an empty text, write ""`)
+		return nil, errors.New(`has no value; for an empty string, write ""`)
 	}
 	value, isJSON := decodeJSON([]byte(text))
 	list, isList := value.([]any)
@@ -115,11 +115,11 @@ func parseValue(field, op, text string) (any, error) {
 		}
 		return list, nil
 	case text == "''":
-		return nil, errors.New(`has no value in its quotes; for an empty text, write ""`)
+		return nil, errors.New(`has no value in its quotes; for an empty string, write ""`)
 	case singleQuoted.MatchString(text):
 		value = strings.ReplaceAll(text[1:len(text)-1], "''", "'")
 	case !isJSON && secondCondition.MatchString(text):
-		return nil, errors.New("has several conditions; write one --where for each, or put the value in quotes if it is one text")
+		return nil, errors.New("has several conditions; write one --where for each, or put the value in quotes if it is a single string")
 	case !isJSON:
 		value = text
 	}

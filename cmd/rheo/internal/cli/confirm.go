@@ -17,7 +17,7 @@ import (
 var errNotConfirmed = errors.New("nothing has changed")
 
 func addConfirm(cmd *cobra.Command, to *bool) {
-	cmd.Flags().BoolVar(to, "confirm", false, "do it without a question")
+	cmd.Flags().BoolVar(to, "confirm", false, "do not ask for confirmation")
 }
 
 // noteConsumers tells a person who is about to delete groups that they have consumers.
@@ -38,8 +38,8 @@ func (a *app) noteConsumers(groups ...rheo.GroupInfo) {
 	} else if len(names) > 1 {
 		which = "groups " + strings.Join(names, ", ")
 	}
-	a.printNote("Consumers of %s are running, or were in the last two minutes. They will end with an error, and their restart may create "+
-		"again what you delete. So first deploy a version that does not use it.", which)
+	a.printNote("Consumers of %s are running, or were in the last two minutes. They will stop with an error, and may recreate what you "+
+		"delete when they restart. First deploy a version that does not use it.", which)
 }
 
 // confirm asks whether to go on. Warning says what the command will do. If there is nobody to ask, the flag --confirm is needed.

@@ -20,39 +20,39 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-const consumeHelp = `Prints the events of a group as JSON, one on each line. An event is finished
+const consumeHelp = `Prints the events of a group as JSON, one per line. An event is finished
 when it is printed. Several processes can run the same group and share its
 events. If one of them is killed, the others get its events after about 15
 seconds.
 
-With --exec, a shell runs COMMAND for each event instead. Standard input has the
-payload, and these variables have the rest:
+With --exec, a shell runs COMMAND for each event instead. The payload is on
+standard input, and the other fields are in these environment variables:
   RHEO_ID  RHEO_STREAM  RHEO_GROUP  RHEO_PARTITION  RHEO_SEQUENCE  RHEO_KEY
   RHEO_TYPE  RHEO_TIMESTAMP  RHEO_METADATA (JSON)  RHEO_ATTEMPT  RHEO_LAST_ERROR
 The exit code of the command decides what happens next:
   0      the event is finished
   65     the event is rejected: it becomes a dead letter at once
-  other  the event is retried later, as the settings of the group say
+  other  the event is retried later, according to the group's retry policy
 
 With --batch-size, the command gets up to N events at once: standard input has
 each event as a line of JSON, and the exit code applies to all of them.
 
 With --webhook, each event is posted to URL as JSON, signed as Standard Webhooks
-specifies. RHEO_WEBHOOK_SECRET has the secret. The status of the reply decides:
+specifies. RHEO_WEBHOOK_SECRET holds the secret. The response status decides:
   2xx    the event is finished
   4xx    the event is rejected, except for 401 403 404 405 407 408 409 410 421
          423 425 and 429
   other  the event is retried later
-After 410, 429 or Retry-After, all events wait, and lose no attempt.
+After 410, 429 or Retry-After, all events wait without using up an attempt.
 
 With --drain, it handles the events that are due now, applies retention, and
 exits. It does not wait for a later retry, a paused key or a slow rate, so it
 suits a cron job. --until-empty waits for all of these. Give the job a
---drain-timeout, so that commands that hang go behind the others in later runs.
-With --fail-on-error, the exit code is 1 if an event has failed.
+--drain-timeout so that events whose commands hang are handled last in later
+runs. With --fail-on-error, the exit code is 1 if an event has failed.
 
-Ctrl-C stops fetching events and waits for the commands that run. A second
-Ctrl-C ends everything at once.`
+Ctrl-C stops fetching events and waits for running commands. A second
+Ctrl-C stops everything immediately.`
 
 type consumeOptions struct {
 	exec         string
@@ -68,7 +68,7 @@ type consumeOptions struct {
 
 func (a *app) newConsumeCommand() *cobra.Command {
 	var o consumeOptions
-	cmd := a.newCommand("consume STREAM GROUP [flags]", "Pass the events of a group to a command, a URL or the output", cobra.ExactArgs(2),
+	cmd := a.newCommand("consume STREAM GROUP [flags]", "Deliver a group's events to a command, a URL or stdout", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			if err := o.checkFlags(); err != nil {
 				return err
@@ -92,24 +92,24 @@ func (a *app) newConsumeCommand() *cobra.Command {
 	flags.BoolVar(&o.untilEmpty, "until-empty", false, "stop when the group has finished all events")
 	flags.BoolVar(&o.drain, "drain", false, "handle the events that are due now, and stop")
 	flags.Var(durationFlag{&o.drainTimeout, time.Millisecond, noStopTimeout}, "drain-timeout",
-		"with --drain, begin no event after this time (default: no limit)")
+		"with --drain, start no new event after this time (default: no limit)")
 	flags.Var(durationFlag{&o.consumer.DrainWait, time.Millisecond, noStopTimeout}, "drain-wait",
-		"with --drain, wait so long for a rate or a throttle (default 3s)")
+		"with --drain, wait this long for a rate limit or throttle (default 3s)")
 	flags.BoolVar(&o.failOnError, "fail-on-error", false, "with --drain, exit with 1 if an event has failed")
-	addInt(cmd, &o.limit, "limit", 0, 1, math.MaxInt, "stop after so many events")
+	addInt(cmd, &o.limit, "limit", 0, 1, math.MaxInt, "stop after this many events")
 	addInt(cmd, &o.consumer.Concurrency, "concurrency", 1, 1, store.MaxBatch, "how many events to handle at the same time")
-	cmd.Flags().Float64Var(&o.consumer.RateLimit, "rate-limit", 0, "handle at most `N` events in a second (default no limit)")
-	addInt(cmd, &o.consumer.BatchSize, "batch-size", 0, 1, store.MaxBatch, "with --exec, run the command for up to so many events at once")
+	cmd.Flags().Float64Var(&o.consumer.RateLimit, "rate-limit", 0, "handle at most `N` events per second (default no limit)")
+	addInt(cmd, &o.consumer.BatchSize, "batch-size", 0, 1, store.MaxBatch, "with --exec, run the command for up to this many events at once")
 	addInt(cmd, &o.consumer.MaxInFlight, "max-in-flight", 0, 1, 2*store.MaxBatch,
 		"how many events to prefetch at most (default 100, or fewer with --exec)")
 	flags.Var(durationFlag{&o.consumer.HandlerTimeout, time.Millisecond, noStopTimeout}, "timeout",
-		"end commands and requests that take longer, and try their events again (default 15m; 30s with --webhook)")
+		"cancel commands and requests that take longer, and retry their events (default 15m; 30s with --webhook)")
 	flags.Var(durationFlag{&o.consumer.StopTimeout, time.Millisecond, noStopTimeout}, "stop-timeout",
 		"after Ctrl-C or --drain-timeout, kill commands that run longer (default: wait; 20s with --drain-timeout)")
 	addInts(cmd, &o.consumer.Partitions, "partitions", nil, 0, store.MaxPartitions-1, "only events of these partitions (default all)")
 	flags.StringVar(&a.processName, "process-name", "", "the `NAME` of the consumer (default: machine and process ID)")
 	flags.Var(durationFlag{&o.consumer.LeaseDuration, 10 * time.Millisecond, time.Hour}, "lease-duration",
-		"the time after which others get the events of this process if it is killed (default 15s)")
+		"how soon others take over this process's events if it is killed (default 15s)")
 	return a.refuseEmptyFlags(cmd) // without its --exec or --webhook, it would print the events and finish them
 }
 
@@ -179,7 +179,7 @@ func (c *consumption) runOrDrain(ctx context.Context, consumer *rheo.Consumer) (
 	}
 	result, err := consumer.Drain(timed)
 	if err == nil && result.Interrupted && ctx.Err() == nil {
-		c.app.printNote("--drain-timeout is over; the next run continues")
+		c.app.printNote("--drain-timeout has expired; the next run continues")
 	}
 	c.stop(errDrained) // an earlier cause, such as Ctrl-C, stays
 	return result, err
@@ -287,7 +287,7 @@ func (c *consumption) countOutcome(err error, deliveries ...*rheo.Delivery) erro
 // explainWait says after a Ctrl-C why the process does not end yet.
 func (c *consumption) explainWait(ctx context.Context, consumer *rheo.Consumer) {
 	if n := consumer.Health().InFlight; n > 0 && errors.Is(context.Cause(ctx), errInterrupted) && c.options.exec != "" {
-		fmt.Fprintln(c.app.stderr, "waiting for the commands that run; press Ctrl-C again to end them at once")
+		fmt.Fprintln(c.app.stderr, "waiting for running commands; press Ctrl-C again to kill them")
 	}
 }
 
@@ -308,7 +308,7 @@ func (c *consumption) printSummary(waiting int64) {
 	}
 	c.app.printNote("%s", text)
 	if failed+rejected > 0 {
-		c.app.suggest("to see what has become of the events that failed", "group info", c.app.args)
+		c.app.suggest("to see what happened to the events that failed", "group info", c.app.args)
 	}
 }
 

@@ -16,21 +16,22 @@ import (
 )
 
 const copyHelp = `Copies a stream to another store, to another name, or to more partitions: its
-events in order for each key, the IDs of erased events, scheduled events, its
+events in order per key, the IDs of erased events, scheduled events, its
 limits, and each group with its unfinished events and dead letters. It removes
-nothing from the source. To move with a short stop:
+nothing from the source. To move with little downtime:
 
-  1. Run it with --follow while your service works, until it has caught up.
-  2. Stop your service, and end the copy with Ctrl-C.
+  1. Run it with --follow while your service is running, until it has caught up.
+  2. Stop your service, and stop the copy with Ctrl-C.
   3. Run it without --follow. If the source changes meanwhile, this fails.
-  4. To be sure, run it with --compare.
+  4. To verify the copy, run it with --compare.
   5. Start your service with the new stream.
 
-You can end the command at any time, and run it again. It notes its progress in
-the stream rheo-copy-NAME of the target store. Until step 3 has succeeded, a
-paused group keeps retention from removing events of the source.
+You can interrupt the command at any time, and run it again. It records its
+progress in the stream rheo-copy-NAME of the target store. Until step 3 has
+succeeded, a paused group keeps retention from removing events from the source.
 
-Events get new sequences, so saved positions do not fit the new stream.`
+Events get new sequence numbers, so saved positions are not valid in the new
+stream.`
 
 // copyCommand has the flags of copy.
 type copyCommand struct {
@@ -66,8 +67,8 @@ func (a *app) newCopyCommand() *cobra.Command {
   rheo copy orders --as orders16 --partitions 16`
 	cmd.Flags().StringVar(&c.to, "to", "", "the `URL` of the target store (default: the same store)")
 	cmd.Flags().StringVar(&c.options.As, "as", "", "the `NAME` of the new stream (default: the same name)")
-	addInt(cmd, &c.options.Partitions, "partitions", 0, 1, store.MaxPartitions, "of the new stream (default: the same number)")
-	cmd.Flags().BoolVar(&c.follow, "follow", false, "copy events as they come, until you press Ctrl-C")
+	addInt(cmd, &c.options.Partitions, "partitions", 0, 1, store.MaxPartitions, "partitions of the new stream (default: the same number)")
+	cmd.Flags().BoolVar(&c.follow, "follow", false, "copy events as they arrive, until you press Ctrl-C")
 	cmd.Flags().BoolVar(&c.compare, "compare", false, "change nothing, and fail if the two sides differ")
 	return a.refuseEmptyFlags(cmd)
 }
@@ -87,7 +88,7 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 	to := from
 	if c.to != "" && c.to != c.app.storeURL() {
 		if to, err = c.app.connect(ctx, c.to, purpose); err != nil {
-			return withAdvice(err, "This concerns the store of --to.")
+			return withAdvice(err, "This error comes from the --to store.")
 		}
 		defer func() { err = errors.Join(err, to.close()) }()
 	}
@@ -121,8 +122,8 @@ func (c *copyCommand) showProgress(stream string) (stop func()) {
 		case c.follow && done == total && !hasCaughtUp:
 			stop()
 			hasCaughtUp = true
-			c.app.printNote("The copy has caught up at %s, and follows the stream. To finish, stop your service, press Ctrl-C, and run it "+
-				"without --follow.", countOf(done, "event"))
+			c.app.printNote("The copy has caught up at %s and is following the stream. To finish, stop your service, press Ctrl-C, and run "+
+				"it without --follow.", countOf(done, "event"))
 		case bar == nil && time.Since(shownAt) >= interval && (!hasCaughtUp || time.Since(shownAt) >= time.Minute):
 			shownAt = time.Now()
 			c.app.printNote("%s %s of %s", formatClock(shownAt), formatNumber(done), countOf(total, "event"))
@@ -143,7 +144,7 @@ func (c *copyCommand) printResult(r *copyResult) error {
 		return err
 	}
 	target := app{storeFlag: cmp.Or(c.to, c.app.storeFlag)}
-	c.app.printNote("When you have moved, delete the notes of the copy:\n  %s", target.formatCommand("stream delete", quoteWord(rheocopy.JournalName(r.Target))))
+	c.app.printNote("After the move, delete the copy's progress records:\n  %s", target.formatCommand("stream delete", quoteWord(rheocopy.JournalName(r.Target))))
 	return nil
 }
 

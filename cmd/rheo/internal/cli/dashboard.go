@@ -19,12 +19,12 @@ import (
 const dashboardHelp = `Shows streams and groups in a browser, until you press Ctrl-C: what needs
 attention, how far behind each group is, why events fail, and the events.
 
-Everybody who can reach the address can see all events. By default these are the
-users of this machine. For anything else, put the package dashboard into your
-own server, behind your own login.
+Anyone who can reach the address can see all events. By default that means the
+users of this machine. For wider access, mount the dashboard package in your own
+server, behind your own login.
 
-The pages show the commands that change something. With --allow-changes they
-have buttons instead.`
+By default, the pages are read-only and show the command for each action. With
+--allow-changes they have buttons instead.`
 
 func (a *app) newDashboardCommand() *cobra.Command {
 	var address string
@@ -35,7 +35,7 @@ func (a *app) newDashboardCommand() *cobra.Command {
 			return a.withStore(ctx, func(c *connection) error { return a.serveDashboard(ctx, c, address, canChange) })
 		})
 	cmd.Long = dashboardHelp
-	cmd.Flags().StringVar(&address, "listen", "127.0.0.1:7436", "the `ADDRESS` of the pages; with port 0, any free port")
+	cmd.Flags().StringVar(&address, "listen", "127.0.0.1:7436", "the `ADDRESS` to listen on; port 0 picks a free port")
 	cmd.Flags().BoolVar(&canChange, "allow-changes", false, "let people redrive, discard, retry and replay events")
 	return cmd
 }

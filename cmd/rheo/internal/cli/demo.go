@@ -19,7 +19,7 @@ It uses a store in a temporary directory, and removes it at the end. To keep the
 store and try the commands of the tour, add --store file:DIR, or another store.
 
 With --web it serves a page instead, until you press Ctrl-C. There you can crash
-consumers, break events and replay a day, and see what Rheo does then.`
+consumers, break events and replay a day, and see how Rheo responds.`
 
 func (a *app) newDemoCommand() *cobra.Command {
 	var isWeb bool
@@ -37,7 +37,7 @@ func (a *app) newDemoCommand() *cobra.Command {
 	})
 	cmd.Long = demoHelp
 	cmd.Flags().BoolVar(&isWeb, "web", false, "play with consumers in your browser")
-	cmd.Flags().StringVar(&address, "listen", playground.DefaultAddress, "the `ADDRESS` of the page")
+	cmd.Flags().StringVar(&address, "listen", playground.DefaultAddress, "the `ADDRESS` to listen on")
 	return cmd
 }
 

@@ -11,21 +11,21 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 )
 
-const doctorHelp = `Looks for what is wrong with the store, and says what to do about it. It checks
+const doctorHelp = `Finds problems with the store and explains how to fix them. It checks
 the server, its clock and durability settings, the schema and the indexes. Then
-it looks for streams that grow without a limit, groups that stand still, fail or
+it looks for streams that grow without a limit, groups that stall, fail or
 fall behind, new dead letters and hot partitions. It only reads.
 
   PROBLEM  events can be lost, or are not handled until somebody acts
   warning  somebody should look at it
   note     good to know, and often intended
-  skipped  there is nothing to look at, or no permission for it
+  skipped  there is nothing to check, or no permission to check it
 
 The exit code is 1 if there is a problem. With --strict, a warning is enough.`
 
 func (a *app) newDoctorCommand() *cobra.Command {
 	var strict bool
-	cmd := a.newCommand("doctor [--strict]", "Find what is wrong with a store, and what to do", cobra.NoArgs,
+	cmd := a.newCommand("doctor [--strict]", "Find problems with a store and suggest fixes", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
 			d := &doctor{app: a, counts: make(map[database.Level]int)}
 			if err := d.examineStore(ctx); err != nil {

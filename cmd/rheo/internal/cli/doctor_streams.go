@@ -97,12 +97,12 @@ func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) e
 				Advise("If you do not need old events, set a limit:", d.app.formatCommand("stream set", name, "--max-age 30d"))
 		case isBehind[s.Name] && s.Removable > s.Overdue:
 			found.Addf(database.Warning, "%s keeps %s beyond its limit that no group needs, so retention is behind.", name, countOf(s.Removable, "event")).
-				Advise("If you have just lowered the limit, wait. Otherwise check that its consumers run, and look for errors in their log "+
-					"and for load on the database. To remove the events now:", d.app.formatCommand("trim", name))
+				Advise("If you have just lowered the limit, wait. Otherwise check that its consumers are running, and look for errors in "+
+					"their log and for load on the database. To remove the events now:", d.app.formatCommand("trim", name))
 		case s.Overdue > 0 && slices.ContainsFunc(s.groups, func(g rheo.GroupInfo) bool { return g.Name == s.HeldBy && isHeldByWaiting(&s.StreamInfo, &g) }):
 			found.Addf(database.Warning, "%s keeps %s beyond its limit, because more than a tenth of them wait in the group %s.",
 				name, countOf(s.Overdue, "event"), quoteWord(s.HeldBy)).
-				Advise("They go when the waiting events are finished or given up. See what these wait for:",
+				Advise("They are removed when the waiting events are finished or given up. See what they are waiting for:",
 					d.app.formatCommand("pending", name, quoteWord(s.HeldBy)))
 		case s.Overdue > 0:
 			found.Addf(database.Warning, "%s keeps %s beyond its limit, because the group %s is behind.",

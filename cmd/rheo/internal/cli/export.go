@@ -16,15 +16,15 @@ import (
 
 const exportHelp = `Writes the events of a stream to FILE, or to standard output if FILE is -. Each
 event is a line of JSON, and the file is compressed with gzip, whatever its
-name. Further lines have only the field "scheduled" with a scheduled event, or
-"erased" with the ID of an erased one. "rheo import" reads the file.
+name. Additional lines contain only the field "scheduled" with a scheduled
+event, or "erased" with the ID of an erased one. "rheo import" reads the file.
 
 FILE changes only when the export is complete. It keeps its mode and owner, and
 a new one follows your umask. FILE may be a link or a named pipe.
 
 ` + filterHelp
 
-var errExportToTerminal = usagef("the output is for a file; name one instead of the terminal, or redirect the output")
+var errExportToTerminal = usagef("the output is meant for a file, not a terminal; name a file or redirect it")
 
 func (a *app) newExportCommand() *cobra.Command {
 	var options rheocopy.ExportOptions

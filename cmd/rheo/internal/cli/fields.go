@@ -60,7 +60,7 @@ func (p *path) Set(s string) error {
 	}
 	*p = append(*p, name.String())
 	if slices.Contains(*p, "") {
-		return errors.New("must be names with dots between them, such as properties.id")
+		return errors.New("must be a dot-separated path, such as properties.id")
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (countFlag) Type() string   { return "N" }
 func (f countFlag) Set(s string) error {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || n < 1 {
-		return errors.New("must be a whole number from 1 on")
+		return errors.New("must be a whole number of at least 1")
 	}
 	*f.to = n
 	return nil
@@ -146,7 +146,8 @@ func (f positionFlag) Set(s string) (err error) {
 }
 
 const positionHelp = `POSITION is "beginning", "end", a time such as 2018-02-01 or 24h (a day ago), or
-what "rheo tail" has printed, or the last sequence of each partition: 12.0.7.`
+a position printed by "rheo tail", or the last sequence of each partition, such
+as 12.0.7.`
 
 // sequences matches a position that [rheo.Stream.Tail] has set.
 var sequences = regexp.MustCompile(`^\d+(\.\d+)*(@\w+)?$`)
@@ -202,9 +203,9 @@ func (f choiceFlag) Set(s string) error {
 }
 
 // filterHelp explains the flags of addFilter.
-const filterHelp = `An event must meet all flags. You can repeat --id, --key and --type for several
-values, of which one must fit, and --where for several conditions. A condition
-is 'FIELD OP VALUE':
+const filterHelp = `An event must match all flags. You can repeat --id, --key and --type to match
+any of several values, and --where to require several conditions. Each condition
+has the form 'FIELD OP VALUE':
 
   FIELD  payload.NAME, metadata.NAME, id, key, type, timestamp, partition or
          sequence. For nested values, write payload.customer.country or

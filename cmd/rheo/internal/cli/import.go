@@ -12,12 +12,12 @@ import (
 	"github.com/rheo-go/rheo/rheocopy"
 )
 
-const importHelp = `Appends the events of a file that "rheo export" has written, with their IDs,
-keys, types, times and metadata. It also takes over scheduled events, and the
+const importHelp = `Appends the events from a file written by "rheo export", with their IDs,
+keys, types, times and metadata. It also imports scheduled events, and the
 IDs of erased events: if the stream has such an event, it is erased. Importing a
 file twice adds nothing, so you can repeat an import that was interrupted.
 
-The key decides about the partition, as for new events. If your program chooses
+The key determines the partition, as for new events. If your program chooses
 partitions itself, add --keep-partitions.
 
 To move a stream with its groups, use "rheo copy".`
@@ -38,7 +38,7 @@ func (a *app) newImportCommand() *cobra.Command {
 		})
 	cmd.Long = importHelp
 	cmd.Example = `  rheo import orders orders.ndjson.gz`
-	cmd.Flags().BoolVar(&options.KeepPartitions, "keep-partitions", false, "append each event to the partition that it had")
+	cmd.Flags().BoolVar(&options.KeepPartitions, "keep-partitions", false, "append each event to its original partition")
 	addEncoding(cmd, &format.Encoding)
 	return cmd
 }

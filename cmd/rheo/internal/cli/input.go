@@ -141,12 +141,12 @@ func addEncoding(cmd *cobra.Command, to *string) {
 	cmd.Flags().Var(textFlag{"NAME", func(s string) error {
 		*to = s
 		return records.CheckEncoding(s)
-	}}, "encoding", "such as windows-1252 (default: UTF-8 or UTF-16)")
+	}}, "encoding", "input encoding, such as windows-1252 (default: UTF-8 or UTF-16)")
 }
 
 // addFormat adds the flags that say how to read a file.
 func addFormat(cmd *cobra.Command, o *records.Options) {
-	addChoice(cmd, &o.Format, "format", []string{records.Lines, records.JSON, records.CSV, records.TSV}, "default: the content decides")
+	addChoice(cmd, &o.Format, "format", []string{records.Lines, records.JSON, records.CSV, records.TSV}, "input format (default: detected)")
 	addEncoding(cmd, &o.Encoding)
 	cmd.Flags().Var(textFlag{"CHAR", func(s string) error {
 		o.Table.Separator = s
@@ -154,8 +154,8 @@ func addFormat(cmd *cobra.Command, o *records.Options) {
 			return errors.New("must be a comma, a semicolon or |; for tabs, use --format tsv")
 		}
 		return nil
-	}}, "separator", "of a table (default: the content decides)")
-	addInt(cmd, &o.Table.HeaderLine, "header-line", 0, 1, math.MaxInt16, "the line with the names of the columns")
+	}}, "separator", "column separator (default: detected)")
+	addInt(cmd, &o.Table.HeaderLine, "header-line", 0, 1, math.MaxInt16, "the line with the column names")
 	cmd.Flags().StringArrayVar(&o.Table.Numbers, "number", nil, "store this `COLUMN` as numbers; can be repeated")
 	addChoice(cmd, &o.Table.Decimal, "decimal", []string{"point", "comma"}, "the decimal mark of these numbers")
 }

@@ -45,7 +45,7 @@ func findByID(ctx context.Context, stream *rheo.Stream, id string) ([]rheo.Event
 func (a *app) noteKept(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) bool {
 	const (
 		patience = 5 * time.Second // there can be millions
-		note     = "This leaves out %s that retention keeps beside the log, waiting or dead-lettered. " +
+		note     = "This leaves out %s that retention keeps outside the log, waiting or dead-lettered. " +
 			"To see such events, use --kept."
 	)
 	ctx, cancel := context.WithTimeout(ctx, patience)

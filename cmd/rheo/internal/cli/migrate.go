@@ -18,19 +18,20 @@ import (
 
 const migrateHelp = `Creates what the store needs, such as tables and indexes, or brings it up to
 date. You can run it at any time, and in several processes at once. If a dump or
-another long transaction is in the way, it says so and waits, while your service
-goes on. It also repairs what a restore or a renamed schema has broken.
+another long transaction blocks it, it says so and waits while your service
+keeps running. It also repairs what a restore or a renamed schema has broken.
 
 --print changes nothing. It prints the schema for your own migration tool. The
-output is a valid file for goose and for golang-migrate, and skips what the
-database has. For an upgrade, add --after with the last version that your
-database has. The number of a version is in the comment above its statements.
-If they do not get a lock soon, they fail, so that your service need not wait.
-Run them again later. On PostgreSQL, let your tool commit after each statement.
+output is a valid file for goose and for golang-migrate, and skips what is
+already applied. For an upgrade, add --after with the last version that your
+database has. Each version number is in the comment above its statements. The
+statements fail if they cannot get a lock quickly, so that they do not block
+your service; run them again later. On PostgreSQL, let your tool commit after
+each statement.
 
 --index payload also creates an index for the payload and the metadata. It makes
 queries that compare them with = faster, and appends slower: by about a third on
-PostgreSQL. Only PostgreSQL and MongoDB have it.`
+PostgreSQL. Only PostgreSQL and MongoDB support it.`
 
 func (a *app) newMigrateCommand() *cobra.Command {
 	var printOnly bool

@@ -17,8 +17,8 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/prove"
 )
 
-const proveHelp = `Checks the promises of Rheo on your database, and prints whether each is held or
-broken. STORE is a URL as for --store. Use the URL of your program, with the
+const proveHelp = `Checks Rheo's guarantees against your database, and reports each as held or
+broken. STORE is a URL as for --store. Use your program's URL, with the
 same pooler and parameters.
 
 It reads the settings, and runs the conformance suite one case at a time. Then
@@ -26,16 +26,16 @@ it cuts its own connections while it appends and consumes events. It never stops
 the server and changes no setting, so you can run it in production.
 
 It writes only to a sandbox named rheo_prove_..., and removes that at the end,
-also after Ctrl-C. If the process was killed, remove the sandbox with --remove.
+even after Ctrl-C. If the process was killed, remove the sandbox with --remove.
 
-The exit code is 1 if a promise is broken.
+The exit code is 1 if a guarantee is broken.
 
 `
 
 func (a *app) newProveCommand() *cobra.Command {
 	var only []string
 	var remove string
-	cmd := a.newCommand("prove [STORE] [flags]", "Check each promise of Rheo on your database", cobra.MaximumNArgs(1),
+	cmd := a.newCommand("prove [STORE] [flags]", "Check Rheo's guarantees against your database", cobra.MaximumNArgs(1),
 		func(ctx context.Context, args []string) error {
 			if len(args) == 1 {
 				if a.storeFlag != "" {

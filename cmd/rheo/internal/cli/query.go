@@ -31,8 +31,8 @@ func (a *app) newQueryCommand() *cobra.Command {
 	addFilter(cmd, &filter)
 	cmd.Flags().BoolVar(&options.ByTime, "by-time", false, "sort the events of all partitions by their time")
 	cmd.Flags().BoolVar(&options.Descending, "descending", false, "print the last events first")
-	addInt(cmd, &options.Limit, "limit", 0, 1, math.MaxInt, "print at most so many events")
-	cmd.Flags().BoolVar(&onlyKept, "kept", false, "print only the old events that retention keeps beside the log for a group")
+	addInt(cmd, &options.Limit, "limit", 0, 1, math.MaxInt, "print at most this many events")
+	cmd.Flags().BoolVar(&onlyKept, "kept", false, "print only the old events that are retained outside the log for a group")
 	cmd.MarkFlagsMutuallyExclusive("kept", "by-time")
 	cmd.MarkFlagsMutuallyExclusive("kept", "descending")
 	return cmd

@@ -50,7 +50,7 @@ func TestRetentionWithWaitingEvents(t *testing.T) {
 	}
 	one := start(1)
 	contains(t, one.ok("trim", "n"), "removed 16 events")
-	contains(t, one.ok("stream", "info", "n"), "5 events in 1 partition", "also has 1 older event beside the log, waiting or dead-lettered")
+	contains(t, one.ok("stream", "info", "n"), "5 events in 1 partition", "also has 1 older event outside the log, waiting or dead-lettered")
 	one.runDoctor().expect(database.OK, "retention", "no group keeps older events")
 
 	many := start(10)

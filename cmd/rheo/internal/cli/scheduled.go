@@ -13,7 +13,7 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 )
 
-const scheduledHelp = `Shows the events that wait for their time, in the order in which they are due.
+const scheduledHelp = `Shows scheduled events in the order in which they are due.
 They are not in the stream yet. Any consumer of the stream appends them.
 
 To schedule events, use "rheo append" with --at or --delay. To remove one, use
@@ -24,7 +24,7 @@ func (a *app) newScheduledCommand() *cobra.Command {
 	var limit int
 	var appendsDue bool
 	var cmd *cobra.Command
-	cmd = a.newCommand("scheduled STREAM [flags]", "Show the events that wait for their time", cobra.ExactArgs(1),
+	cmd = a.newCommand("scheduled STREAM [flags]", "Show scheduled events", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			if appendsDue && (limit > 0 || hasFilter(cmd)) {
 				return usagef("--append-due appends all events that are due, so it takes no flags that select events")
@@ -75,8 +75,8 @@ const cancelHelp = `Removes a scheduled event, so that it is never appended. "rh
 the names. Each key has its own names, so pass --key if the event has one. If
 the name is the ID of the event, as it is by default, you can leave it out.
 
-The exit code is 1 if no such event waits, for example because it has been
-appended.`
+The exit code is 1 if no such event is scheduled, for example because it has
+already been appended.`
 
 func (a *app) newCancelCommand() *cobra.Command {
 	var key string
@@ -112,8 +112,8 @@ func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name st
 	if cancelled || err != nil {
 		return err
 	}
-	return withAdvice(fmt.Errorf("no event %s waits in stream %s; it may have been appended or cancelled", what, stream.Name()),
-		"To see what waits:\n  %s", a.formatCommand("scheduled", quoteWord(stream.Name())))
+	return withAdvice(fmt.Errorf("no event %s is scheduled in stream %s; it may have been appended or cancelled", what, stream.Name()),
+		"To see what is scheduled:\n  %s", a.formatCommand("scheduled", quoteWord(stream.Name())))
 }
 
 // findKey returns the key of the only event with this name, if that is its ID. A name such as "reminder" may mean anybody's.
@@ -153,7 +153,7 @@ func (d *doctor) checkScheduled(ctx context.Context, found *database.Findings) e
 		name := quoteWord(s.Name)
 		if info.Late > dueLateAfter {
 			found.Addf(database.Warning, "%s has %s, and the first has been due for %s.", name, countOf(info.Waiting, "scheduled event"), formatDuration(info.Late)).
-				Advise("Start a consumer of the stream; if one runs, see its log. Without consumers, run this regularly:",
+				Advise("Start a consumer of the stream; if one is running, see its log. Without consumers, run this regularly:",
 					d.app.formatCommand("scheduled", name, "--append-due"))
 		}
 	}

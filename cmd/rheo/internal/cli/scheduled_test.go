@@ -45,7 +45,7 @@ func TestScheduledAndCancel(t *testing.T) {
 		}
 	}
 	fails(exitFailed, "cancel users reminder --key alice", "cancel", "users", "reminder")
-	fails(exitFailed, "no event reminder of key bob waits", "cancel", "users", "reminder", "--key", "bob")
+	fails(exitFailed, "no event reminder of key bob is scheduled", "cancel", "users", "reminder", "--key", "bob")
 	fails(exitUsage, "--key has no value", "cancel", "users", "keyless", "--key", "")
 	fails(exitFailed, "did you mean users", "cancel", "user", "reminder")
 	fails(exitFailed, "did you mean users", "scheduled", "user", "--append-due")

@@ -12,7 +12,8 @@ import (
 )
 
 const revisionHelp = `A program undoes your change at its next start if it sets the same setting,
-unless it has a Revision. Then your change stays until the program raises that.`
+unless it has a Revision. In that case, your change lasts until the program
+raises its Revision.`
 
 // whenMissing says what a command does if its stream or group does not exist.
 type whenMissing int

@@ -149,7 +149,7 @@ func checkParameters(query url.Values, known ...string) error {
 
 func unknownParameterError(name string, known ...string) error {
 	list := strings.Replace(strings.Join(known, " and "), " and ", ", ", max(len(known)-2, 0))
-	return usagef("the URL of the store has the parameter %s, which does not exist; there are %s", name, list)
+	return usagef("the store URL has the unknown parameter %s; the valid ones are %s", name, list)
 }
 
 func printPostgresSchema(r request) (string, error) {

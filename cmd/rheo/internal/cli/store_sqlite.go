@@ -30,7 +30,7 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 	}
 	info, err := os.Stat(file)
 	if err == nil && info.IsDir() {
-		return nil, nil, fmt.Errorf("%s is a directory; sqlite: needs the file of a database", file)
+		return nil, nil, fmt.Errorf("%s is a directory; sqlite: needs a database file", file)
 	}
 	isNew := err != nil || info.Size() == 0
 	db, err := sql.Open("sqlite", l.formatDataSource(file, r.purpose != using))

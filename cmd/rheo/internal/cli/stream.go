@@ -23,7 +23,7 @@ func (a *app) newStreamCommand() *cobra.Command {
 
 const limitsHelp = `--max-age and --max-events remove old events in small steps while consumers run.
 Events that a group has not finished stay, unless the group has had no consumer
-for the time --abandoned-after. To remove a limit, give it the value none.`
+for longer than --abandoned-after. To remove a limit, set it to none.`
 
 func (a *app) newStreamCreateCommand() *cobra.Command {
 	var config rheo.StreamConfig
@@ -31,8 +31,8 @@ func (a *app) newStreamCreateCommand() *cobra.Command {
 		func(ctx context.Context, args []string) error {
 			return a.withStoreFor(ctx, creating, func(c *connection) error { return a.ensureStream(ctx, c, args[0], &config, createMissing) })
 		})
-	cmd.Long = `Creates a stream, and the store if it does not exist. If the stream exists
-already, the command changes its limits, as "rheo stream set" does.
+	cmd.Long = `Creates a stream, and the store if it does not exist. If the stream already
+exists, the command changes its limits, as "rheo stream set" does.
 
 Events with the same key are in the same partition. A group with --ordering
 partition handles one event of each partition at a time, so it needs several.
@@ -50,9 +50,9 @@ become slower. You cannot add the index later.
 }
 
 func addLimits(cmd *cobra.Command, config *rheo.StreamConfig) {
-	addAge(cmd, &config.MaxAge, time.Second, "max-age", "keep events for so long, such as 12h or 30d (default: forever)")
-	addCount(cmd, &config.MaxEvents, "max-events", "keep so many events (default: all)")
-	addAge(cmd, &config.AbandonedAfter, 10*time.Minute, "abandoned-after", "ignore groups that had no consumer for so long (default: never)")
+	addAge(cmd, &config.MaxAge, time.Second, "max-age", "keep events for this long, such as 12h or 30d (default: forever)")
+	addCount(cmd, &config.MaxEvents, "max-events", "keep this many events (default: all)")
+	addAge(cmd, &config.AbandonedAfter, 10*time.Minute, "abandoned-after", "ignore groups without a consumer for this long (default: never)")
 }
 
 func (a *app) newStreamSetCommand() *cobra.Command {
@@ -60,7 +60,7 @@ func (a *app) newStreamSetCommand() *cobra.Command {
 	cmd := a.newCommand("set STREAM [flags]", "Change the limits of a stream", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		return a.withStore(ctx, func(c *connection) error { return a.ensureStream(ctx, c, args[0], &config, refuseMissing) })
 	})
-	cmd.Long = `Changes the limits of a stream that exists. Those that you leave out stay as
+	cmd.Long = `Changes the limits of an existing stream. Limits that you omit stay as
 they are.
 
 ` + limitsHelp + "\n\n" + revisionHelp
@@ -97,9 +97,9 @@ func (a *app) ensureStream(ctx context.Context, c *connection, name string, conf
 		text = "changed the limits of stream %s with %s"
 		defer a.noteRevision(info.Config.Revision)
 	case ifMissing == refuseMissing:
-		text = "stream %s with %s has these limits already"
+		text = "stream %s with %s already has these limits"
 	case existed:
-		text = "stream %s exists already, with %s"
+		text = "stream %s already exists, with %s"
 	}
 	return a.printResult(info, text, name, countOf(info.Config.Partitions, "partition"))
 }
@@ -149,7 +149,7 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 				return err
 			}
 			if info.Kept > 0 {
-				if err := a.printText("also has %s beside the log, waiting or dead-lettered", countOf(info.Kept, "older event")); err != nil {
+				if err := a.printText("also has %s outside the log, waiting or dead-lettered", countOf(info.Kept, "older event")); err != nil {
 					return err
 				}
 			}

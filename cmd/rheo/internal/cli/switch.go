@@ -12,23 +12,23 @@ import (
 )
 
 const switchHelp = `Changes how groups in PostgreSQL or MySQL keep their progress. A new database
-uses rows. In one that an earlier release has created, groups have ledgers.
-These are much slower with many processes; on MySQL, only in transactions.
+uses rows. In a database created by an earlier release, groups use ledgers,
+which are much slower with many processes; on MySQL, only in transactions.
 
 Switch to rows when no process of an earlier release consumes the groups any
 more. Switch back to ledgers before you roll back. Without STREAM and GROUP, it
-switches all groups, and new ones begin with the same layout.
+switches all groups, and new ones start with the same layout.
 
 Consumers need no restart. On MySQL they keep their leases, and the first switch
-of an older database needs the privilege ALTER.
+of an older database needs the ALTER privilege.
 
-On PostgreSQL, each group pauses: for a moment, or for some seconds if 100,000
-events wait. Its events in flight come again, without costing an attempt. With
-an order or a limit on handlers, a slow handler keeps the group paused until its
-lease would have expired.
+On PostgreSQL, each group pauses: for a moment, or for a few seconds if 100,000
+events are waiting. Its in-flight events are redelivered without using up an
+attempt. With ordering or a concurrency limit, a slow handler keeps the group
+paused until its lease would have expired.
 
-If the command fails or is killed, the groups go on by themselves. Run it again:
-it continues with those that are left.`
+If the command fails or is killed, the groups resume automatically. Run it again
+to switch the remaining groups.`
 
 func (a *app) newSwitchCommand() *cobra.Command {
 	cmd := newParentCommand("switch", "After an upgrade, move groups to rows, or back to ledgers",
@@ -83,7 +83,7 @@ func (a *app) switchGroups(ctx context.Context, c *connection, to pgstore.Layout
 	case len(groups) == 0:
 		return a.printText("all groups use %s, and new ones will", to)
 	case len(switched) == 0:
-		return a.printText("group %s of stream %s uses %s already", groups[0].Group, groups[0].Stream, to)
+		return a.printText("group %s of stream %s already uses %s", groups[0].Group, groups[0].Stream, to)
 	}
 	return nil
 }

@@ -29,8 +29,8 @@ func (a *app) newTailCommand() *cobra.Command {
 	cmd.Long = tailHelp
 	cmd.Example = `  rheo tail quakes --where 'payload.properties.mag >= 5'
   rheo tail quakes --start 2018-02-01 --json`
-	cmd.Flags().Var(positionFlag{&start}, "start", "where to begin (default end: only new events)")
-	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "stop after so many events")
+	cmd.Flags().Var(positionFlag{&start}, "start", "where to start (default end: only new events)")
+	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "stop after this many events")
 	addFilter(cmd, &filter)
 	return cmd
 }

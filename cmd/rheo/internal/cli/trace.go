@@ -14,21 +14,21 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-const traceHelp = `Says what has happened to an event. It finds the events that have the text as
+const traceHelp = `Shows what happened to an event. It finds the events that have the text as
 their ID, key or correlation ID, in all streams. It prints them as a tree of
 causes and effects, with their state in each group:
 
   not reached, waiting, in flight, failed, dead letter, finished, erased,
   excluded by its filter, before the group's start
 
-If a cause has many other effects, they are one line. Scheduled events of the
-same key come last.
+If a cause has many other effects, they are summarized in one line. Scheduled
+events of the same key come last.
 
-Rheo keeps no record of each event. So after a discard, a seek or a change of
+Rheo keeps no per-event history, so after a discard, a seek or a change of
 the filter, a group may only know "handled or discarded" or "handled or
 skipped".
 
-Where no index helps, it searches the log in steps, the latest events first. It
+Where no index helps, it searches the log in steps, newest first. It
 says what it has not searched. If it finds nothing, the exit code is 1.`
 
 func (a *app) newTraceCommand() *cobra.Command {
@@ -47,8 +47,8 @@ func (a *app) newTraceCommand() *cobra.Command {
 	cmd.Example = `  rheo trace order-4711
   rheo trace alice --stream orders --stream payments --limit 3`
 	cmd.Flags().StringArrayVar(&options.Streams, "stream", nil, "look only in this `STREAM`; can be repeated")
-	addInt(cmd, &options.Limit, "limit", 0, 1, mostEvents, "trace so many of the latest events with the key (default 20)")
-	addInt(cmd, &maxSearched, "max-searched", 0, 1, math.MaxInt32, "read at most so many events in each search (default 1000000)")
+	addInt(cmd, &options.Limit, "limit", 0, 1, mostEvents, "trace this many of the latest events with the key (default 20)")
+	addInt(cmd, &maxSearched, "max-searched", 0, 1, math.MaxInt32, "read at most this many events per search (default 1000000)")
 	return a.refuseEmptyFlags(cmd)
 }
 
@@ -217,5 +217,5 @@ func (a *app) printAwaitedEvent(ctx context.Context, group *rheo.Group, info *rh
 	if state.State == rheo.StateFinished {
 		return a.printResult(result, "group %s of stream %s has finished event %s", info.Name, info.Stream, formatText(r.id))
 	}
-	return a.printResult(result, "group %s of stream %s has passed event %s: %s", info.Name, info.Stream, formatText(r.id), state)
+	return a.printResult(result, "group %s of stream %s has moved past event %s: %s", info.Name, info.Stream, formatText(r.id), state)
 }

@@ -17,7 +17,7 @@ import (
 // addWatch gives --watch to a command that only reads. Then [app.withStore] calls its function again and again.
 func (a *app) addWatch(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVarP(&a.watch, "watch", "w", false, "keep the output up to date, until you press Ctrl-C")
-	addDelay(cmd, &a.watchInterval, "interval", "watch with this time between updates (default 2s)")
+	addDelay(cmd, &a.watchInterval, "interval", "watch with this interval between updates (default 2s)")
 	return cmd
 }
 

@@ -20,7 +20,7 @@ func (o *consumeOptions) prepareWebhook(logger *slog.Logger) (err error) {
 	}
 	secret := os.Getenv(webhookSecretVariable)
 	if secret == "" {
-		return usagef("--webhook needs a secret that the service knows, too; make one with: export %s=whsec_$(openssl rand -base64 32)",
+		return usagef("--webhook needs a secret shared with the service; generate one with: export %s=whsec_$(openssl rand -base64 32)",
 			webhookSecretVariable)
 	}
 	o.webhook, err = rheohttp.NewWebhook(o.webhookURL, secret, &rheohttp.WebhookOptions{Timeout: o.consumer.HandlerTimeout, Logger: logger})

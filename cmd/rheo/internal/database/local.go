@@ -46,7 +46,7 @@ func (f files) Checks() []Check {
 		if err := checkFileSystem(found, findExisting(f.dir)); err != nil {
 			return err
 		}
-		found.Otherwisef("The file store waits for the disk at each append.")
+		found.Otherwisef("The file store syncs to disk on every append.")
 		return nil
 	})}
 }

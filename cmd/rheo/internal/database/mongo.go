@@ -109,7 +109,7 @@ func (m *mongo) checkDurability(ctx context.Context, found *Findings) error {
 		found.Addf(Warning, "The replica set has an arbiter. Rheo writes to a majority, so appends can stop while one member is down.").
 			Advise("Replace the arbiter with a member that has data.", "")
 	}
-	found.Otherwisef("Each write waits for the journals of a majority.")
+	found.Otherwisef("Each write is journaled by a majority of members.")
 	return nil
 }
 

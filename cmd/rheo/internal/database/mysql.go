@@ -105,15 +105,15 @@ func (m *mysql) checkDurability(ctx context.Context, found *Findings) error {
 			crash = "all nodes of the cluster crash at once"
 		}
 		found.Addf(level, "innodb_flush_log_at_trx_commit is %s. If %s, you lose the latest confirmed events.", flush, crash).
-			Advise("Set it to 1 in the configuration of the server.", "")
+			Advise("Set it to 1 in the server configuration.", "")
 	}
 	if settings["log_bin"] == "ON" && settings["sync_binlog"] != "1" {
 		found.Addf(Problem, "sync_binlog is %s. If the machine crashes, the server or its replicas can lose confirmed events.",
-			settings["sync_binlog"]).Advise("Set it to 1 in the configuration of the server.", "")
+			settings["sync_binlog"]).Advise("Set it to 1 in the server configuration.", "")
 	}
 	if settings["innodb_doublewrite"] == "OFF" {
 		found.Addf(Warning, "innodb_doublewrite is off. If the machine crashes, tables can be damaged.").
-			Advise("Turn it on, unless your storage never writes a part of a page.", "")
+			Advise("Turn it on, unless your storage never writes partial pages.", "")
 	}
 	engines, err := m.queryMap(ctx, "mysql_tables", m.options.Prefix)
 	if err != nil {
@@ -122,7 +122,7 @@ func (m *mysql) checkDurability(ctx context.Context, found *Findings) error {
 	tables, _ := m.parseMigrations()
 	for _, table := range tables {
 		if engine, exists := engines[table]; exists && engine != "InnoDB" {
-			found.Addf(Problem, "The table %s uses %s. Rheo needs the transactions of InnoDB.", table, engine).
+			found.Addf(Problem, "The table %s uses %s. Rheo needs InnoDB transactions.", table, engine).
 				Advise("Change it. This locks the table while it is rewritten:", "ALTER TABLE "+table+" ENGINE = InnoDB;")
 		}
 	}

@@ -56,7 +56,7 @@ func (p *postgres) Checks() []Check {
 	return []Check{
 		storeCheck(p.checkServer), clockCheck(p.readTime), durabilityCheck(p.checkDurability), indexCheck(p.checkIndexes),
 		structureCheck(func() Inspector { return pgstore.New(p.admin, &p.options) }),
-		{Name: "pooler", Promise: "the URL fits the mode of the pooler", Essential: true, Examine: p.checkPooler},
+		{Name: "pooler", Promise: "the URL matches the pooler's mode", Essential: true, Examine: p.checkPooler},
 		settingsCheck(func() adviser { return pgstore.New(p.pool, &p.options) }),
 		p.snapshotCheck(10 * time.Minute),
 	}
@@ -91,7 +91,7 @@ func (p *postgres) checkDurability(ctx context.Context, found *Findings) error {
 	}
 	if !fsync {
 		found.Addf(Problem, "fsync is off. If the machine crashes, you can lose confirmed events, or the whole database.").
-			Advise("Set fsync = on in the configuration of the server.", "")
+			Advise("Set fsync = on in the server configuration.", "")
 	}
 	if commit == "off" {
 		found.Addf(Problem, "synchronous_commit is off. If the server crashes, you lose the latest confirmed events.").
@@ -99,7 +99,7 @@ func (p *postgres) checkDurability(ctx context.Context, found *Findings) error {
 	}
 	if !fullPages {
 		found.Addf(Warning, "full_page_writes is off. If the machine crashes, tables can be damaged.").
-			Advise("Turn it on, unless your storage never writes a part of a page.", "")
+			Advise("Turn it on, unless your storage never writes partial pages.", "")
 	}
 	for _, table := range unlogged {
 		found.Addf(Problem, "The table %s is unlogged. If the server crashes, it is emptied.", table).

@@ -41,7 +41,7 @@ func (p *postgres) checkPooler(ctx context.Context, found *Findings) error {
 	})
 	switch {
 	case errors.Is(err, errNoTransactions):
-		found.Addf(Problem, "Rheo needs transactions, but %v.", err).Advise("Set the mode of the pooler to session or transaction.", "")
+		found.Addf(Problem, "Rheo needs transactions, but %v.", err).Advise("Set the pooler's mode to session or transaction.", "")
 		return nil
 	case err != nil:
 		return err
@@ -58,7 +58,7 @@ func (p *postgres) checkPooler(ctx context.Context, found *Findings) error {
 			Advise("Give the listener a direct connection: set ConnectListener in your program, and add rheo_listen=HOST:PORT to the URL here. "+
 				"If there is none, set WithoutNotify and rheo_notify=off.", "")
 	}
-	found.Otherwisef("It is in transaction mode, and the URL fits that.")
+	found.Otherwisef("It is in transaction mode, and the URL is set up for that.")
 	return nil
 }
 

@@ -14,7 +14,7 @@ func (p *postgres) snapshotCheck(limit time.Duration) Check {
 		var holder, remedy string
 		_, err := pgx.ForEachRow(rows, []any{&holder, &remedy}, func() error {
 			found.Addf(Warning, "%s holds an old snapshot. Until that ends, appends and transactions become slower and slower.", holder).
-				Advise("A dump ends by itself. End what is no longer needed.", remedy)
+				Advise("A dump releases its snapshot when it finishes. End any session or transaction that is no longer needed.", remedy)
 			return nil
 		})
 		found.Otherwisef("No snapshot is old.")

@@ -40,14 +40,14 @@ type campaign struct {
 }
 
 func (p *Proof) runCampaign(ctx context.Context, sandbox *database.Sandbox) error {
-	const recovers = "appends and consumers go on after connections are cut"
+	const recovers = "appends and consumers continue after connections are cut"
 	if !sandbox.HasServer {
 		return p.reportResult(ctx, Result{Topic: faultsTopic, Promise: recovers, Outcome: Skipped, Detail: "the store has no connections"})
 	}
 	c := &campaign{proof: p}
 	err := withStore(sandbox, func(s rheo.Store) error { return c.recordHistory(ctx, newClient(s)) })
 	if err == nil && c.cutter.countCuts() == 0 {
-		return errors.New("no connection was used long enough to be cut; remove limits for the lifetime of connections from the URL")
+		return errors.New("no connection was used long enough to be cut; remove connection lifetime limits from the URL")
 	}
 	results := []Result{newResult(faultsTopic, recovers, err)}
 	if err == nil {

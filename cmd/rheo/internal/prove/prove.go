@@ -78,7 +78,7 @@ type Proof struct {
 
 var (
 	// ErrUnusable means that the settings have a problem with which nothing else can be checked.
-	ErrUnusable = errors.New("the other promises cannot be checked until this is fixed")
+	ErrUnusable = errors.New("the other guarantees cannot be checked until this is fixed")
 	// ErrNotRemoved means that the sandbox may still exist.
 	ErrNotRemoved = errors.New("cannot remove the sandbox")
 )
@@ -208,7 +208,7 @@ func (p *Proof) runSuite(ctx context.Context, sandbox *database.Sandbox) error {
 			return err
 		}
 		if err := withStore(sandbox, func(s rheo.Store) error { return deleteStreams(work, s) }); err != nil {
-			return fmt.Errorf("cannot empty the sandbox for the next promise: %w", err)
+			return fmt.Errorf("cannot empty the sandbox for the next check: %w", err)
 		}
 	}
 	return nil

@@ -51,7 +51,7 @@ func (t *table) skipTitle() (line int, err error) {
 		return below[0].line, fmt.Errorf("both line %d and this line look like the header of this CSV; remove a title or a row of units, or name the header with --header-line", header.line)
 	}
 	if at > 0 {
-		t.reader.addNote("The header is in line %d. What stands above it was skipped.", header.line)
+		t.reader.addNote("The header is in line %d. Everything above it was skipped.", header.line)
 	}
 	t.sample = t.sample[at:]
 	return 0, nil

@@ -51,7 +51,7 @@ type valueReader struct {
 	value        []byte
 }
 
-var errCutOff = errors.New("the array has no end; is the file cut off?")
+var errCutOff = errors.New("the array is never closed; is the file cut off?")
 
 func (v *valueReader) next() (Record, error) {
 	for {
@@ -68,7 +68,7 @@ func (v *valueReader) next() (Record, error) {
 		case v.inArray && c == ']' && !v.needsElement:
 			v.inArray = false
 		case v.inArray && (c == ']' || c == ','):
-			return Record{Place: place}, errors.New("the array has a comma too many")
+			return Record{Place: place}, errors.New("the array has an extra comma")
 		default:
 			if v.inArray {
 				v.count++
@@ -120,7 +120,7 @@ func (v *valueReader) cutOffLine(place Place) Record {
 func (v *valueReader) describeTooLong() error {
 	switch {
 	case v.value[0] == '[' && !v.splitsArrays:
-		return errors.New("the array is too large for one event; for an event from each element, add --format json")
+		return errors.New("the array is too large for one event; for one event per element, add --format json")
 	case bytes.Contains(v.value, []byte("\n")):
 		return fmt.Errorf("the value that begins here has more than %d bytes, or no end", v.limit)
 	}
@@ -151,4 +151,4 @@ func (v *valueReader) finishValue(place Place) (Record, error) {
 	return Record{Place: place}, fmt.Errorf("this is not valid JSON: %w", err)
 }
 
-var errFence = errors.New("this is a code fence of Markdown; remove it")
+var errFence = errors.New("this is a Markdown code fence; remove it")

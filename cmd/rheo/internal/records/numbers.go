@@ -29,7 +29,7 @@ func parseNumber(cell, decimal string) (string, error) {
 	case point == "" && comma == "":
 		return "", errors.New("is not a number")
 	case decimal == "":
-		return "", errors.New("may have decimals or thousands; add --decimal point or --decimal comma")
+		return "", errors.New("has an ambiguous separator; add --decimal point or --decimal comma")
 	}
 	return "", errors.New("is not a number with a decimal " + decimal + "; see --decimal")
 }

@@ -106,7 +106,7 @@ func (r *Reader) Next() (Record, error) {
 		r.count++
 		r.isArray = r.count == 1 && record.Element == 0 && record.JSON[0] == '['
 	case errors.Is(err, io.EOF) && r.isArray && r.options.Format == "":
-		r.addNote("The input is one array on one line, so it is one event. For an event from each element, add --format json.")
+		r.addNote("The input is one array on one line, so it is one event. For one event per element, add --format json.")
 	}
 	return record, err
 }
