@@ -393,3 +393,5 @@ BEGIN
 END $$;
 
 CALL {set_search_path}($n${settle_events}$n$);
+
+INSERT INTO {migrations} (version) VALUES (-30);
