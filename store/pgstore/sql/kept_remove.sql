@@ -27,12 +27,16 @@ WITH page AS MATERIALIZED (
     CROSS JOIN LATERAL {split_ledger}(l.ledger) x
 ), open AS MATERIALIZED (
     SELECT l.partition, r.from_sequence, r.to_sequence FROM progress l CROSS JOIN LATERAL {ledger_runs}(l.runs) r
-), removed AS (
-    DELETE FROM {kept} k USING candidates c
-    WHERE k.stream_id = $1::bigint AND k.partition = c.partition AND k.sequence = c.sequence AND NOT EXISTS (
+), finished AS MATERIALIZED (
+    -- Apart from the DELETE, where a plan from stale statistics could repeat these checks for every kept event.
+    SELECT c.partition, c.sequence FROM candidates c
+    WHERE NOT EXISTS (
         SELECT FROM open o WHERE o.partition = c.partition AND c.sequence BETWEEN o.from_sequence AND o.to_sequence
     ) AND NOT EXISTS (
         SELECT FROM progress l CROSS JOIN LATERAL {waiting_rows}(l.set_id, c.sequence, 1) w
         WHERE l.partition = c.partition AND w.first <= c.sequence)
+), removed AS (
+    DELETE FROM {kept} k USING finished f
+    WHERE k.stream_id = $1::bigint AND k.partition = f.partition AND k.sequence = f.sequence
 )
 SELECT p.partition, p.sequence FROM page p ORDER BY p.partition DESC, p.sequence DESC LIMIT 1
