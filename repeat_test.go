@@ -80,7 +80,7 @@ func TestCalendarInEveryZone(t *testing.T) {
 		t.Fatalf("the database has only %d zones", len(zones))
 	}
 	start := time.Date(2022, time.January, 1, 0, 0, 0, 0, time.UTC)
-	end := start.AddDate(10, 0, 0)
+	end := start.AddDate(tier.Size(2, 10), 0, 0)
 	for name, zone := range zones {
 		if name != zone.String() {
 			continue // another name has the same rules

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var (
@@ -225,6 +226,7 @@ func quantile(values []float64, q float64) float64 {
 
 // The benchmark must count right: each system hands each event to one handler.
 func TestSystemsHandleEachEventOnce(t *testing.T) {
+	tier.Long(t)
 	running := newServers(t)
 	for _, system := range []string{"postgres", "river", service + "-" + fiveGroups, riverService + "-" + fiveGroups} {
 		t.Run(system, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -44,6 +45,7 @@ type history struct {
 }
 
 func TestWaitingRowsAgreeWithAModel(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 		for seed := range uint64(6) {

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestIDs appends events with new and with known IDs, while IDs move to the index. Each ID must always belong to the same
 // sequence, also after a crash.
 func TestIDs(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, idOf := range idOrders {
 		t.Run(name, func(t *testing.T) {

@@ -253,6 +253,7 @@ func TestToolOfAnotherRelease(t *testing.T) {
 }
 
 func TestSilentToolDoesNotBlockClose(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := openStore(t, makeShortDir(t), storetest.NewClock())
 	conn, err := net.Dial("unix", s.socketPath())

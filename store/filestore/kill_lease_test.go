@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
 )
@@ -51,6 +52,7 @@ func (s *testStore) killWithLeases(n int) *testStore {
 // If a process is killed, the next one gets its events at once. The kill costs no attempt, and no event becomes a dead letter. If the
 // next process is killed, too, the events come one by one.
 func TestKilledWithLeases(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const events, twice = 1000, 50
 	s := newStore(t, 1, rheo.GroupConfig{MaxAttempts: 1})
@@ -76,6 +78,7 @@ func TestKilledWithLeases(t *testing.T) {
 // If a process ends while it handles a suspect beside other events, the suspect gets one strike, and not four. Otherwise the first event
 // would be a dead letter in the end.
 func TestKilledWithCompany(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	s.fill(0, 1)

@@ -19,6 +19,7 @@ import (
 // TestKill kills a process under load, many times at random moments. In between it checks that everything that was confirmed is
 // there, once and complete, and that no attempt is forgotten. kill_load_test.go has the load.
 func TestKill(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	stores, kills := 2, 110
 	if !tier.IsLong() {

@@ -31,6 +31,7 @@ func (s *testStore) trim(through int64) {
 // TestIDsAfterTrim appends events with new IDs, with those of removed events and with those of events that are left, while events are
 // removed. The index must not grow: in the end, it has few entries.
 func TestIDsAfterTrim(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, idOf := range idOrders {
 		t.Run(name, func(t *testing.T) {

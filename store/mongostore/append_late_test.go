@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -19,6 +20,7 @@ import (
 // A process stalls for a minute at its insert. Meanwhile another one appends some events one by one, and retention removes the first two of the
 // log. The stalled append must report an error or keep its events, and each of them must be in the log once after a repeat.
 func TestStalledAppendIsNotLost(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name           string
@@ -74,6 +76,7 @@ func TestStalledAppendIsNotLost(t *testing.T) {
 
 // The snapshot of the transaction shows a log that ends before the place that retention has freed.
 func TestStalledTransactionDoesNotTakeAFreedPlace(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	slow := newProcess(t, mongostore.Options{WithoutChangeStream: true})

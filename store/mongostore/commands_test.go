@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -31,6 +32,7 @@ func TestCommands(t *testing.T) {
 
 // TestCommandsOfConsumer counts the commands of a process that consumes events of another process.
 func TestCommandsOfConsumer(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, size := range []int{1, 100} {
 		t.Run(fmt.Sprint("batches of ", size), func(t *testing.T) {
@@ -137,6 +139,7 @@ func (s *process) expectCommands(t *testing.T, name string, limit int, call func
 
 // The backlog is larger than the cache of commits, so each fetch would read it again.
 func TestFilterDoesNotReadTheBacklog(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const (
 		appends   = 30
@@ -172,6 +175,7 @@ func TestFilterDoesNotReadTheBacklog(t *testing.T) {
 
 // TestCommandsOfIdleGroups counts the commands with which a process looks for events of 200 groups.
 func TestCommandsOfIdleGroups(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
 	names := make([]string, 100)

@@ -7,11 +7,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
 // TestGuideSetUp runs code of docs/guides/mongo.md.
 func TestGuideSetUp(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx, database := t.Context(), shared.open(t).Client().Database("rheo_guide_"+newPrefix())
 	defer func() { _ = database.Drop(ctx) }()
@@ -34,6 +36,7 @@ func TestGuideSetUp(t *testing.T) {
 
 // TestGuideTransaction runs code of docs/guides/mongo.md.
 func TestGuideTransaction(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "orders", 1)
@@ -59,6 +62,7 @@ type Order struct {
 
 // TestGuideHandler runs code of docs/guides/mongo.md.
 func TestGuideHandler(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "orders", 1, "g")

@@ -10,11 +10,13 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/profile"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
 // The small tiers of Atlas allow 50 stages in a pipeline.
 func TestProfileShortPipelines(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	client := connectTo(t, testservers.SingleMongo(t, "--setParameter", "internalPipelineLengthLimit=50").URL(), nil)
 	s := mongostore.New(client.Database("shop"), nil)

@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -46,6 +47,7 @@ func (s *process) countExamined(t *testing.T, call func()) (examined int64) {
 
 // TestManyPartitions has more partitions than MongoDB merges in one query.
 func TestManyPartitions(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const partitions, rounds = 256, 6
 	s := newProcess(t, mongostore.Options{})

@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -29,6 +30,7 @@ func (s *process) query(t *testing.T, stream string, filter rheo.Filter) (ids []
 
 // TestQueriesUseIndexes checks that the command has each condition for which there is an index.
 func TestQueriesUseIndexes(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{PayloadIndex: true})
 	s.create(t, "s", 1)
@@ -78,6 +80,7 @@ func TestQueriesUseIndexes(t *testing.T) {
 // TestIndexCreatedLater creates the payload index when there are events already. Queries must find old and new events. A process
 // that starts later fills the index, even if its options do not mention it.
 func TestIndexCreatedLater(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{Prefix: newPrefix()})
 	s.create(t, "s", 1)

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
@@ -73,6 +74,7 @@ func TestWrongDatabase(t *testing.T) {
 // TestServerAway stops the server while many calls run. Each of them must say that the server is unavailable, or that the outcome is
 // unknown, because a consumer ends at every other error.
 func TestServerAway(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 1, "g")

@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -43,6 +44,7 @@ func allRemovals() map[string]removal {
 // TestKilledRemoval kills a process at each command of a removal, before the command reaches the server or after. Another process must
 // be able to finish it.
 func TestKilledRemoval(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, removal := range allRemovals() {
 		for _, f := range []fate{loseRequest, loseReply} {

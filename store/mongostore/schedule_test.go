@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -116,6 +117,7 @@ func TestLookForDueEventsReadsOneKeyOfEachStream(t *testing.T) {
 
 // One process stalls after each of its commands in turn. Meanwhile another one appends the event, and retention removes it.
 func TestStalledProcessDoesNotAppendAgain(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for stallAfter, hasStalled := int64(1), true; hasStalled; stallAfter++ {
 		ctx := t.Context()

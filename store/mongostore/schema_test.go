@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
@@ -23,6 +24,7 @@ func (s *process) dropLogIndex(t *testing.T) {
 
 // TestEnsureSchema checks that EnsureSchema creates all of Indexes, and that a second call creates nothing.
 func TestEnsureSchema(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{Prefix: newPrefix(), PayloadIndex: true})
 	indexes, err := mongostore.Indexes(&s.options)

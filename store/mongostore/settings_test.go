@@ -12,10 +12,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
 func TestBadSettingsOfANewInstallation(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for says, o := range map[string]*options.CreateCollectionOptionsBuilder{
 		"default collation": options.CreateCollection().SetCollation(&options.Collation{Locale: "en", Strength: 2}),
@@ -37,6 +39,7 @@ func TestBadSettingsOfANewInstallation(t *testing.T) {
 }
 
 func TestBadSettingsOfTimeMarks(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := &process{database: shared.open(t), options: mongostore.Options{Prefix: newPrefix()}}
 	s.open(t)
@@ -50,6 +53,7 @@ func TestBadSettingsOfTimeMarks(t *testing.T) {
 }
 
 func TestBadSettingsOfAnInstallationInUse(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	var log bytes.Buffer
 	s := &process{database: shared.open(t), options: mongostore.Options{Prefix: newPrefix(), Logger: slog.New(slog.NewTextHandler(&log, nil))}}

@@ -9,11 +9,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
 // A process that has just started describes twelve streams with as many commands as two.
 func TestCommandsForManyStreams(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	var commands atomic.Int64
 	monitor := &event.CommandMonitor{Started: func(_ context.Context, e *event.CommandStartedEvent) {

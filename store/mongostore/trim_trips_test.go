@@ -11,10 +11,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
 func TestCommandsOfTrimForManyPartitions(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	var commands atomic.Int64
 	monitor := &event.CommandMonitor{Started: func(context.Context, *event.CommandStartedEvent) { commands.Add(1) }}

@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -88,6 +89,7 @@ func TestAcknowledgementsDoNotConflict(t *testing.T) {
 // TestTwoHolders lets the lease of a process expire at each step of its transaction. Another process gets the event, and handles it as long as it comes.
 // Exactly one of them may commit.
 func TestTwoHolders(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, when := range []string{"before AckTx", "before the commit", "before the rollback", "before the commit, and the other fails", "after the commit"} {
 		t.Run(when, func(t *testing.T) {
@@ -168,6 +170,7 @@ func TestReplayAfterNote(t *testing.T) {
 
 // TestWatchingWritesNothing watches a group with two notes: one that the ledger has not got yet, and one that nobody has deleted afterwards.
 func TestWatchingWritesNothing(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	s := newProcessWithEffects(t)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -67,7 +68,7 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 	return storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
 		Groups:           tier.Topics(),
-		Scale:            tier.Pick(0.1, 1, 1),
+		Scale:            tier.Pick(0.1, 0.3, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(db, schemas.borrow(t), clock)
@@ -133,7 +134,8 @@ func runGroups(t *testing.T, config storetest.Config, groups ...string) {
 
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	config := newSuite(false, openPool(t, newDatabase(t)))
+	server := testservers.MySQL(t)
+	config := newSuite(false, openPool(t, server.DSN(server.CreateDatabase(t))))
 	storetest.Run(t, config)
 	storetest.RunModel(t, config)
 }

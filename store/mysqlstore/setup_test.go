@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -35,6 +36,7 @@ func noError(tb testing.TB, err error) {
 // newDatabase returns the connection string of an empty database.
 func newDatabase(tb testing.TB) string {
 	tb.Helper()
+	tier.Ordinary(tb)
 	server := testservers.MySQL(tb)
 	return server.DSN(server.CreateDatabase(tb))
 }

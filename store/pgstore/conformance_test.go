@@ -130,7 +130,7 @@ func testConformance(
 	}
 	config := storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
-		Scale:            tier.Pick(0.1, 1, 1),
+		Scale:            tier.Pick(0.1, 0.3, 1),
 		Groups:           groups,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
@@ -180,7 +180,7 @@ func testConformance(
 			}
 		},
 	}
-	if len(groups) > 0 || layout == pgstore.Ledgers { // the main run has tried the large cases
+	if len(groups) > 0 { // the main run has tried the large cases
 		config.Scale = tier.Size(0.1, 1)
 	}
 	storetest.Run(t, config)
@@ -194,7 +194,11 @@ func TestConformance(t *testing.T) {
 // The groups of earlier releases keep their ledgers until somebody switches them. The log is the same for both.
 func TestConformanceOnLedgers(t *testing.T) {
 	tier.Ordinary(t)
-	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Ledgers, beginPgxTx, tier.Topics()...)
+	aboutDelivery := []string{
+		"groups", "leases", "sizes", "strikes", "fencing", "settle", "frontier", "ordering", "keys", "reordering", "waiting", "replay", "pause", "seek",
+		"deadletters", "pending", "give-up", "progress", "restore", "retention", "erase", "deletion", "filters", "notify", "due", "transactions",
+	}
+	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Ledgers, beginPgxTx, tier.Size(aboutDelivery, nil)...)
 }
 
 // With the simple protocol, pgx writes the arguments into the statement. This changes nothing in how Rheo works, so the test runs the cases

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -34,6 +35,7 @@ func newProxy(t *testing.T, address string) *testservers.Proxy {
 // newDatabaseBehindProxy opens a store with a single connection, which goes through a proxy. The clock may be nil.
 func newDatabaseBehindProxy(t *testing.T, mode pgx.QueryExecMode, clock storekit.Clock) (*database, *testservers.Proxy) {
 	t.Helper()
+	tier.Ordinary(t)
 	address := testservers.Postgres(t).Database(t)
 	proxy := newProxy(t, address)
 	d := openDatabase(t, proxy.URL(t, address), pgstore.Options{WithoutNotify: true, Clock: clock}, func(c *pgxpool.Config) {
@@ -195,6 +197,7 @@ func TestRoundTripsOfCachedFetch(t *testing.T) {
 
 // A new connection prepares its statements before it locks a ledger, and not while other processes wait.
 func TestNewConnectionPreparesBeforeItLocks(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 1 })
 	useLedgers(t, d.store)

@@ -14,6 +14,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/crashload"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -54,6 +55,7 @@ func TestKillPostgres(t *testing.T) {
 
 // You can restore a dump that was taken while groups were at work.
 func TestDumpAndRestore(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	from := testservers.Postgres(t)
 	d := openDatabase(t, from.Database(t), pgstore.Options{}, nil)
@@ -144,6 +146,7 @@ func TestLostConnection(t *testing.T) {
 
 // Calls return soon after their context ends, even if the database does not answer.
 func TestContextEndsWhileAPartitionIsLocked(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 4 })
 	orders := d.createStream(t, "orders", 1, "g")

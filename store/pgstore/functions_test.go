@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // readDefinitions returns the text of each function of Rheo, by its name and parameters.
@@ -30,6 +31,7 @@ func readDefinitions(t *testing.T, conn *pgx.Conn) map[string]string {
 }
 
 func TestMigrationsLeadToFunctions(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, n := range []names{{prefix: "rheo_"}, {schema: `odd "schema`, prefix: "rheo_"}} {
 		conn, err := pgx.Connect(t.Context(), testservers.Postgres(t).Database(t))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -20,6 +21,7 @@ import (
 // 16 writers append; some roll back, or lose their connection. One more transaction stays open for the whole run. Each committed
 // event can be read at once. A reader of each partition sees each of them once, without gaps.
 func TestNoGapsAndNoDelay(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const writers, eventsEach, partitions = 16, 50, 4
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = writers + 8 })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo/inbox"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 )
 
@@ -32,6 +33,7 @@ func noteEvents(ctx context.Context, tx *sql.Tx, ids ...string) ([]bool, error) 
 
 // TestInbox uses package inbox on PostgreSQL: it knows an event if and only if a transaction that noted it has committed.
 func TestInbox(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, adjust := range queryModes {
 		t.Run(name, func(t *testing.T) {
@@ -71,6 +73,7 @@ func TestInbox(t *testing.T) {
 
 // TestInboxOfTwoConsumers handles an event in two transactions at the same time. The second one waits for the first.
 func TestInboxOfTwoConsumers(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	db := stdlib.OpenDBFromPool(newPool(t, testservers.Postgres(t).Database(t), nil))
@@ -112,6 +115,7 @@ func TestInboxOfTwoConsumers(t *testing.T) {
 }
 
 func TestInboxWithRoleThatCannotCreateTables(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx, url := t.Context(), testservers.Postgres(t).Database(t)
 	admin := stdlib.OpenDBFromPool(newPool(t, url, nil))

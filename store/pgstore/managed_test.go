@@ -18,6 +18,7 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/profile"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -114,6 +115,7 @@ func TestProfileTransactionPooler(t *testing.T) {
 }
 
 func TestFailingListenerIsLogged(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	var log sharedLog
@@ -174,6 +176,7 @@ func TestProfileRotatingPasswords(t *testing.T) {
 }
 
 func TestCockroachDBIsRefused(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	runSQL(t, url, "CREATE FUNCTION version() RETURNS text LANGUAGE sql AS $$ SELECT 'CockroachDB CCL v25.1.0' $$")

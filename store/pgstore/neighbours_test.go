@@ -61,6 +61,7 @@ func TestListenerFollowsRecreatedTables(t *testing.T) {
 }
 
 func TestMigrationDoesNotWaitForAnotherSchema(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	tier.Ordinary(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -99,6 +100,7 @@ func TestUnchangedStartWaitsForNoLock(t *testing.T) {
 func refuseLockWaits(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["lock_timeout"] = "5s" }
 
 func TestSettlementLeavesOutLockedLeases(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	clock := storetest.NewClock()

@@ -11,11 +11,13 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // The plans of queries use the right index, at 100,000 events.
 func TestPayloadIndex(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	last := new(lastQuery)
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{PayloadIndex: true, WithoutNotify: true}, func(c *pgxpool.Config) {
@@ -91,6 +93,7 @@ func (q *lastQuery) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndD
 
 // A query by key reads only the rows of that key, also if the statistics of the table do not know the stream yet.
 func TestKeyIndex(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	last := new(lastQuery)
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {

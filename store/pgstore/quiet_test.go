@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 func TestStoreFindsOutWhetherNotificationsWork(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	hasHints := func(d *database) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -18,6 +19,7 @@ import (
 // The server has planned each function while the tables were empty, and has statistics of that time. Then thousands of events wait behind one
 // key, and as many for a retry. Healthy events must cost the same rows as with a few.
 func TestWaitingEventsCostOthersNoRows(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	url := testservers.Postgres(t).Database(t)

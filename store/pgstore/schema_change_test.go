@@ -12,10 +12,12 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 func TestMigrationWaitsAsideForADump(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	url := testservers.Postgres(t).Database(t)
@@ -56,6 +58,7 @@ func TestMigrationWaitsAsideForADump(t *testing.T) {
 
 // The count of the dead letters can take long. An event trigger notes which tables are locked against writes at its end.
 func TestUpgradeCountsDeadLettersWithoutOtherLocks(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	applyMigrations(t, url, pgstore.Options{}, 16)

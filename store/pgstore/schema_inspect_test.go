@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -182,6 +183,7 @@ func TestEnsureSchemaNamesWhatItCannotRepair(t *testing.T) {
 
 // People restore beside their present data in this way.
 func TestRenamedSchema(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, open := range map[string]func(url, schema string) (storeURL, prefix string){
 		"in the prefix": func(url, schema string) (string, string) { return url, schema + ".rheo_" },
@@ -223,6 +225,7 @@ func TestRenamedSchema(t *testing.T) {
 }
 
 func TestStoreLaterInThePath(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	applyMigrations(t, url, pgstore.Options{}, 9)

@@ -10,11 +10,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // Each transaction of an upgrade blocks the readers of at most one table, and needs no lock after its first statement.
 func TestUpgradeTakesItsLocksFirst(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	url := testservers.Postgres(t).Database(t)
@@ -52,6 +54,7 @@ func TestUpgradeTakesItsLocksFirst(t *testing.T) {
 // The groups pause during the migration, but not while a dump is in its way. Then a transaction holds one table, and
 // asks for the others when the migration waits for it.
 func TestUpgradeBesideTransactions(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	url := testservers.Postgres(t).Database(t)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -122,6 +123,7 @@ func (d *database) appendAndConsume(t *testing.T) {
 }
 
 func TestUpgradeKeepsRights(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, c := range []struct {
 		version             int

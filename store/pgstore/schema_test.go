@@ -15,11 +15,13 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 func TestEnsureSchemaByTenAtOnce(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	var all sync.WaitGroup
@@ -67,6 +69,7 @@ func runSQL(t *testing.T, url, sql string) {
 }
 
 func TestMigrations(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	options := pgstore.Options{Prefix: `odd "schema.x_`, PayloadIndex: true}
@@ -98,6 +101,7 @@ func TestMigrations(t *testing.T) {
 
 // The data comes from a program that had only the first three migrations.
 func TestUpgrade(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	url := testservers.Postgres(t).Database(t)
@@ -177,6 +181,7 @@ func TestSchemaOfANewerProgram(t *testing.T) {
 }
 
 func TestUnusableDatabases(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	cluster := testservers.Postgres(t)
 	url := cluster.Database(t)

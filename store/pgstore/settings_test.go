@@ -9,10 +9,12 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 func TestBadSettings(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const exec = "&default_query_exec_mode=exec"
 	url := testservers.Postgres(t).Database(t)
@@ -72,6 +74,7 @@ func TestAdviceOnSettings(t *testing.T) {
 
 // An earlier version has created a stream in a database with another encoding.
 func TestOtherEncodingChangesNoPayload(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	cluster, name := testservers.Postgres(t), fmt.Sprint("latin_", prefixes.Add(1))
 	runSQL(t, cluster.URL("postgres"), "CREATE DATABASE "+name+" ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0")
@@ -101,6 +104,7 @@ func TestOtherEncodingChangesNoPayload(t *testing.T) {
 }
 
 func TestFuzzySearchLimit(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t) + "&gin_fuzzy_search_limit=1"
 	stream := openDatabase(t, url, pgstore.Options{PayloadIndex: true}, nil).createStream(t, "orders", 1)
@@ -136,6 +140,7 @@ func TestUnknownCodesPass(t *testing.T) {
 }
 
 func TestDumpWithoutData(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	d := openDatabase(t, url, pgstore.Options{}, nil)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -146,6 +147,7 @@ func TestHintsAfterSilence(t *testing.T) {
 // The connection of an interrupted call does not end soon, as on a server that is very busy. But another connection answers, so the pool must
 // keep it: new ones would give the server even more to do.
 func TestPoolOfBusyServer(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	address := testservers.Postgres(t).Database(t)
 	proxy := newProxy(t, address)

@@ -150,6 +150,7 @@ func TestRoleThatMayOnlyAppend(t *testing.T) {
 
 // A role with rights on the tables of an older version needs no new ones.
 func TestMigrationPassesRightsOn(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url, role := testservers.Postgres(t).Database(t), "service_"+newPrefix()
 	for name, sql := range pgstore.Migrations(nil) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -76,6 +77,7 @@ func (d *database) interruptCommit(t *testing.T, call func(context.Context) erro
 
 // At the level SERIALIZABLE, an append that has waited for its partition would fail.
 func TestDefaultIsolationLevelDoesNotMatter(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) {
 		c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable"
@@ -91,6 +93,7 @@ func TestDefaultIsolationLevelDoesNotMatter(t *testing.T) {
 
 // The store has learned the level of the connection before it changes.
 func TestIsolationLevelChangesLater(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) { c.MaxConns = 1 })
 	orders := d.createStream(t, "orders", 1)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -149,6 +150,7 @@ func TestEachCallFindsPendingEvents(t *testing.T) {
 
 // 32 transactions append to the same partitions, in any order. None of them commits before all have appended.
 func TestTransactionsDoNotWaitForEachOther(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const transactions = 32
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = transactions + 8 })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -38,6 +39,7 @@ func (d *database) listeners(t *testing.T) (pids []int32) {
 }
 
 func TestHintsFromAnotherProcess(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	here, there := openDatabase(t, url, pgstore.Options{}, nil), openDatabase(t, url, pgstore.Options{}, nil)

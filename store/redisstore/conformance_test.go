@@ -32,7 +32,7 @@ func suiteConfig(client redis.UniversalClient, o redisstore.Options) storetest.C
 	return storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
 		Groups:           tier.Topics(),
-		Scale:            tier.Pick(0.1, 1, 1),
+		Scale:            tier.Pick(0.1, 0.3, 1),
 		Open:             func(_ *testing.T, clock storekit.Clock) rheo.Store { return open(newPrefix(), clock) },
 		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
 			t.Helper()

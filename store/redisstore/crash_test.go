@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/tests/crashload"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -63,6 +64,7 @@ func TestKillOfAMaster(t *testing.T) {
 
 // A replica replaces a master that does not come back. The test waits until the replica has all data, so nothing may be lost.
 func TestReplacedMaster(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	nodes := testservers.OwnRedisCluster(t, 1, "appendfsync", "always")
 	s := openSubject(t, newClusterClient(t, nodes), redisstore.Options{})

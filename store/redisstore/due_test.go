@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -38,6 +39,7 @@ func (s *subject) expectDue(t *testing.T, groups []store.GroupName, want int) {
 // An idle process calls FindDue each second, and KeepAlive and Streams each minute. Their commands do not grow with 200 groups, except
 // that one command has room for the keys of only about 1,000 partitions.
 func TestIdleCallsTakeFewCommands(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.OwnRedis(t)
 	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{WithoutBlockingReads: true})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -313,6 +314,7 @@ func TestOlderVersionsAreFenced(t *testing.T) {
 
 // TestLostLanes removes each key of the lanes, as an eviction does. The events must still come, in order.
 func TestLostLanes(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, key := range []string{"parked:g", "lanes:g", "turns:g"} {
 		const n = 1100

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -83,6 +84,7 @@ func checkErrors(t *testing.T, calls map[string]func() error, kind error, text s
 }
 
 func TestRedisCameBackEmpty(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.OwnRedis(t)
 	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{})

@@ -13,6 +13,7 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/profile"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -45,6 +46,7 @@ func (l argumentLimit) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 }
 
 func TestProfileArgumentLimit(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	must := func(_ any, err error) {
@@ -53,7 +55,7 @@ func TestProfileArgumentLimit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	limited := newClient(t, testservers.Redis(t).URL())
+	limited := newClient(t, testservers.Redis(t).URL()+"?read_timeout=1m") // its large calls are slow on a busy machine
 	limited.AddHook(argumentLimit{t})
 	s := redisstore.New(limited, &redisstore.Options{Prefix: newPrefix()})
 	defer s.Close()

@@ -9,12 +9,14 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
 // A query with a lower bound for the timestamp finds all events, also late ones and after somebody has removed entries. It does
 // not read the events before.
 func TestQueryByTime(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.OwnRedis(t)
 	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{WithoutBlockingReads: true})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -234,6 +235,7 @@ func TestOtherProcessDeletesGroup(t *testing.T) {
 
 // If a stream is deleted and created again, other processes still get hints.
 func TestHintsFromNewStream(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := openSubject(t, newClient(t, testservers.OwnRedis(t).URL()), redisstore.Options{})
 	other := openSubject(t, s.redis, redisstore.Options{Prefix: s.prefix, WithoutBlockingReads: true})

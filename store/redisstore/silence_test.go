@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
@@ -48,6 +49,7 @@ func newSilentSubject(t *testing.T, prepare func(*subject)) (silent, direct *sub
 
 // After a call has timed out, the others do not have to try one dead connection after the other.
 func TestDeadConnectionsAreDropped(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	var s *subject
 	var err error
@@ -72,6 +74,7 @@ func TestDeadConnectionsAreDropped(t *testing.T) {
 
 // A connection that waits for events notices that it is dead.
 func TestHintsAfterASilence(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	var hints <-chan struct{}
 	s, direct := newSilentSubject(t, func(s *subject) {

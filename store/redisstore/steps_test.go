@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
@@ -132,6 +133,7 @@ func TestInterruptedSeek(t *testing.T) {
 
 // TestOrderedPartitionLeavesEventsParked fetches while the first of many events is not due.
 func TestOrderedPartitionLeavesEventsParked(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newManyWaiting(t, newTestClock())
 	s.setOrdering(t, rheo.OrderingPartition)
@@ -181,6 +183,7 @@ func (s *subject) setOrdering(t *testing.T, ordering rheo.Ordering) {
 
 // TestParkingKeepsUp fails large fetches. Redis 8 walks past all events that are not parked yet, so their number must not grow.
 func TestParkingKeepsUp(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const fetch = 2000
 	s := newSubject(t, redisstore.Options{Clock: newTestClock()})

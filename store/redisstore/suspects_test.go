@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/redisstore"
@@ -89,6 +90,7 @@ func TestStrikesAreRemoved(t *testing.T) {
 
 // An event that ends its process each time becomes a dead letter after four times. None of the others does.
 func TestKillerAmongMany(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const events, killer = 1500, 1200
 	clock := newTestClock()

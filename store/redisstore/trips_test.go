@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -74,6 +75,7 @@ func (m *monitor) readCommands(t *testing.T, s *subject, mark string) (commands 
 
 // Each operation sends one command to each partition that it needs, however large the batch is.
 func TestRoundTrips(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.OwnRedis(t)
 	o, err := redis.ParseURL(server.URL())

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
 )
@@ -42,6 +43,7 @@ func config() storetest.Config {
 }
 
 func TestSimpleStore(t *testing.T) {
+	tier.NoRace(t)
 	t.Parallel()
 	storetest.Run(t, config())
 }

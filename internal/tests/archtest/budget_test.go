@@ -10,11 +10,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestDependencyBudget builds and runs a project on the core alone, with no way to download anything and nothing
 // downloaded before. If the core needed more than the standard library, the build would fail.
 func TestDependencyBudget(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	root := repositoryRoot(t)
 	project, modcache := t.TempDir(), t.TempDir()

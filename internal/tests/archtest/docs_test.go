@@ -11,11 +11,13 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/tests/docpages"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestDocs compares the pages with the repository. The tests of the command line tool run the commands of the pages.
 // docs/design/repository.md has the rules.
 func TestDocs(t *testing.T) {
+	tier.Ordinary(t)
 	root := repositoryRoot(t)
 	d := &docs{root: root, pages: docpages.Read(t, root), sources: readSources(t, root)}
 	t.Run("links", d.checkLinks)

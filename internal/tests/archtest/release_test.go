@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // sandbox is a small repository with our release scripts, a core and one store. It has released v0.1.0 and has no tags.
@@ -70,6 +72,7 @@ func (s sandbox) expectFailure(command, message string) {
 }
 
 func TestNoBreakIsExcused(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const check, breaks = "bash .ci/api check", "core: Store.Pause: added\nnewstore: New: removed\n"
 	s := newSandbox(t)
@@ -89,6 +92,7 @@ func TestNoBreakIsExcused(t *testing.T) {
 }
 
 func TestNewNameForStoresNeedsAReason(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const list = ".ci/released-api/additions.txt"
 	s := newSandbox(t)
@@ -105,6 +109,7 @@ func TestNewNameForStoresNeedsAReason(t *testing.T) {
 
 // A user's store may be older than the core, and must still compile.
 func TestSharedPartsOfStoresDoNotBreak(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newSandbox(t)
 	s.writeFile("internal/storeparts/parts.go", "package storeparts\nfunc Measure() {}\n")
@@ -114,6 +119,7 @@ func TestSharedPartsOfStoresDoNotBreak(t *testing.T) {
 }
 
 func TestReleaseRefusesMistakes(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newSandbox(t)
 	s.expectFailure("bash .ci/release 0.2", "name a version")
@@ -125,6 +131,7 @@ func TestReleaseRefusesMistakes(t *testing.T) {
 }
 
 func TestPins(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const check, move, commit = "bash .ci/pins check", "bash .ci/pins move", "git add . && git commit -m work && "
 	s := newSandbox(t)

@@ -74,6 +74,7 @@ func (b *testbed) startAfterQuickCall(s *slowService, options *rheo.ConsumerOpti
 
 // The slow calls would need 30 handlers or more, and there are ten.
 func TestSlowCallsLeaveHandlers(t *testing.T) {
+	tier.Ordinary(t)
 	ofType := func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i), Type: "export"} }
 	for name, test := range map[string]struct {
 		service *slowService

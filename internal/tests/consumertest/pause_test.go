@@ -108,7 +108,7 @@ func (b *testbed) expectNoPause(fails func(d *rheo.Delivery) bool, options *rheo
 		}
 		return nil
 	}, options)
-	b.appendRegularly(1, 2*time.Hour)
+	b.appendRegularly(1, tier.Size(20*time.Minute, 2*time.Hour))
 	run.stop()
 	expectEqual(b.t, "notices", o.noticesOf(observe.Paused), nil)
 }
@@ -135,9 +135,10 @@ func TestNoPause(t *testing.T) {
 func TestManyBadEvents(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
+	bad := tier.Size(60, 500)
 	for _, healthy := range []int{500, 0} {
 		withGroup(t, func(b *testbed) {
-			b.append(numbered("bad", 500)...)
+			b.append(numbered("bad", bad)...)
 			if healthy > 0 {
 				b.append(numbered("good", healthy)...)
 			}
@@ -162,7 +163,7 @@ func TestManyBadEvents(t *testing.T) {
 			b.pass(20 * time.Hour) // the retries take up to 13 hours, and longer if nothing succeeds at all
 			run.stop()
 			b.expectLag(0)
-			if n := b.info().DeadLetters; n != 500 {
+			if n := b.info().DeadLetters; n != int64(bad) {
 				t.Errorf("%d dead letters", n)
 			}
 		})

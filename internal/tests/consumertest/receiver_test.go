@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestReceiverOptions(t *testing.T) {
@@ -135,6 +136,7 @@ func TestCancelledReceive(t *testing.T) {
 
 // Receive returns an error that waiting does not fix. The next Receive tries again.
 func TestReceiveReturnsPermanentErrors(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, op := range []faultstore.Op{faultstore.Groups, faultstore.Fetch} {
 		for _, permanent := range permanentErrors {

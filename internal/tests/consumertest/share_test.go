@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // startFast starts a consumer that has handled many events in no time, and so fetches as many as MaxInFlight allows.
@@ -52,6 +53,7 @@ func TestSlowEventsAreSharedEvenly(t *testing.T) {
 
 // A process that has fetched many events because they were fast gives them back when the next ones are slow.
 func TestSlowEventsAfterFastOnes(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withEachStore(t, func(b *testbed) {
 		b.append(numbered("fast", 10_000)...)
@@ -95,6 +97,7 @@ func TestSlowEventsAfterFastOnes(t *testing.T) {
 // Processes have handled quick events. Then one slow event comes for each handler. If the quick ones go on, each
 // process in turn may prefetch the slow ones for a moment.
 func TestSlowJobsReachIdleProcesses(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for seed := range uint64(9) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -216,6 +216,7 @@ func TestStopWithoutBreakerDefersNothing(t *testing.T) {
 
 // Six processes share 30 failing events, so none of them sees 20 different ones. They notice the outage all the same, and its end.
 func TestOutageSharedByManyProcesses(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.appendEach("bad", 30, withKeys("down", 30))

@@ -57,9 +57,9 @@ var (
 	withoutTimeout = setting{"modernc-without-timeout", "sqlite", "", "", 0}
 )
 
-// settings returns all settings. The race detector makes modernc.org/sqlite too slow, so there it leaves that out.
+// settings returns all settings. It leaves out the slower modernc.org/sqlite with -race and -short.
 func settings() []setting {
-	if tier.Race {
+	if tier.Race || testing.Short() {
 		return []setting{mattnWAL, mattnDelete}
 	}
 	return []setting{mattnWAL, mattnDelete, moderncWAL, moderncDel}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/rheowatermill"
 )
 
@@ -27,6 +28,7 @@ type restartable interface {
 // TestReconnectPostgres is Watermill's reconnect case: while messages are
 // published and consumed the server is killed, and started again, twice.
 func TestReconnectPostgres(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	reconnect(t, func(t *testing.T) (restartable, func(*testing.T) rheo.Store) {
 		t.Helper()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -45,10 +46,11 @@ func TestMemory(t *testing.T) {
 	both(t, func(*testing.T) func(*testing.T) rheo.Store {
 		one := memstore.New(nil)
 		return func(*testing.T) rheo.Store { return one }
-	}, func(*setting) {})
+	}, func(s *setting) { s.short = !tier.IsLong() })
 }
 
 func TestFile(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	both(t, func(t *testing.T) func(*testing.T) rheo.Store {
 		t.Helper()
@@ -63,6 +65,7 @@ func TestFile(t *testing.T) {
 }
 
 func TestSQLite(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	both(t, func(t *testing.T) func(*testing.T) rheo.Store {
 		t.Helper()
@@ -103,6 +106,7 @@ func onPostgres(t *testing.T, cluster *testservers.Cluster) func(*testing.T) rhe
 }
 
 func TestRedis(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	both(t, func(t *testing.T) func(*testing.T) rheo.Store {
 		t.Helper()

@@ -5,10 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestCopy moves a stream from each kind of store to files with more partitions, and back.
 func TestCopy(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	onEach(t, checkCopy)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func decodeEach[T any](t *testing.T, lines string) (values []T) {
@@ -52,6 +53,7 @@ func (found findings) expect(level database.Level, check, text string) database.
 }
 
 func TestDoctor(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		s.ok("stream", "create", "orders", "--partitions", "4", "--max-events", "100")
@@ -93,6 +95,7 @@ func TestDoctor(t *testing.T) {
 }
 
 func TestDoctorSeesThatRetentionIsBehind(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newShell(t)
 	s.ok("stream", "create", "orders", "--max-events", "100")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // askPostgres runs statements that have at most one column, and returns the rows of the last one.
@@ -32,6 +33,7 @@ func askPostgres(t *testing.T, url string, statements ...string) (values []strin
 
 // If a migration adds an index, this test fails until package database knows it.
 func TestDoctorRestoresEachPostgresIndex(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	s := &shellOf{t: t, store: url + "&rheo_prefix=events.My_"}

@@ -113,6 +113,7 @@ func TestPrintedUpgradeCommitsAroundTheCount(t *testing.T) {
 }
 
 func TestDoctorNamesWhatMigrateRepairs(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	(&shellOf{t: t, store: url + "&rheo_prefix=live.rheo_"}).ok("migrate")

@@ -16,6 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // newMongo returns a shell with an empty MongoDB database. The prefix of the collections is x_.
@@ -42,6 +43,7 @@ func newMongo(t *testing.T) (*shellOf, *mongo.Database) {
 }
 
 func TestMongoCommands(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s, _ := newMongo(t)
 	ok := func(words string, more ...string) string {
@@ -69,6 +71,7 @@ func TestMongoCommands(t *testing.T) {
 }
 
 func TestDoctorAndProveOnMongo(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s, db := newMongo(t)
 	s.ok("migrate")

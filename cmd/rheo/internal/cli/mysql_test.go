@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestMySQLURL checks that a wrong URL is reported at once, without the password.
@@ -30,6 +31,7 @@ func TestMySQLURL(t *testing.T) {
 
 // TestMySQL applies the printed schema with the server's own client, and then works as a user who may only read and write rows.
 func TestMySQL(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.MySQL(t)
 	database := server.CreateDatabase(t)

@@ -257,6 +257,7 @@ func TestPostgresMigrate(t *testing.T) {
 
 // TestTwoConsumers runs a group in two processes and kills one of them. The other one handles all events that are left.
 func TestTwoConsumers(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for kind, newStore := range newStores {
 		t.Run(kind, func(t *testing.T) {

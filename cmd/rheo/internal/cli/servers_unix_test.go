@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func init() {
@@ -16,6 +17,7 @@ func init() {
 	migrated := testservers.PostgresTemplate{Prepare: migrateStore}
 	newStores["postgres"] = func(t *testing.T) string {
 		t.Helper()
+		tier.Ordinary(t)
 		return migrated.Database(t)
 	}
 	newStores["redis"] = func(t *testing.T) string {

@@ -7,14 +7,17 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestSwitch(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	checkSwitch(t, newPostgres(t))
 }
 
 func TestSwitchOnMySQL(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.MySQL(t)
 	checkSwitch(t, &shellOf{t: t, store: "mysql://root@/" + server.CreateDatabase(t) + "?socket=" + server.Socket()})

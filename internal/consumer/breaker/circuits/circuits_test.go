@@ -5,12 +5,15 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var start = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // However often an event is tried, woken, and meets a new process, its attempts last about as long as with its backoff.
 func TestAttemptsKeepThePaceOfTheBackoff(t *testing.T) {
+	tier.Ordinary(t)
 	group := Group{MinRetryDelay: time.Second, MaxRetryDelay: time.Hour}
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 0))
