@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
@@ -251,6 +252,7 @@ func TestDecodingRefusesWhatCouldBeSaidOtherwise(t *testing.T) {
 }
 
 func TestDecodingAllocatesInProportion(t *testing.T) {
+	tier.NoRace(t)
 	body := append([]byte{1, 100}, binary.AppendUvarint(nil, 3000)...)
 	body = append(body, make([]byte, 3000)...) // as many runs as bytes, the first of them bad
 	data := sealed(body)

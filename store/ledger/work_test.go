@@ -3,6 +3,7 @@ package ledger_test
 import (
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
@@ -91,6 +92,7 @@ func TestMemoryFollowsTheRuns(t *testing.T) {
 }
 
 func TestClaimAndSettleAllocateOnlyTheirResults(t *testing.T) {
+	tier.NoRace(t)
 	l := ledger.New(0)
 	batch := make([]ledger.Settlement, 100)
 	cycle := claimAndSettle(l, batch)

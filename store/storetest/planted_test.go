@@ -236,6 +236,7 @@ var plantedBugs = map[string]string{
 // Each bug must make its case fail. Each case runs in a process of its own, because it may fail with a panic or hang.
 func TestPlantedBugs(t *testing.T) {
 	tier.Ordinary(t)
+	tier.NoRace(t)
 	t.Parallel()
 	if os.Getenv(bugVariable) != "" {
 		t.Skip("this process runs one case with a bug")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
@@ -70,6 +71,7 @@ func (p *process) contend(ctx context.Context, goroutine int) error {
 // TestTwoProcesses runs two processes with eight goroutines each on one file. None of them may get an error because the database
 // is locked.
 func TestTwoProcesses(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, s := range append(settings(), withoutTimeout) {
 		t.Run(s.name, func(t *testing.T) {
@@ -94,6 +96,7 @@ func TestTwoProcesses(t *testing.T) {
 
 // Without a timeout, a new connection fails if one of its pragmas finds the file locked. The store must try again.
 func TestConnectWhileLocked(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := moderncDel
 	s.timeout = 0

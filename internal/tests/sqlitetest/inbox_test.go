@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/inbox"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -68,6 +69,7 @@ const inboxVictims = 4
 
 // TestInboxAfterKill kills a process between the commits of its handlers and the acknowledgements.
 func TestInboxAfterKill(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, s := range settings() {
 		t.Run(s.name, func(t *testing.T) {
