@@ -17,14 +17,29 @@ var heartbeatKeeper = ability{"store.HeartbeatKeeper", func(s *subject) bool { r
 
 func heartbeatCases() []testCase {
 	return addNeed(heartbeatKeeper, []testCase{
-		{name: "a save replaces the record, and removes old ones", run: heartbeatsAreReplaced},
-		{name: "a record may have the largest size", run: largestHeartbeatFits},
-		{name: "records outlast a restart and the deletion of a stream", needs: []ability{durable}, run: heartbeatsAreKept},
-		{name: "a process is listed until it stops", run: processIsListedUntilItStops},
-		{name: "a killed process is gone within a minute", run: killedProcessIsGone},
-		{name: "a process without a heartbeat shows as an earlier release", run: earlierReleaseIsListed},
-		{name: "timelines are records apart from heartbeats and groups", needs: []ability{timelineKeeper}, run: timelinesAreKeptApart},
+		{name: "a save replaces the record, and removes old ones", run: afterOldHeartbeats(heartbeatsAreReplaced)},
+		{name: "a record may have the largest size", run: afterOldHeartbeats(largestHeartbeatFits)},
+		{name: "records outlast a restart and the deletion of a stream", needs: []ability{durable}, run: afterOldHeartbeats(heartbeatsAreKept)},
+		{name: "a process is listed until it stops", run: afterOldHeartbeats(processIsListedUntilItStops)},
+		{name: "a killed process is gone within a minute", run: afterOldHeartbeats(killedProcessIsGone)},
+		{name: "a process without a heartbeat shows as an earlier release", run: afterOldHeartbeats(earlierReleaseIsListed)},
+		{name: "timelines are records apart from heartbeats and groups", needs: []ability{timelineKeeper}, run: afterOldHeartbeats(timelinesAreKeptApart)},
 	})
+}
+
+// afterOldHeartbeats starts a case once all existing heartbeats have expired. Callers of RunCase may share tables
+// between cases, and a store offers no way to delete a heartbeat.
+func afterOldHeartbeats(run func(*subject)) func(*subject) {
+	return func(s *subject) {
+		records, _, err := s.store.(store.HeartbeatKeeper).Heartbeats(s.Context())
+		s.noError(err)
+		for _, r := range records {
+			expiry := r.SavedAt.Add(2 * store.HeartbeatRetention)
+			s.clock.Advance(max(0, expiry.Sub(s.clock.Now()).Round(time.Second)))
+		}
+		s.oldHeartbeats = records
+		run(s)
+	}
 }
 
 func (s *subject) saveHeartbeat(id int64, value string) {
@@ -32,13 +47,16 @@ func (s *subject) saveHeartbeat(id int64, value string) {
 	s.noError(s.store.(store.HeartbeatKeeper).SaveHeartbeat(s.Context(), id, value))
 }
 
-// describeHeartbeats returns the value and the age of each record.
+// describeHeartbeats returns the value and the age of each record that this case has saved.
 func (s *subject) describeHeartbeats() string {
 	s.Helper()
 	records, now, err := s.store.(store.HeartbeatKeeper).Heartbeats(s.Context())
 	s.noError(err)
 	var lines []string
 	for _, r := range records {
+		if slices.ContainsFunc(s.oldHeartbeats, func(old store.Heartbeat) bool { return old.SavedAt.Equal(r.SavedAt) }) {
+			continue
+		}
 		lines = append(lines, fmt.Sprint(r.Value, " ", now.Sub(r.SavedAt).Round(time.Second)))
 	}
 	slices.Sort(lines)

@@ -32,6 +32,8 @@ type subject struct {
 	empties bool            // createAgain empties the database
 	keyed   bool            // the events of fillPartition have the keys of keyAt
 	ctx     context.Context //nolint:containedctx // testing.T has one, too, but without a deadline
+
+	oldHeartbeats []store.Heartbeat // left by earlier cases
 }
 
 // reporter is the part of [testing.T] that cases use.

@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,10 +17,17 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/prove"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// The tests of each store run the whole suite already, so by default these tests run the topics that use a sandbox in special ways.
-var proveTopics = flag.String("prove-topics", "deletion,transactions,faults", "what rheo prove checks on good stores; all if empty")
+// chooseTopics returns "" for all topics. Outside the long tier, only SQLite runs them all, and the other stores run
+// the topics that use a sandbox in special ways.
+func (s *shellOf) chooseTopics() string {
+	if tier.IsLong() || strings.HasPrefix(s.store, "sqlite:") && !testing.Short() {
+		return ""
+	}
+	return "deletion,heartbeats,transactions,faults"
+}
 
 func askRedis(t *testing.T, url, command string) string {
 	t.Helper()
@@ -50,7 +56,7 @@ func (s *shellOf) checkProofPasses(listAll func() any) (output string) {
 	s.createOne(s.t)
 	describe := func() string { return fmt.Sprint(s.ok("query", "n"), s.ok("stream", "list"), listAll()) }
 	before := describe()
-	r := s.run("prove", "--json", "--only", *proveTopics)
+	r := s.run("prove", "--json", "--only", s.chooseTopics())
 	code := exitDone
 	for _, result := range decodeEach[prove.Result](s.t, r.stdout) {
 		if strings.Contains(fmt.Sprint(result.Findings), "file system in memory") { // true of the temporary directory of some machines
