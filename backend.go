@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
@@ -46,6 +48,7 @@ type storeInterfaces struct {
 	lastLetters   LastDeadLetterReader
 	limits        store.LimitKeeper
 	notifier      store.Notifier
+	pool          dbpool.UsageReporter
 	quiet         store.QuietFinder
 	reorderer     Reorderer
 	scheduler     Scheduler
@@ -68,6 +71,7 @@ func newBackend(s Store, observer observe.Observer) *backend {
 	found.lastLetters, _ = wrapped.As[LastDeadLetterReader](s)
 	found.limits, _ = wrapped.As[store.LimitKeeper](s)
 	found.notifier, _ = wrapped.As[store.Notifier](s)
+	found.pool, _ = wrapped.As[dbpool.UsageReporter](s)
 	found.reorderer, _ = wrapped.As[Reorderer](s)
 	found.scheduler, _ = wrapped.As[Scheduler](s)
 	found.searcher, _ = wrapped.As[Searcher](s)
@@ -104,6 +108,14 @@ func (b *backend) canFindQuiet() bool { return b.direct.quiet != nil }
 func (b *backend) canFindKept() bool  { return b.direct.keptFinder != nil }
 func (b *backend) canFinishTx() bool  { return b.direct.finisher != nil }
 
+// PoolUsage returns the zero value for a store without a connection pool.
+func (b *backend) PoolUsage() dbpool.Usage {
+	if b.direct.pool == nil {
+		return dbpool.Usage{}
+	}
+	return b.direct.pool.PoolUsage()
+}
+
 func (b *backend) storeType() string { return fmt.Sprintf("%T", b.direct.store) }
 
 // unsupported returns the error for a call that has no fallback.
@@ -136,6 +148,9 @@ func observeCall[R any](
 	start := time.Now()
 	returned, err := call(ctx)
 	result := observe.Result{Duration: time.Since(start), Err: err, Reason: errkind.Reason(err)}
+	if err != nil && storehook.IsMonitoringOver(ctx) {
+		result.Reason = errkind.Reason(context.Canceled)
+	}
 	if describe != nil {
 		describe(returned, &result)
 	}

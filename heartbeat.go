@@ -23,7 +23,7 @@ type ProcessInfo struct {
 	// its release of Rheo reports neither that nor an Activity.
 	Build     string    `json:"build,omitempty"`
 	StartedAt time.Time `json:"started_at,omitzero"`
-	// Activity is that of its handlers at LastSeen. It is nil if it is not known: a heartbeat has room for about 400
+	// Activity is that of its handlers at LastSeen. It is nil if it is not known: a heartbeat has room for about 350
 	// groups at work, and those in trouble come first.
 	Activity *Activity `json:"activity,omitempty"`
 	// CallLimit is how long a call may run before it counts as hanging: 10m, or a longer HandlerTimeout that is set.
@@ -32,8 +32,8 @@ type ProcessInfo struct {
 	CallInterval time.Duration `json:"call_interval,omitempty"`
 	// Concurrency is the number of its handlers for the group. It is 0 if the process has only a [Receiver].
 	Concurrency int `json:"concurrency,omitempty"`
-	// FullPool is set if its handlers for the group spend at least a fifth of their time waiting for connections. Only HandlePgxTx and
-	// HandleSQLTx of the stores measure that.
+	// FullPool is set if its transactional handlers spend at least a fifth of their time waiting for connections, or if
+	// callers of any kind, including your own queries, keep waiting for the pool of a SQL store.
 	FullPool FullPool `json:"full_pool,omitzero"`
 	// LastSeen is the time of its last heartbeat by the store's clock, and Idle is the time since then. A process sends one every 15s, and is
 	// listed until 45s after the last one.
@@ -72,6 +72,12 @@ type Activity struct {
 	OldestCall      time.Duration `json:"oldest_call,omitempty"`
 	OldestPartition int64         `json:"oldest_partition,omitempty"`
 	OldestSequence  int64         `json:"oldest_sequence,omitempty"`
+	// BusyPerSecond is the time spent in handlers per second, averaged over roughly the last half minute. For example, 4s
+	// means that four calls were running at once. It is 0 if the process runs a release that does not measure it.
+	BusyPerSecond time.Duration `json:"busy_per_second,omitempty"`
+	// StoreLatency is the average duration of the consumer's recent store calls, including any wait for a connection.
+	// It is 0 if the process runs a release that does not measure it.
+	StoreLatency time.Duration `json:"store_latency,omitempty"`
 }
 
 // FullPool describes a connection pool that is too small for the handlers of a process.
@@ -86,10 +92,11 @@ type FullPool struct {
 // describeWork describes the handlers of each group that this process runs.
 func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 	byGroup := make(map[store.GroupName]heartbeat.Work)
+	shortage := c.pool.Shortage(c.store.PoolUsage())
 	for _, r := range c.listRuns() {
 		work := byGroup[r.Name]
 		work.Concurrency += r.Concurrency
-		work.FullPool = cmp.Or(work.FullPool, r.Pool.Shortage())
+		work.FullPool = cmp.Or(work.FullPool, r.Pool.Shortage(), shortage)
 		work.CallLimit = max(work.CallLimit, r.Activity.CallLimit)
 		work.CallInterval = max(work.CallInterval, r.CallInterval())
 		byGroup[r.Name] = work

@@ -9,7 +9,11 @@ import (
 // This file describes a run for the heartbeat of its process. Any goroutine may call these methods.
 
 // ReportActivity returns what the handlers have done lately, and do now.
-func (r *Run) ReportActivity() *activity.Report { return r.Activity.Report(r.leases.List()) }
+func (r *Run) ReportActivity() *activity.Report {
+	report := r.Activity.Report(r.leases.List())
+	report.StoreLatency = r.calls.callTime.AverageCall()
+	return report
+}
 
 // IsDrain reports whether the run ends by itself.
 func (r *Run) IsDrain() bool { return r.drain != nil }

@@ -105,6 +105,7 @@ type backend interface {
 	rheo.Reorderer
 	storeparts.DocumentKeeper
 	storeparts.SQLBinder
+	storeparts.PoolReporter
 	store.HeartbeatKeeper
 	rheo.LastDeadLetterReader
 	rheo.Surveyor

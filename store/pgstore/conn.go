@@ -23,6 +23,7 @@ type connSource interface {
 	// borrow takes a connection for several calls. Its error is one of package rheo.
 	borrow(ctx context.Context) (borrowedConn, error)
 	describe() storeparts.Pool
+	readUsage() storeparts.PoolUsage
 	// connect opens a connection with the settings of the pool, which does not belong to it.
 	connect(ctx context.Context) (*pgx.Conn, error)
 	// closeAside closes a connection that does not belong to the pool. Closing the store waits for it.

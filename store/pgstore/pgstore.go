@@ -155,6 +155,7 @@ type backend interface {
 	rheo.Reorderer
 	storeparts.DocumentKeeper
 	storeparts.SQLBinder
+	storeparts.PoolReporter
 	store.HeartbeatKeeper
 	store.LimitKeeper
 	rheo.Scheduler

@@ -131,6 +131,7 @@ type backend interface {
 	storeparts.DocumentKeeper
 	storeparts.SQLBinder
 	dbpool.SingleWriter
+	storeparts.PoolReporter
 	store.HeartbeatKeeper
 	rheo.LastDeadLetterReader
 	store.LimitKeeper

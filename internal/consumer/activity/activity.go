@@ -22,6 +22,7 @@ type Report struct {
 	Running, Progressing, Hanging          int64
 	OldestCall                             time.Duration
 	OldestPartition, OldestSequence        int64
+	BusyPerSecond, StoreLatency            time.Duration
 }
 
 // CountResults returns for how many events a handler has returned during Span.
@@ -62,6 +63,8 @@ func (r *Report) Add(other *Report) {
 	r.Running += other.Running
 	r.Progressing += other.Progressing
 	r.Hanging += other.Hanging
+	r.BusyPerSecond += other.BusyPerSecond
+	r.StoreLatency = max(r.StoreLatency, other.StoreLatency)
 }
 
 // Stored is a report in a heartbeat. It has lists in place of names, so that a heartbeat has room for many groups. A
@@ -78,7 +81,7 @@ func (r *Report) listFields() (counts []*int64, durations []*time.Duration, time
 		&r.Succeeded, &r.Continued, &r.Failed, &r.Released, &r.FailedInRow,
 		&r.Running, &r.Progressing, &r.Hanging, &r.OldestPartition, &r.OldestSequence,
 	}
-	durations = []*time.Duration{&r.Span, &r.HandlerTime, &r.LastWait, &r.LongestWait, &r.OldestCall}
+	durations = []*time.Duration{&r.Span, &r.HandlerTime, &r.LastWait, &r.LongestWait, &r.OldestCall, &r.BusyPerSecond, &r.StoreLatency}
 	times = []*time.Time{&r.LastProgress, &r.LastFailure, &r.LastRelease}
 	return counts, durations, times
 }

@@ -32,6 +32,8 @@ type Meter struct {
 	latest         Report          // has only the fields that do not depend on Span or on running calls
 	longestFailure time.Duration   // since the last progress
 	done, failed   int64           // since the start
+	load           load
+	batchSize      int // events in the last call
 }
 
 type minute struct {
@@ -53,14 +55,18 @@ func (m *Meter) NoteResults(batch []lease.Settlement) {
 	if current.number != number {
 		*current = minute{number: number}
 	}
+	var callTime time.Duration // the events of a batch share one call
 	for i := range batch {
 		s := &batch[i]
 		if s.Lease.HasBegun() {
 			took := s.Lease.TimeSinceBegin()
 			current.worked += took
+			callTime = max(callTime, took)
 			m.countResult(&current.counts, &s.Decision, took, now)
 		}
 	}
+	m.load.addCall(1, callTime, now)
+	m.batchSize = len(batch)
 }
 
 func (m *Meter) countResult(counts *Report, d *lease.Decision, took time.Duration, now time.Time) {
@@ -123,11 +129,14 @@ func (m *Meter) addRunning(r *Report, leases []*lease.Lease) {
 	if r.FailedInRow >= SeveralFailures || m.longestFailure >= m.CallLimit {
 		leastAge = 2*m.longestFailure + time.Second
 	}
+	now := time.Now()
+	withRunning := m.load
 	for _, l := range leases {
 		if l.IsQueued() || l.IsDecided() {
 			continue
 		}
 		age := l.TimeSinceBegin()
+		withRunning.addCall(1/float64(max(1, m.batchSize)), age, now)
 		r.Running++
 		if age >= m.CallLimit {
 			r.Hanging++
@@ -140,6 +149,7 @@ func (m *Meter) addRunning(r *Report, leases []*lease.Lease) {
 			r.OldestSequence = l.Event.Sequence
 		}
 	}
+	r.BusyPerSecond = withRunning.perSecond(m.StartedAt, now)
 	if r.Hanging > 0 && time.Since(r.LastProgress) >= m.CallLimit { // the younger calls probably hang, too
 		r.Progressing = 0
 	}

@@ -1,0 +1,58 @@
+package dbpool
+
+import (
+	"database/sql"
+	"math"
+	"sync"
+	"time"
+)
+
+// A Meter only sees the transactions that Rheo begins for handlers. The application can fill the same pool with its own
+// queries, so the heartbeat also looks at the pool's statistics, which include every caller.
+
+// Usage is a reading of a pool's statistics.
+type Usage struct {
+	Pool
+	Waited time.Duration // by all callers, since the pool was created
+	// IsGrowing is true if callers may have waited for new connections to open, rather than for busy ones.
+	IsGrowing bool
+}
+
+// UsageReporter is a store that runs on a connection pool.
+type UsageReporter interface {
+	// PoolUsage is for Rheo's heartbeats. It does not call the database.
+	PoolUsage() Usage
+}
+
+// ReadSQLUsage reads the statistics of a database/sql pool.
+func ReadSQLUsage(db *sql.DB) Usage {
+	return Usage{Pool: DescribeSQL(db), Waited: db.Stats().WaitDuration}
+}
+
+// UsageMeter compares successive readings of one pool. The zero value is ready, and safe for concurrent use.
+type UsageMeter struct {
+	mu       sync.Mutex
+	readAt   time.Time
+	waited   time.Duration
+	shortage Shortage
+}
+
+// Shortage takes a new reading, and returns what the pool has lacked since the previous one. Readings that follow each
+// other closely get the same answer.
+func (m *UsageMeter) Shortage(u Usage) Shortage {
+	const minWaiting = 0.5 // callers, on average
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	passed := time.Since(m.readAt)
+	if passed < meterWindow/2 {
+		return m.shortage
+	}
+	waiting := float64(u.Waited-m.waited) / float64(passed)
+	m.readAt = time.Now()
+	m.waited = u.Waited
+	m.shortage = Shortage{}
+	if waiting >= minWaiting && u.Size > 0 && !u.IsGrowing {
+		m.shortage = Shortage{Size: u.Size, NeededSize: u.Size + int(math.Ceil(waiting)) + ownConnections, Setting: u.Setting}
+	}
+	return m.shortage
+}
