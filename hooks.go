@@ -14,8 +14,9 @@ func init() {
 	storehook.HandlerOf = func(delivery any) dbpool.Handler { return delivery.(*Delivery).describeHandler() }
 	storehook.StoreOf = func(delivery any) (any, error) { return delivery.(*Delivery).findStore() }
 	storehook.ResultAfterRollback = resultAfterRollback
-	// The compiler does not check these two signatures. diagnosis/reader.go asserts them, and panics if they differ.
-	storehook.PendingAfter = (*Group).pendingEventsAfter
+	// The compiler does not check these signatures. diagnosis/reader.go asserts them, and panics if they differ.
+	storehook.SamplePending = (*Group).samplePending
+	storehook.SampleDeadLetters = (*Group).sampleDeadLetters
 	storehook.NextScheduled = (*Client).findNextScheduled
 	testhook.SimulateProcess = func(client any) {
 		if c, ok := client.(*Client); ok {

@@ -43,7 +43,7 @@ type State struct {
 	// NotReached is a sample of the events that no fetch has come to. OldestCall is the event of the oldest running call.
 	NotReached []rheo.Event
 	OldestCall *rheo.Event
-	// Pending has the first results of [rheo.Group.Pending], or is nil if they were not read. MorePending is true if others follow.
+	// Pending is a sample of [rheo.Group.Pending], or nil if it was not read. MorePending is true if there are other pending events.
 	Pending     []rheo.PendingEvent
 	MorePending bool
 	// DeadLetters has the dead letters of the last 24 hours, the newest first, or is nil if they were not read. MoreDeadLetters is true if
@@ -55,15 +55,19 @@ type State struct {
 
 	seen         []rheo.Sample       // what a History has noted
 	laterPending []rheo.PendingEvent // a sample of those that follow Pending
+	missing      []string            // the parts that a Reader could not read
 }
 
 // Report is the diagnosis of a group.
 type Report struct {
-	// Verdict is [Critical] if work is overdue and next to none gets done. It is [Warning] if the backlog keeps growing, or
-	// some events or processes keep failing. Otherwise it is empty. VerdictText says it in a sentence. The first finding
-	// is at least as severe.
+	// Verdict is [Critical] if almost nothing succeeds while work is overdue or events are becoming dead letters. It is
+	// [Warning] if the backlog keeps growing, some events or processes keep failing, or too much is Missing to tell.
+	// Otherwise it is empty. VerdictText says it in a sentence. The first finding is at least as severe.
 	Verdict     Severity `json:"verdict,omitempty"`
 	VerdictText string   `json:"verdict_text"`
+	// Missing names what the [Reader] could not read: "timeline", "scheduled events", "limits", "unfinished events" or
+	// "dead letters". The report then has an [Incomplete] finding, which is a warning if the verdict is unknown.
+	Missing []string `json:"missing,omitempty"`
 	// MayGiveUp is true if a tool may suggest giving up failed events. It is false if they may be those of an outage.
 	MayGiveUp bool `json:"may_give_up,omitempty"`
 	// Findings has the worst finding first. It is empty for a healthy group.
@@ -85,7 +89,7 @@ type Finding struct {
 	Detail string `json:"detail,omitempty"`
 	// Error comes from a handler, so it can have any characters. Escape it before you show it.
 	Error string `json:"error,omitempty"`
-	// Advice says what to do. If there is a Command, its last sentence introduces it.
+	// Advice says what to do, and is empty if the cause is unknown. If there is a Command, its last sentence introduces it.
 	Advice  string   `json:"advice"`
 	Command *Command `json:"command,omitempty"`
 }
@@ -122,7 +126,7 @@ const (
 	NotFetching   Cause = "not_fetching"   // consumers run, but take none of the events that wait
 	Paused        Cause = "paused"         // an operator has paused the group
 	HandlersStuck Cause = "handlers_stuck" // events are in flight, others wait, and none is finished
-	PoolFull      Cause = "pool_full"      // handlers wait for connections, and events for the handlers
+	PoolFull      Cause = "pool_full"      // events are waiting while the connection pool is full
 	SomeFailing   Cause = "some_failing"   // the circuit breaker is open for some keys or types
 	Retrying      Cause = "retrying"       // events fail again and again
 	FallingBehind Cause = "falling_behind" // the backlog grows
@@ -140,14 +144,16 @@ const (
 	LimitIgnored       Cause = "limit_ignored"       // a process is too old for MaxConcurrent
 	ScheduleLate       Cause = "schedule_late"       // scheduled events are due, and running consumers do not append them
 	NoProgress         Cause = "no_progress"         // work does not get done, and no other cause explains it
+	StoreSlow          Cause = "store_slow"          // events are waiting while handlers are idle, and store calls are slow
+	Incomplete         Cause = "incomplete"          // the store did not return all details of the group
 )
 
 var (
 	severities = []Severity{Critical, Warning, Info}
 	causes     = []Cause{
 		BeyondEnd, NoConsumer, AllFailing, Blocked, NotFetching, Paused, HandlersStuck, ProcessFailing, PoolFull,
-		SomeFailing, Retrying, Released, ScheduleLate, NoProgress, RateLimited, ConcurrencyLimited, Throttled, OldEvent,
-		FallingBehind, LimitIgnored, KeyPaused, Backlog, DeadLetters, Missed,
+		SomeFailing, Retrying, Released, ScheduleLate, NoProgress, StoreSlow, RateLimited, ConcurrencyLimited, Throttled, OldEvent,
+		FallingBehind, LimitIgnored, KeyPaused, Backlog, DeadLetters, Incomplete, Missed,
 	}
 )
 
@@ -174,6 +180,13 @@ func Diagnose(s *State) Report {
 	d := newDiagnosis(s)
 	var report Report
 	d.verdict, report.VerdictText = d.judgeWork()
+	report.Verdict = d.verdict
+	isUnknown := d.isVerdictUnknown(d.verdict)
+	if isUnknown {
+		d.verdict = ""
+		report.Verdict = Warning
+		report.VerdictText = "The group's health is unknown, because some details could not be read."
+	}
 
 	// The order matters: the likelier obstacles come first, and a check may look at the findings of earlier ones.
 	d.checkPosition()
@@ -192,6 +205,7 @@ func Diagnose(s *State) Report {
 	d.checkPools()
 	d.checkRates()
 	d.checkConcurrency()
+	d.checkStore()
 	d.checkFetches()
 	d.checkSpeed()
 	d.explainVerdict()
@@ -199,9 +213,10 @@ func Diagnose(s *State) Report {
 	d.checkOldProcesses()
 	d.checkDeadLetters()
 	d.checkMissed()
+	d.checkMissing(isUnknown)
 
 	d.sortFindings()
-	report.Verdict = d.verdict
+	report.Missing = s.missing
 	report.Findings = d.findings
 	report.Outlook = d.describeOutlook()
 	report.KeepsUp = len(report.Current()) == 0 && d.showsThatItKeepsUp()
@@ -227,6 +242,7 @@ type diagnosis struct {
 	work         work
 	isRising     bool
 	badProcesses []rheo.ProcessInfo
+	rejected     []rheo.DeadLetter // set if nearly all events are becoming dead letters
 
 	verdict   Severity
 	findings  []Finding
@@ -241,6 +257,7 @@ func newDiagnosis(s *State) *diagnosis {
 	d.work = d.measureWork()
 	d.isRising = d.doLowPointsRise()
 	d.badProcesses = d.findBadProcesses()
+	d.rejected = d.findMassRejection()
 	return d
 }
 
@@ -291,7 +308,7 @@ func (d *diagnosis) explainVerdict() {
 	}
 	d.add(Finding{
 		Cause: NoProgress, Severity: d.verdict, Summary: "leaves work undone",
-		Detail:  joinSentences(d.describeWaiting(), d.describeLastProgress()),
+		Detail:  joinSentences(d.describeWaiting(), d.describeLastProgress(), d.describeLoad()),
 		Advice:  "Look for crashes, lost leases and errors of the store in the log of its processes. To see the events:",
 		Command: d.command("pending"),
 	})

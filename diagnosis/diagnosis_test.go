@@ -70,7 +70,7 @@ func TestDiagnose(t *testing.T) {
 	}
 }
 
-// TestKeepsUpNeedsEvidence states for random groups that one with a growing backlog never keeps up, and that each finding has advice.
+// TestKeepsUpNeedsEvidence states for random groups that one with a growing backlog never keeps up, and that only a backlog of unknown cause lacks advice.
 func TestKeepsUpNeedsEvidence(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
@@ -86,7 +86,9 @@ func TestKeepsUpNeedsEvidence(t *testing.T) {
 		if report.Outlook != nil && (len(report.Findings) == 0 || !report.Outlook.DoneAt.IsZero() && !report.Outlook.DoneAt.After(now)) {
 			t.Fatalf("%+v has %+v and %+v", s, report.Findings, report.Outlook)
 		}
-		if slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Advice == "" || !slices.Contains(causes, f.Cause) }) {
+		mayLackAdvice := []Cause{Backlog, FallingBehind}
+		lacksAdvice := func(f Finding) bool { return f.Advice == "" && !slices.Contains(mayLackAdvice, f.Cause) }
+		if slices.ContainsFunc(report.Findings, func(f Finding) bool { return lacksAdvice(f) || !slices.Contains(causes, f.Cause) }) {
 			t.Fatalf("%+v has %+v", s, report.Findings)
 		}
 	}

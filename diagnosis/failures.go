@@ -55,6 +55,10 @@ func (d *diagnosis) isOutage() bool {
 }
 
 func (d *diagnosis) checkOutage() {
+	if len(d.rejected) > 0 && d.verdict == Critical {
+		d.addObstacle(d.describeMassRejection())
+		return
+	}
 	if !d.isOutage() {
 		return
 	}
@@ -152,7 +156,11 @@ func (d *diagnosis) describeFailing(failing []*rheo.PendingEvent) (intro, reason
 		for i, e := range failing {
 			errors[i] = e.LastError
 		}
-		return describeReasons(errors)
+		intro, reason = describeReasons(errors)
+		if d.MorePending && reason != "" {
+			intro = joinSentences(describeSample(len(failing)), intro)
+		}
+		return intro, reason
 	}
 	e := failing[0]
 	intro = fmt.Sprintf("Event %.60q has failed in attempt %d", e.ID, e.Attempts)
@@ -163,6 +171,18 @@ func (d *diagnosis) describeFailing(failing []*rheo.PendingEvent) (intro, reason
 		intro += ", and is tried again in " + wording.Duration(wait)
 	}
 	return intro + ":", reasons.Headline(e.LastError)
+}
+
+func describeSample(events int) string {
+	return "A sample of " + wording.Count(events, "event") + " was checked."
+}
+
+func describeLetters(letters []rheo.DeadLetter) (intro, reason string) {
+	errors := make([]string, len(letters))
+	for i := range letters {
+		errors[i] = letters[i].Reason
+	}
+	return describeReasons(errors)
 }
 
 // describeReasons returns the most frequent reason of the errors, and the words that introduce it.
@@ -202,11 +222,10 @@ func (d *diagnosis) checkDeadLetters() {
 		}
 		f.Severity = Warning
 		f.Summary += ", " + recent + " of them from the last 24 hours"
-		errors := make([]string, len(d.DeadLetters))
-		for i := range d.DeadLetters {
-			errors[i] = d.DeadLetters[i].Reason
+		f.Detail, f.Error = describeLetters(d.DeadLetters)
+		if d.MoreDeadLetters {
+			f.Detail = joinSentences(describeSample(len(d.DeadLetters)), f.Detail)
 		}
-		f.Detail, f.Error = describeReasons(errors)
 	case !d.g.LastFailedAt.IsZero():
 		f.Detail = "The last one is from " + d.formatTime(d.g.LastFailedAt) + "."
 		if d.Now.Sub(d.g.LastFailedAt) < recently {

@@ -120,22 +120,24 @@ func (d *diagnosis) checkRates() {
 	case isAtRate:
 		rates = slices.Insert(rates, 0, rheo.Limit{Kind: rheo.LimitRate})
 		f.Command = d.command("group set", "--rate", "RATE")
-	case len(rates) > 0:
+	case len(rates) > 0 && d.mayBeAtKeyRate():
 		limited = min(limited, d.countKeyWaits())
 		f.Command = d.command("group set", "--rate-per-key", "RATE")
 	default:
 		return
 	}
 	f.Summary = reasons.DescribeLimits(rates, &d.g.Config)
+	if !d.mayAddLoad() {
+		f.Advice = ""
+		f.Command = nil
+	}
 	d.addLimit(limited, f)
 }
 
 // countKeyWaits returns the events that wait for their key. A store may count a key's whole queue as ready when it has
-// its turn. But if the handlers are idle half of the time, no event waits for them.
+// its turn, but no event is waiting for a handler if some are idle.
 func (d *diagnosis) countKeyWaits() int64 {
-	available := time.Duration(d.countHandlers()) * d.calls.Span
-	worked := time.Duration(d.calls.CountResults()) * d.calls.HandlerTime
-	if d.hasEvidence && worked < available/2 && d.calls.OldestCall < stuckAge {
+	if d.hasEvidence && d.countHandlers() > 0 && !d.usesSlots(d.countHandlers()) {
 		return d.g.WaitingForKey + d.g.Ready
 	}
 	return d.g.WaitingForKey
@@ -145,30 +147,51 @@ func (d *diagnosis) checkConcurrency() {
 	limit := d.g.Config.MaxConcurrent
 	handlers := 0
 	for i := range d.g.Processes {
-		handlers += cmp.Or(d.g.Processes[i].Concurrency, limit) // a receiver takes any number
+		handlers += cmp.Or(d.g.Processes[i].Concurrency, 2*limit) // a receiver takes any number
 	}
-	isUsed := 2*max(d.g.InFlight, d.calls.Running) >= int64(limit)
-	if limit <= 0 || handlers < limit || !isUsed || !d.hasBacklog() || len(d.obstacles) > 0 && d.verdict == Critical {
+	if handlers < limit || !d.usesSlots(limit) || !d.hasBacklog() || d.hasFinding(PoolFull) || d.verdict == Critical {
 		return
 	}
-	d.addLimit(d.countQueued(), Finding{
-		Cause: ConcurrencyLimited, Severity: Info, Summary: "waits for its limit of " + wording.Count(limit, "concurrent call"),
-		Detail:  joinSentences(d.describeWaiting(), d.describeHandlerTime()),
-		Advice:  "More processes do not help with that. Make the handler faster. Or, if the service allows it, raise the limit:",
-		Command: d.command("group set", "--max-concurrent", strconv.Itoa(2*limit)),
-	})
+	f := Finding{
+		Cause: ConcurrencyLimited, Severity: Info, Summary: "has reached its limit of " + wording.Count(limit, "concurrent call"),
+		Detail: joinSentences(d.describeWaiting(), d.describeLoad()),
+	}
+	if d.mayAddLoad() && d.hasWorkForMore(limit) {
+		f.Advice = "More processes will not help. Make the handler faster, or raise the limit if the downstream service allows it:"
+		if handlers == limit {
+			f.Advice = "Make the handler faster. Or, if the downstream service allows it, raise Concurrency and then raise the limit:"
+		}
+		f.Command = d.command("group set", "--max-concurrent", strconv.Itoa(2*limit))
+	}
+	d.addLimit(d.countQueued(), f)
 }
 
-// isAtRate reports whether the rate of the whole group is what its events wait for. A rate is used up for a moment after each event, also
-// if slow handlers reach only half of it. So the trend decides if it is long enough for that.
-func (d *diagnosis) isAtRate() bool {
-	const usedShare = 0.8
-	rate := d.g.Config.Rate
+// measureRateUse returns the throughput as a share of the rate. It is unknown if the trend covers too few events.
+func (d *diagnosis) measureRateUse(rate rheo.Rate) (share float64, isKnown bool) {
 	if rate.Events <= 0 || rate.Per <= 0 {
-		return false
+		return 0, true
 	}
-	if allowed := float64(rate.Events) * d.Trend.Span.Seconds() / rate.Per.Seconds(); allowed >= fewEvents {
-		return d.hasBacklog() && float64(d.Trend.Finished) >= usedShare*allowed
+	perSecond := float64(rate.Events) / rate.Per.Seconds()
+	return d.measureThroughput() / perSecond, perSecond*d.Trend.Span.Seconds() >= fewEvents
+}
+
+// mayBeAtKeyRate is false if the whole group handles less than one key may, or if the store is slower than the rate.
+func (d *diagnosis) mayBeAtKeyRate() bool {
+	rate := d.g.Config.RatePerKey
+	share, isKnown := d.measureRateUse(rate)
+	isStoreSlower := d.isStoreSlow() && d.calls.StoreLatency*time.Duration(rate.Events) > rate.Per
+	return !isStoreSlower && (!isKnown || share >= usedShare)
+}
+
+// isAtRate reports whether events are waiting for the rate of the whole group. A rate is exhausted for a moment after
+// each event, even if slow handlers reach only half of it, so the throughput decides whenever it is known.
+func (d *diagnosis) isAtRate() bool {
+	share, isKnown := d.measureRateUse(d.g.Config.Rate)
+	switch {
+	case d.usesSlots(d.countHandlers()) && share < 0.95: // the handlers are at least as tight a limit
+		return false
+	case isKnown:
+		return d.hasBacklog() && share >= usedShare
 	}
 	return slices.ContainsFunc(d.selectLimits(rheo.LimitRate), func(l rheo.Limit) bool { return l.Key == "" && d.isNoticeable(l) })
 }

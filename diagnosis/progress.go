@@ -34,11 +34,13 @@ func (d *diagnosis) readEvidence() {
 		}
 	}
 	d.lastProgress = timing.Later(d.Timeline.LastProgress, d.calls.LastProgress)
-	countsOnlySuccesses := reflect.ValueOf(d.g.Config.Filter).IsZero() && d.calls.Failed == 0
+	countsOnlySuccesses := !d.hasFilter() && d.calls.Failed == 0
 	if !d.hasEvidence || countsOnlySuccesses {
 		d.lastProgress = timing.Later(d.lastProgress, d.findLastFinish())
 	}
 }
+
+func (d *diagnosis) hasFilter() bool { return !reflect.ValueOf(d.g.Config.Filter).IsZero() }
 
 // findLastFinish returns the last time after which the counts show a finished event.
 func (d *diagnosis) findLastFinish() (at time.Time) {

@@ -4,24 +4,28 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
-	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/store"
 )
 
 const (
 	// detailedGroups is for how many groups one call of Read gets each kind of events; see budget.
 	detailedGroups = 12
-	// maxPending is how many pending events of a group it reads.
-	maxPending = 1000
+	// maxPending is how many pending events of a group it lists, and pendingReads how often it reads the log for them.
+	// laterReads is the same for each list of readLaterPending.
+	maxPending   = 1000
+	pendingReads = 5
+	laterReads   = 2
 	// sampledEvents is how many it reads if none has failed, and how many of the unreached events. The latter come
 	// from sampledPlaces places of the log.
 	sampledEvents = 100
-	sampledPlaces = 10
+	sampledPlaces = 7
 	// exactLetters is the number of dead letters up to which LastFailedAt of a group considers them all.
 	// It must equal storeparts.LastDeadLetters.
 	exactLetters = 20
@@ -29,9 +33,12 @@ const (
 
 // Reader gets the [State] of groups from the store. It reads their timelines and schedules with a few round trips for
 // all. Even if thousands of groups are in trouble, it reads events of only 12 for each kind of trouble; the others
-// are diagnosed by their counts.
+// are diagnosed by their counts. A group costs at most 30 store calls, whatever state it is in.
 type Reader struct {
 	Client *rheo.Client
+	// At is when you asked the client for the groups. Set it so that a slow store does not make events look older than
+	// they were. Default: now.
+	At time.Time
 	// History notes the groups for later calls, and gives them the trend since. Default: the trend of the timeline.
 	History *History
 	// SkipSchedules saves a round trip, if you set [State].Schedule yourself.
@@ -42,23 +49,23 @@ type Reader struct {
 	Keys int
 	// LimitGroups is for how many groups to read the limits, which takes three round trips for each. Default: all that have some.
 	LimitGroups int
-	// SkipDeadLetters saves reading them. Their finding then names no error.
+	// SkipDeadLetters saves reading them, unless the verdict depends on them. Their finding then names no error.
 	SkipDeadLetters bool
 }
 
-// budget counts for how many more groups a call may read each kind of detail.
-type budget struct{ limits, pending, waiting, logs, newLetters, oldLetters int }
+// budget counts for how many groups a call has read each kind of detail.
+type budget struct{ limits, pending, waiting, logs, newLetters, oldLetters atomic.Int64 }
 
 // take reports whether one more read is allowed, and counts it.
-func take(left *int) bool {
-	*left--
-	return *left >= 0
-}
+func take(used *atomic.Int64) bool { return used.Add(1) <= detailedGroups }
 
-// Read returns a state for each of the groups, which you have just got from the client. If it fails, it still returns all states, but
-// some lack their details.
+// Read returns a state for each of the groups, which you have just got from the client.
+//
+// If ctx expires or a store call fails, Read returns the first error along with all states. You can still diagnose
+// them, and their reports say what is missing. Give ctx a deadline, so that a slow group cannot hold up the others.
 func (r Reader) Read(ctx context.Context, groups ...rheo.GroupInfo) ([]State, error) {
-	now := time.Now()
+	ctx = storehook.MarkMonitoring(ctx)
+	now := cmp.Or(r.At, time.Now())
 	states := make([]State, len(groups))
 	for i := range groups {
 		states[i] = State{Group: groups[i], Now: now}
@@ -67,37 +74,52 @@ func (r Reader) Read(ctx context.Context, groups ...rheo.GroupInfo) ([]State, er
 			states[i].seen = r.History.listHour(&groups[i])
 		}
 	}
-	if err := cmp.Or(r.readTimelines(ctx, states), r.readSchedules(ctx, states)); err != nil {
-		return states, err
+	timelinesErr := r.readTimelines(ctx, states)
+	schedulesErr := r.readSchedules(ctx, states)
+	var used budget
+	errs := make([]error, len(states))
+	timing.ShareDeadline(ctx, len(states), func(ctx context.Context, i int) {
+		errs[i] = r.readDetails(ctx, &states[i], &used)
+	})
+	return states, cmp.Or(timelinesErr, schedulesErr, cmp.Or(errs...))
+}
+
+// readDetails makes no store call for a healthy group without limits.
+func (r Reader) readDetails(ctx context.Context, s *State, used *budget) error {
+	lettersErr := s.noteError(partDeadLetters, r.readDeadLetters(ctx, s, used))
+	limitsErr := s.noteError(partLimits, r.readLimits(ctx, s, used))
+	eventsErr := s.noteError(partEvents, r.readEvents(ctx, s, used))
+	return cmp.Or(lettersErr, limitsErr, eventsErr)
+}
+
+// noteError marks the part as missing if its read has failed. It ignores a group that was just deleted, a store that
+// lacks the feature, and a monitoring role that may only read counts.
+func (s *State) noteError(part string, err error) error {
+	if err == nil || errors.Is(err, rheo.ErrNotFound) || errors.Is(err, rheo.ErrUnsupported) || errors.Is(err, rheo.ErrRefused) {
+		return nil
 	}
-	left := budget{cmp.Or(r.LimitGroups, math.MaxInt), detailedGroups, detailedGroups, detailedGroups, detailedGroups, detailedGroups}
-	// If the time runs out, all groups have what matters most.
-	for _, read := range []func(context.Context, *State, *budget) error{r.readLimits, r.readEvents, r.readDeadLetters} {
-		for i := range states {
-			err := read(ctx, &states[i], &left)
-			if err != nil && !errors.Is(err, rheo.ErrNotFound) { // or somebody has just deleted the group
-				return states, err
-			}
-		}
-	}
-	return states, nil
+	s.missing = append(s.missing, part)
+	return err
 }
 
 func (r Reader) groupOf(s *State) *rheo.Group {
 	return r.Client.Stream(s.Group.Stream).Group(s.Group.Name)
 }
 
-// readTimelines leaves out the groups of a list that have consumers and nothing to do.
+// readTimelines leaves out the groups of a list that have consumers, nothing to do and no recent dead letters.
 func (r Reader) readTimelines(ctx context.Context, states []State) error {
 	var chosen []*State
 	var groups []rheo.GroupInfo
 	for i := range states {
-		if s := &states[i]; len(states) == 1 || s.Group.Unfinished > 0 || !s.Group.HasConsumers {
+		if s := &states[i]; len(states) == 1 || s.Group.Unfinished > 0 || !s.Group.HasConsumers || s.mayHaveRecentLetters() {
 			chosen = append(chosen, s)
 			groups = append(groups, s.Group)
 		}
 	}
 	timelines, err := r.Client.Timelines(ctx, groups...)
+	for _, s := range chosen {
+		err = s.noteError(partTimeline, err)
+	}
 	for i := range timelines {
 		s := chosen[i]
 		s.Timeline = timelines[i]
@@ -121,33 +143,26 @@ func (r Reader) readSchedules(ctx context.Context, states []State) error {
 	schedules, err := nextScheduled(r.Client, ctx, streams)
 	for i := range states {
 		states[i].Schedule = schedules[states[i].Group.Stream]
-	}
-	return ignoreMissingAccess(err)
-}
-
-// ignoreMissingAccess is for a store that lacks a feature, and for the role of a monitor that may read only counts.
-func ignoreMissingAccess(err error) error {
-	if errors.Is(err, rheo.ErrUnsupported) || errors.Is(err, rheo.ErrRefused) {
-		return nil
+		err = states[i].noteError(partSchedule, err)
 	}
 	return err
 }
 
-func (r Reader) readLimits(ctx context.Context, s *State, left *budget) error {
-	if !s.Group.HasLimits || !take(&left.limits) {
+func (r Reader) readLimits(ctx context.Context, s *State, used *budget) error {
+	if !s.Group.HasLimits || r.LimitGroups != 0 && used.limits.Add(1) > int64(r.LimitGroups) {
 		return nil
 	}
 	keys := cmp.Or(r.Keys, 20)
 	limits, err := r.groupOf(s).Limits(ctx, keys)
 	if err != nil {
-		return ignoreMissingAccess(err)
+		return err
 	}
 	s.Limits = append([]rheo.Limit{}, limits...)
 	s.MoreLimits = len(limits) >= keys && limits[len(limits)-1].Kind != rheo.LimitRate
 	return nil
 }
 
-func (r Reader) readEvents(ctx context.Context, s *State, left *budget) (err error) {
+func (r Reader) readEvents(ctx context.Context, s *State, used *budget) (err error) {
 	if s.measureAge() < backlogAge {
 		return nil
 	}
@@ -157,81 +172,77 @@ func (r Reader) readEvents(ctx context.Context, s *State, left *budget) (err err
 	needsKeys := !r.SkipNames && d.hasBacklog() && d.hasConsumer()
 	mayWaitOnPurpose := g.PutOff > 0 || slices.ContainsFunc(s.Limits, func(l rheo.Limit) bool { return l.Kind != rheo.LimitRate })
 	switch {
-	case d.failed+d.calls.Failed > 0 && take(&left.pending):
-		err = s.readPending(ctx, group, maxPending)
-	case g.Retrying > 0 && (needsKeys || mayWaitOnPurpose) && take(&left.waiting):
-		err = s.readPending(ctx, group, sampledEvents)
+	case d.failed+d.calls.Failed > 0 && take(&used.pending):
+		err = s.readPending(ctx, group, maxPending, mayWaitOnPurpose)
+	case g.Retrying > 0 && (needsKeys || mayWaitOnPurpose) && take(&used.waiting):
+		err = s.readPending(ctx, group, sampledEvents, mayWaitOnPurpose)
 	}
 	needsAge := mayWaitOnPurpose && s.Pending != nil
-	if err == nil && needsAge && s.MorePending {
-		err = s.readLaterPending(ctx, group)
-	}
 	needsCall := !r.SkipNames && d.calls.OldestCall >= stuckAge
-	if err == nil && (needsAge || (needsKeys || needsCall) && take(&left.logs)) {
+	if err == nil && (needsAge || (needsKeys || needsCall) && take(&used.logs)) {
 		err = s.readNotReached(ctx, group.Stream(), needsKeys)
 		if err == nil && needsCall {
 			err = s.readOldestCall(ctx, group.Stream(), int(d.calls.OldestPartition), d.calls.OldestSequence)
 		}
 	}
-	return ignoreMissingAccess(err)
+	return err
 }
 
-func (r Reader) readDeadLetters(ctx context.Context, s *State, left *budget) error {
-	if r.SkipDeadLetters || !left.allowsLetters(s) {
+var sampleDeadLetters = storehook.SampleDeadLetters.(func(*rheo.Group, context.Context, *rheo.GroupInfo, time.Time) ([]rheo.DeadLetter, bool, error))
+
+func (r Reader) readDeadLetters(ctx context.Context, s *State, used *budget) (err error) {
+	if s.Group.DeadLetters == 0 {
 		return nil
 	}
-	var err error
-	s.DeadLetters, s.MoreDeadLetters, err = r.groupOf(s).RecentDeadLetters(ctx, s.Now.Add(-recently))
+	if newDiagnosis(s).mayRejectAll() || !r.SkipDeadLetters && used.allowsLetters(s) {
+		s.DeadLetters, s.MoreDeadLetters, err = sampleDeadLetters(r.groupOf(s), ctx, &s.Group, s.Now.Add(-recently))
+	}
 	return err
 }
 
-// allowsLetters reports whether a group may have recent dead letters, and the budget allows to read them.
+// allowsLetters reports whether a group may have recent dead letters, and the budget allows reading them.
 func (b *budget) allowsLetters(s *State) bool {
-	g := &s.Group
-	switch {
-	case g.DeadLetters == 0:
-		return false
-	case g.LastFailedAt.IsZero(), s.Now.Sub(g.LastFailedAt) < recently:
+	if s.mayHaveRecentLetters() {
 		return take(&b.newLetters)
 	}
-	return g.DeadLetters > exactLetters && take(&b.oldLetters) // an earlier event may have failed again
+	return s.Group.DeadLetters > exactLetters && take(&b.oldLetters) // an earlier event may have failed again
 }
 
-func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int) (err error) {
-	s.Pending, err = collectPending(group.Pending(ctx), limit)
-	s.MorePending = len(s.Pending) == limit
-	return err
+func (s *State) mayHaveRecentLetters() bool {
+	g := &s.Group
+	return g.DeadLetters > 0 && (g.LastFailedAt.IsZero() || s.Now.Sub(g.LastFailedAt) < recently)
 }
 
-// collectPending returns up to limit events, without their payloads and metadata.
-func collectPending(events iter.Seq2[rheo.PendingEvent, error], limit int) ([]rheo.PendingEvent, error) {
-	pending := []rheo.PendingEvent{}
-	for event, err := range events {
-		if err != nil {
-			return nil, err
-		}
-		event.Payload = nil
-		event.Metadata = nil
-		pending = append(pending, event)
-		if len(pending) == limit {
-			break
-		}
+var samplePending = storehook.SamplePending.(func(*rheo.Group, context.Context, store.PendingRequest, int) ([]rheo.PendingEvent, error))
+
+// isUnread reports whether a sample has only the position and state of an event.
+func isUnread(e rheo.PendingEvent) bool { return e.ID == "" }
+
+// readPending keeps a partial sample if time runs out. With needsLater, it also looks beyond the limit.
+func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int, needsLater bool) error {
+	events, err := samplePending(group, ctx, store.PendingRequest{Limit: limit}, pendingReads)
+	sample := slices.DeleteFunc(slices.Clone(events), isUnread)
+	if len(sample) == 0 && len(events) > 0 {
+		return err
 	}
-	return pending, nil
+	s.Pending = sample
+	s.MorePending = len(events) == limit || len(sample) < len(events)
+	if err != nil || !needsLater || len(events) < limit {
+		return err
+	}
+	return s.readLaterPending(ctx, group, events[limit-1])
 }
-
-var pendingAfter = storehook.PendingAfter.(func(*rheo.Group, context.Context, int, int64) iter.Seq2[rheo.PendingEvent, error])
 
 // readLaterPending goes on near the end of the partition in which the first events have ended, and in the next one.
 // Otherwise the old events of a paused key would hide all others.
-func (s *State) readLaterPending(ctx context.Context, group *rheo.Group) error {
-	last := s.Pending[len(s.Pending)-1]
+func (s *State) readLaterPending(ctx context.Context, group *rheo.Group, last rheo.PendingEvent) error {
 	p := &s.Group.Partitions[min(last.Partition, len(s.Group.Partitions)-1)]
 	for _, distance := range []int64{maxPending, sampledEvents, 0} {
 		after := max(last.Sequence, p.Last-p.NotReached-distance)
-		events, err := collectPending(pendingAfter(group, ctx, p.Partition, after), sampledEvents)
-		s.laterPending = append(s.laterPending, events...)
-		if len(events) < sampledEvents || events[len(events)-1].Partition != p.Partition {
+		request := store.PendingRequest{AfterPartition: p.Partition, AfterSequence: after, Limit: sampledEvents}
+		events, err := samplePending(group, ctx, request, laterReads)
+		s.laterPending = slices.DeleteFunc(append(s.laterPending, events...), isUnread)
+		if err != nil || len(events) < sampledEvents || events[len(events)-1].Partition != p.Partition {
 			return err
 		}
 		last = events[len(events)-1]

@@ -32,7 +32,7 @@ type Outlook struct {
 // NeedsTrend reports whether the findings depend on a trend that the state lacks. If so, read the group again after a few seconds.
 func (s *State) NeedsTrend() bool {
 	d := newDiagnosis(s)
-	return s.Trend.Span == 0 && d.hasConsumer() && s.Group.Paused == "" && (d.hasBacklog() || d.isOverdue() && d.isUnobserved())
+	return s.Trend.Span == 0 && len(s.missing) == 0 && d.hasConsumer() && s.Group.Paused == "" && (d.hasBacklog() || d.isOverdue() && d.isUnobserved())
 }
 
 // countQueued returns the events that faster handlers, or a higher limit, would finish sooner.
@@ -59,10 +59,10 @@ func (d *diagnosis) showsThatItKeepsUp() bool {
 	return d.countQueued() == 0 && (d.g.Retrying <= fewEvents || d.hasProgressWithin(quietTime))
 }
 
-// checkPools finds handlers that wait for connections. That is no trouble as long as the group has no backlog.
+// checkPools finds a full connection pool, which is harmless as long as the group keeps up.
 func (d *diagnosis) checkPools() {
 	starved := slices.DeleteFunc(slices.Clone(d.g.Processes), func(p rheo.ProcessInfo) bool { return p.FullPool.Size == 0 })
-	if len(starved) == 0 || !d.hasBacklog() {
+	if len(starved) == 0 || !d.hasBacklog() && d.verdict == "" {
 		return
 	}
 	worst := slices.MaxFunc(starved, func(a, b rheo.ProcessInfo) int { return a.FullPool.NeededSize - b.FullPool.NeededSize })
@@ -73,9 +73,22 @@ func (d *diagnosis) checkPools() {
 	pool := worst.FullPool
 	d.addLimit(d.countQueued(), Finding{
 		Cause: PoolFull, Severity: Info, Summary: "has a full connection pool",
-		Detail: fmt.Sprintf("In %s, handlers wait for a pool of %s. %s", where, wording.Count(pool.Size, "connection"), d.describeWaiting()),
+		Detail: fmt.Sprintf("In %s, queries are waiting for a pool of %s. %s", where, wording.Count(pool.Size, "connection"), d.describeWaiting()),
 		Advice: fmt.Sprintf("Raise %s to %d, if the database allows that many connections for each process. Otherwise make the transactions shorter.",
 			pool.Setting, pool.NeededSize),
+	})
+}
+
+// checkStore finds a backlog that is waiting for the store rather than for the handlers or a limit.
+func (d *diagnosis) checkStore() {
+	isExplained := slices.ContainsFunc(limitCauses, d.hasFinding) || d.usesSlots(d.countHandlers()) || d.usesProcessRates()
+	if isExplained || !d.isStoreSlow() || !d.hasBacklog() {
+		return
+	}
+	d.addLimit(d.countQueued(), Finding{
+		Cause: StoreSlow, Severity: Info, Summary: "is held up by a slow store",
+		Detail: joinSentences(d.describeWaiting(), d.describeLoad()),
+		Advice: "Check the database's load and locks, and the network latency to it.",
 	})
 }
 
@@ -85,63 +98,69 @@ func (d *diagnosis) checkSpeed() {
 	if !d.hasBacklog() && !d.isRising && d.describeSlowHolds() == "" {
 		return
 	}
-	f := Finding{Cause: Backlog, Severity: Info, Summary: "has a backlog", Detail: d.describeWaiting(), Advice: "If it does not shrink, "}
+	f := Finding{
+		Cause: Backlog, Severity: Info, Summary: "has a backlog",
+		Detail: joinSentences(d.describeWaiting(), d.describeLoad(), d.describeSlowHolds()),
+	}
+	purpose := "If it does not shrink, "
 	switch {
 	case d.isRising, d.Trend.grows():
 		f.Cause = FallingBehind
 		f.Summary = "falls behind"
-		f.Advice = "To catch up, "
+		purpose = "To catch up, "
 	case d.Trend.shrinks():
 		f.Summary = "is catching up"
-		f.Advice = "To be done sooner, "
+		purpose = "To finish sooner, "
 	case d.work.waited >= overdueAge:
 		f.Summary = "is " + wording.Duration(d.work.waited) + " behind"
 	}
-	f.Advice += d.chooseRemedy()
-	f.Detail = joinSentences(f.Detail, d.describeHandlerTime())
+	if remedy := d.chooseRemedy(); remedy != "" {
+		f.Advice = purpose + remedy
+	}
 	if d.isRising && d.verdict != Critical && (len(d.obstacles) == 0 || !slices.Contains(limitCauses, d.obstacles[0])) {
 		f.Severity = Warning
 	}
-	f.Detail = joinSentences(f.Detail, d.describeSlowHolds())
 	key, share := d.findBusiestKey()
 	if key != "" {
-		f.Detail += fmt.Sprintf(" The key %.60q has about %.0f%% of the backlog.", key, 100*share)
+		f.Detail += fmt.Sprintf(" In a sample, the key %.60q has about %.0f%% of the backlog.", key, 100*share)
 	}
 	switch {
 	case len(d.obstacles) > 0 && key == "" && f.Severity == Info:
 		return
 	case len(d.obstacles) > 0, d.verdict == Critical:
-		f.Advice = "First follow the advice of the other findings."
-	case key != "" && d.canLimitKeys():
-		f.Advice += " To let other keys go ahead of it:"
-		f.Command = d.command("group set", "--max-per-key", strconv.FormatInt(max(1, d.countHandlers()/2, d.calls.Running/2), 10))
+		f.Advice = "Deal with the other findings first."
+	case key != "" && d.canLimitKeys() && d.usesSlots(d.countHandlers()):
+		f.Advice = joinSentences(f.Advice, "To let other keys overtake this one:")
+		f.Command = d.command("group set", "--max-per-key", strconv.Itoa(max(1, d.countHandlers()/2)))
 	}
 	d.add(f)
-}
-
-// countHandlers returns the Concurrency of all processes together. A receiver has none.
-func (d *diagnosis) countHandlers() (handlers int64) {
-	for i := range d.g.Processes {
-		handlers += int64(d.g.Processes[i].Concurrency)
-	}
-	return handlers
 }
 
 // limitCauses themselves say that a group falls behind, if they are a warning.
 var limitCauses = []Cause{RateLimited, ConcurrencyLimited, Throttled, PoolFull}
 
+// chooseRemedy returns "" unless a measurement shows what the backlog is waiting for.
 func (d *diagnosis) chooseRemedy() string {
+	handlers := d.countHandlers()
 	switch {
+	case !d.mayAddLoad(), slices.ContainsFunc(limitCauses, d.hasFinding), d.hasFinding(StoreSlow):
+		return ""
 	case d.isRunByDrains():
-		return "run its job more often or for longer, raise Concurrency, or make the handler faster."
-	case d.g.InFlight == 0 && d.g.Claimable > 0:
-		return "check that its processes are alive and run each partition, and look at their RateLimit. No event is in flight."
-	case d.isBoundByOrder() && d.g.Config.MaxPerKey > 0:
-		return "raise MaxPerKey, or make the handler faster. More processes do not help, because most events wait for their key."
-	case d.isBoundByOrder():
-		return "make the handler faster. More processes do not help, because most events wait for others of their key or partition."
+		return "run its job more often or for longer."
+	case !d.hasBacklog():
+		return ""
+	case d.usesProcessRates():
+		return "raise ConsumerOptions.RateLimit if the downstream service allows it."
+	case d.usesSlots(handlers) && d.hasWorkForMore(handlers):
+		return "start more processes, raise Concurrency, or make the handler faster."
+	case d.usesSlots(handlers):
+		return "make the handler faster."
+	case d.isBoundByOrder() && d.usesSlots(d.g.Config.MaxPerKey):
+		return "raise MaxPerKey or make the handler faster. More processes will not help, because most events are waiting for their key."
+	case d.isBoundByOrder() && d.usesSlots(1):
+		return "make the handler faster. More processes will not help, because most events are waiting for earlier ones in their key or partition."
 	}
-	return "start more processes, raise Concurrency, or make the handler faster."
+	return ""
 }
 
 // describeSlowHolds names the keys and types whose calls succeed, but fill their share of the handlers.
@@ -150,18 +169,7 @@ func (d *diagnosis) describeSlowHolds() string {
 	if len(slow) == 0 {
 		return ""
 	}
-	return "Calls are slow for " + reasons.MergeHolds(slow).Subject() + "."
-}
-
-func (d *diagnosis) describeHandlerTime() string {
-	took := d.calls.HandlerTime
-	switch {
-	case took < time.Millisecond:
-		return ""
-	case took < 10*time.Second:
-		return "A call takes " + wording.Number(took.Milliseconds()) + " ms."
-	}
-	return "A call takes " + wording.Duration(took) + "."
+	return "Calls are slow for " + reasons.MergeHolds(slow).Subject() + ", so they only get a share of the handlers."
 }
 
 // findBusiestKey returns the key that has at least a third of the backlog, and twice as much as any other.
@@ -169,6 +177,17 @@ func (d *diagnosis) findBusiestKey() (busiest string, share float64) {
 	if 2*d.work.counts[onPurpose] > d.g.Unfinished || len(d.NotReached)+len(d.Pending) < 2*fewEvents {
 		return "", 0
 	}
+	shares := d.estimateKeyShares()
+	keys := slices.SortedFunc(maps.Keys(shares), func(a, b string) int { return cmp.Compare(shares[b], shares[a]) })
+	share = shares[keys[0]]
+	if 3*share < 1 || len(keys) > 1 && share < 2*shares[keys[1]] {
+		return "", 0
+	}
+	return keys[0], share
+}
+
+// estimateKeyShares returns each sampled key's share of the unfinished events.
+func (d *diagnosis) estimateKeyShares() map[string]float64 {
 	shares := make(map[string]float64)
 	notReached := float64(d.g.NotReached) / float64(d.g.Unfinished)
 	for i := range d.NotReached {
@@ -177,12 +196,7 @@ func (d *diagnosis) findBusiestKey() (busiest string, share float64) {
 	for i := range d.Pending {
 		shares[d.Pending[i].Key] += (1 - notReached) / float64(len(d.Pending))
 	}
-	keys := slices.SortedFunc(maps.Keys(shares), func(a, b string) int { return cmp.Compare(shares[b], shares[a]) })
-	share = shares[keys[0]]
-	if 3*share < 1 || len(keys) > 1 && share < 2*shares[keys[1]] {
-		return "", 0
-	}
-	return keys[0], share
+	return shares
 }
 
 // canLimitKeys reports whether MaxPerKey is allowed, and keys do not take turns already.

@@ -60,6 +60,7 @@ func (d *diagnosis) checkConsumers() {
 		return
 	case len(d.g.Processes) > 0 && len(d.selectProcesses(isSilent)) == len(d.g.Processes):
 		f.Summary = "may have lost its consumers"
+		f.Advice = "Check that its processes are running. If they are, look in their logs for store errors or a full connection pool."
 	case d.hasConsumer(), d.isBetweenDrains() && !d.isDrainLate():
 		return
 	case d.isBetweenDrains():

@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/wording"
@@ -42,11 +44,9 @@ func (d *diagnosis) describeUnfinished() string {
 	return text + ", and the oldest happened " + wording.Duration(d.age) + " ago."
 }
 
-func joinSentences(first, second string) string {
-	if first == "" || second == "" {
-		return first + second
-	}
-	return first + " " + second
+// joinSentences skips empty ones.
+func joinSentences(sentences ...string) string {
+	return strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), " ")
 }
 
 // command returns a command for this group. Flag is empty, or has a name and a value.

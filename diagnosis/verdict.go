@@ -14,6 +14,8 @@ import (
 func (d *diagnosis) judgeWork() (Severity, string) {
 	isStalled := d.isOverdue() && !d.getsWorkDone()
 	switch {
+	case len(d.rejected) > 0:
+		return Critical, "Almost nothing is succeeding, and events are becoming dead letters."
 	case isStalled && !d.hasFewFailing():
 		return Critical, "Work is overdue, and next to none gets done."
 	case d.isRising:

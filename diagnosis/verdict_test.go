@@ -29,12 +29,16 @@ type watchedStore struct {
 	writes atomic.Int64
 	hasKey atomic.Bool
 	isCut  atomic.Bool // the next fetch fails
+
+	fetchTime time.Duration
+	fullSince time.Time
 }
 
 func (w *watchedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	if w.isCut.Swap(false) {
 		return nil, store.FetchReport{}, rheo.ErrUnavailable
 	}
+	time.Sleep(w.fetchTime)
 	return w.Store.Fetch(ctx, r)
 }
 
@@ -156,6 +160,8 @@ func (s *service) expect(after time.Duration, verdict diagnosis.Severity, parts 
 	}
 	return report
 }
+
+func (*service) pass(d time.Duration) { time.Sleep(d) }
 
 // take returns a handler that has this result after some time.
 func take(d time.Duration, result error) rheo.Handler {

@@ -17,8 +17,11 @@ var HandlerOf func(delivery any) dbpool.Handler
 // ResultAfterRollback implements storekit.RefuseContinue.
 var ResultAfterRollback func(err error) error
 
-// PendingAfter is a function like rheo.Group.Pending that begins after a partition and a sequence, for package diagnosis.
-var PendingAfter any
+// SamplePending is a function like rheo.Group.SamplePending with a choice of start and size, for package diagnosis.
+var SamplePending any
+
+// SampleDeadLetters is a function like rheo.Group.RecentDeadLetters that makes one store call, for diagnosis and dashboard.
+var SampleDeadLetters any
 
 // NextScheduled is a function like rheo.Client.ScheduleInfos that does not count the events, for package diagnosis.
 var NextScheduled any

@@ -1,0 +1,131 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/internal/wording"
+)
+
+// The store counts a dead letter as finished, so a group that rejects every event has no backlog. This file recognizes
+// such a group by comparing the times of its dead letters with the successes that its handlers report.
+
+// rejectionMemory is how long a group stays critical after its last dead letter if no further event arrives.
+const rejectionMemory = 15 * time.Minute
+
+// reasonGivenUp is stored in dead letters, and must equal ledger.ReasonGivenUp.
+const reasonGivenUp = "given up by hand"
+
+// countRecentResults covers the last two to three minutes, or the last run of a job.
+func (d *diagnosis) countRecentResults() (done, failed int64) {
+	if d.isBetweenDrains() {
+		return d.lastDrain().Done, d.lastDrain().Failed
+	}
+	return d.calls.Succeeded + d.calls.Continued, d.calls.Failed
+}
+
+// lastSuccess differs from lastProgress in that it never relies on the store's counts.
+func (d *diagnosis) lastSuccess() time.Time {
+	return timing.Later(d.g.CreatedAt, timing.Later(d.Timeline.LastProgress, d.calls.LastProgress))
+}
+
+// rejectionHorizon returns the time before which a dead letter says nothing about the present.
+func (d *diagnosis) rejectionHorizon() time.Time {
+	if d.isRunByDrains() {
+		return d.lastDrain().Began.Add(-rejectionMemory)
+	}
+	return d.Now.Add(-rejectionMemory)
+}
+
+// mayRejectAll reports whether the verdict depends on the dead letters.
+func (d *diagnosis) mayRejectAll() bool {
+	areCallsKnown := d.hasEvidence || d.isRunByDrains()
+	hasCalled := timing.Later(d.Timeline.LastCall, d.calls.LastCall()).After(d.rejectionHorizon())
+	if d.g.DeadLetters <= fewEvents || d.g.Paused != "" || !areCallsKnown || !hasCalled {
+		return false
+	}
+	done, failed := d.countRecentResults()
+	hasLongJob := d.calls.OldestCall >= stuckAge && d.hasProgressingCall()
+	return !hasLongJob && (d.Now.Sub(d.lastSuccess()) >= overdueAge || done > 0 && failed > nextToNone*done)
+}
+
+// findMassRejection returns the dead letters which show that next to nothing has succeeded for five minutes, or nil.
+func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
+	if !d.mayRejectAll() {
+		return nil
+	}
+	done, failed := d.countRecentResults()
+	hasRareSuccesses := done > 0 && failed > nextToNone*done
+	since := d.lastSuccess()
+	if hasRareSuccesses {
+		since = d.rejectionHorizon()
+	}
+	letters := d.listRejectedSince(since)
+	if len(letters) <= fewEvents || letters[0].FailedAt.Before(d.rejectionHorizon()) {
+		return nil
+	}
+	count := int64(len(letters))
+	began := letters[len(letters)-1].FailedAt
+	if d.MoreDeadLetters && 2*len(letters) >= len(d.DeadLetters) { // the sample does not reach back to the start
+		count = d.g.DeadLetters
+		began = timing.Later(since, d.g.CreatedAt)
+	}
+	if hasRareSuccesses && !d.hasFilter() { // heartbeats cover less than five minutes
+		done = max(done, d.trendOver(overdueAge).Finished-count)
+	}
+	if d.Now.Sub(began) < overdueAge || hasRareSuccesses && count <= nextToNone*done {
+		return nil
+	}
+	return letters
+}
+
+// listRejectedSince leaves out the dead letters that an operator has made. The store marks only some of those, because
+// an event that has failed keeps its error. The others show by their timing: no handler was running, or the number of
+// waiting events dropped accordingly.
+func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
+	perSample := make(map[int]int64)
+	for i := range d.DeadLetters {
+		perSample[d.findSampleAfter(d.DeadLetters[i].FailedAt)]++
+	}
+	lastSettled := timing.Later(d.Timeline.LastCall, d.calls.LastCall()).Add(2*time.Second + 2*d.calls.StoreLatency)
+	areHandlersIdle := d.Now.Sub(lastSettled) >= stuckAge
+	return slices.DeleteFunc(slices.Clone(d.DeadLetters), func(l rheo.DeadLetter) bool {
+		switch {
+		case l.FailedAt.Before(since), l.Attempts == 0, l.Reason == reasonGivenUp:
+			return true
+		case l.Attempts == d.g.Config.MaxAttempts:
+			return false
+		case areHandlersIdle && l.FailedAt.After(lastSettled):
+			return true
+		}
+		i := d.findSampleAfter(l.FailedAt)
+		return i > 0 && 2*(d.samples[i-1].Retrying-d.samples[i].Retrying) >= perSample[i] && !d.isRejectingNow()
+	})
+}
+
+// isRejectingNow reports whether the handlers' recent failures are being dead-lettered instead of retried.
+func (d *diagnosis) isRejectingNow() bool {
+	return d.failed == 0 && d.countQueued() > fewEvents && d.calls.Failed > fewEvents
+}
+
+// findSampleAfter returns the index of the first sample after a time, or that of the present.
+func (d *diagnosis) findSampleAfter(at time.Time) int {
+	i, _ := slices.BinarySearchFunc(d.samples, at, func(s rheo.Sample, at time.Time) int { return s.At.Compare(at) })
+	return min(i, len(d.samples)-1)
+}
+
+func (d *diagnosis) describeMassRejection() Finding {
+	f := Finding{
+		Cause: AllFailing, Severity: Critical, Summary: "is dead-lettering nearly every event",
+		Advice:  "Fix the handler or roll back the last deploy, then redrive the dead letters:",
+		Command: d.command("redrive"),
+	}
+	first := d.rejected[len(d.rejected)-1].FailedAt
+	f.Detail, f.Error = describeLetters(d.rejected)
+	count := fmt.Sprintf("At least %s have become dead letters since %s.", wording.Count(len(d.rejected), "event"), d.formatTime(first))
+	f.Detail = joinSentences(count, f.Detail)
+	return f
+}

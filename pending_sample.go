@@ -1,0 +1,98 @@
+package rheo
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// One store call lists the states of thousands of pending events, but their IDs and keys are in the log, where they may
+// be far apart. Monitoring cannot afford a read for each event, so it only reads a few ranges of the log.
+
+// SamplePending is a version of [Group.Pending] for status pages, which makes at most 11 store calls however the events
+// are scattered. It returns the first 10,000 pending events without their payloads and metadata.
+//
+// Every event has its partition, sequence and delivery state, but only a sample also has its ID, type, key and
+// timestamp. The ID of the others is empty. If a call fails, SamplePending returns what it has along with the error.
+func (g *Group) SamplePending(ctx context.Context) ([]PendingEvent, error) {
+	const reads = 10
+	return g.samplePending(ctx, store.PendingRequest{Limit: store.MaxBatch}, reads)
+}
+
+// samplePending fills in the group of the request, and reads the log at most the given number of times.
+func (g *Group) samplePending(ctx context.Context, r store.PendingRequest, reads int) ([]PendingEvent, error) {
+	const action = "read the pending events of"
+	if err := g.checkCall(ctx); err != nil {
+		return nil, g.wrapError(action, err)
+	}
+	r.Stream = g.stream.name
+	r.Group = g.name
+	states, err := g.stream.client.store.Pending(ctx, r)
+	if err != nil {
+		return nil, g.wrapError(action, err)
+	}
+	sample, err := g.readSample(ctx, slices.Clone(states), reads)
+	events := make([]PendingEvent, len(states))
+	for i := range states {
+		s := &states[i]
+		e, isRead := sample[place{s.Partition, s.Sequence}]
+		if !isRead {
+			e = Event{Stream: g.stream.name, Partition: s.Partition, Sequence: s.Sequence}
+		}
+		events[i] = newPendingEvent(&e, s)
+	}
+	return events, g.wrapError(action, err)
+}
+
+// readSample starts with the event that has failed most often, so that a single poison message is always included.
+// After that, it reads where most events are waiting. It modifies unread.
+func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, reads int) (map[place]Event, error) {
+	sample := make(map[place]Event)
+	size := newExactPageSize(pendingPage)
+	start := findMostAttempts(unread)
+	for ; reads > 0 && len(unread) > 0; reads-- {
+		end := start + countNear(unread[start:], size.count, pendingPage)
+		events, err := g.readPending(ctx, unread[start:end])
+		if err != nil {
+			return sample, err
+		}
+		bytes := 0
+		for i := range events {
+			e := events[i].Event
+			bytes += sizeOf(&e)
+			e.Payload = nil
+			e.Metadata = nil
+			sample[place{e.Partition, e.Sequence}] = e
+		}
+		size.adaptToBytes(len(events), bytes)
+		unread = slices.Delete(unread, start, end)
+		start = findFullestPartition(unread)
+	}
+	return sample, nil
+}
+
+// findMostAttempts returns the index of the first event with the highest number of attempts.
+func findMostAttempts(events []store.PendingEvent) (index int) {
+	for i := range events {
+		if events[i].Attempts > events[index].Attempts {
+			index = i
+		}
+	}
+	return index
+}
+
+// findFullestPartition returns the index at which the partition with the most events starts.
+func findFullestPartition(events []store.PendingEvent) (index int) {
+	var start, most int
+	for i := range events {
+		if events[i].Partition != events[start].Partition {
+			start = i
+		}
+		if i-start > most {
+			most = i - start
+			index = start
+		}
+	}
+	return index
+}
