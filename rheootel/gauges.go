@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Counters change when something happens in this process. How far a group is behind does not: it also grows while no
@@ -21,8 +22,8 @@ import (
 // GaugeOptions configures [Observer.RegisterGauges].
 type GaugeOptions struct {
 	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands, and three
-	// for each group with a rate, a throttle or a paused key. For up to 12 groups with failed events, it also reads the first 1,000 pending ones,
-	// and 100 for 12 groups whose events may wait on purpose.
+	// for each group with a rate, a throttle or a paused key. For groups in trouble, it also reads a sample of
+	// the events, with a fixed number of calls.
 	// Default: none.
 	Groups []*rheo.Group
 	// AllGroups adds all groups of the client's store, also groups that are created later. With it, services watch each other.
@@ -36,7 +37,8 @@ type GaugeOptions struct {
 	// NameLimits adds rheo.key to the metric rheo.group.limited_keys. Each key that waits is then a time series, up to 1,000 for a group. Leave it
 	// off if keys are many, or personal data. Default: the metric only counts.
 	NameLimits bool
-	// Timeout limits how long a collection waits for the store. Groups that it has not reached by then have no values. Default: 5s.
+	// Timeout limits how long a collection waits for the store. A group whose details are not read in time still
+	// reports its counts, along with the finding "incomplete". Default: 5s.
 	Timeout time.Duration
 }
 
@@ -126,18 +128,20 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 		for stream, events := range client.TrimBacklog() {
 			to.ObserveInt64(g.trimBacklog, events, o.labelOptions(labels{stream: stream}).observe...)
 		}
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := context.WithTimeout(storeparts.MarkMonitoring(ctx), timeout)
 		defer cancel()
 		for i, selected := range selections {
+			askedAt := time.Now()
 			groups := selected.describeGroups(ctx)
 			for i := range groups {
-				o.observeGroup(to, &g, &groups[i])
+				o.observeGroup(to, &g, &groups[i], askedAt)
 			}
 			for _, name := range selected.deletions.list() {
 				to.ObserveInt64(g.deleted, 1, o.newLabelOptions(labels{stream: name.Stream, group: name.Group}).observe...)
 			}
-			reader := diagnosis.Reader{Client: selected.client, History: &histories[i]}
-			schedules := o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
+			reader := diagnosis.Reader{Client: selected.client, At: askedAt, History: &histories[i]}
+			schedules, isRead := o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
+			reader.SkipSchedules = isRead
 			o.observeDiagnosis(to, &g, readStates(ctx, reader, groups, schedules), with.NameLimits)
 		}
 		return nil // after an error, a periodic reader would export none of the metrics of the process
@@ -148,23 +152,26 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	return registration, nil
 }
 
-// observeScheduled returns what it has read.
+// observeScheduled returns what it has read. Counting can be slow, so it leaves half of the time for the diagnosis.
 func (o *Observer) observeScheduled(
 	ctx context.Context, to metric.Observer, g *gauges, client *rheo.Client, streams []string,
-) map[string]rheo.ScheduleInfo {
+) (infos map[string]rheo.ScheduleInfo, isRead bool) {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
 	infos, err := client.ScheduleInfos(ctx, streams...)
 	if err != nil {
 		if !errors.Is(err, rheo.ErrUnsupported) {
 			otel.Handle(err)
 		}
-		return infos
+		return nil, false
 	}
 	for _, name := range streams {
 		options := o.labelOptions(labels{stream: name}).observe
 		to.ObserveInt64(g.scheduled, infos[name].Waiting, options...)
 		to.ObserveFloat64(g.scheduledLate, infos[name].Late.Seconds(), options...)
 	}
-	return infos
+	return infos, true
 }
 
 // observeConsumers adds up the consumers and receivers of a group, because a process can have several receivers.
@@ -197,7 +204,7 @@ func (o *Observer) observeHolds(to metric.Observer, g *gauges, client *rheo.Clie
 	}
 }
 
-func (o *Observer) observeGroup(to metric.Observer, g *gauges, info *rheo.GroupInfo) {
+func (o *Observer) observeGroup(to metric.Observer, g *gauges, info *rheo.GroupInfo, askedAt time.Time) {
 	blocked := 0
 	for i := range info.Partitions {
 		if info.Partitions[i].Blocked != "" {
@@ -206,7 +213,7 @@ func (o *Observer) observeGroup(to metric.Observer, g *gauges, info *rheo.GroupI
 	}
 	var age time.Duration
 	if !info.OldestUnfinished.IsZero() {
-		age = max(0, time.Since(info.OldestUnfinished))
+		age = max(0, askedAt.Sub(info.OldestUnfinished))
 	}
 	var estimated int64
 	if info.Estimated {

@@ -18,13 +18,14 @@ func readStates(ctx context.Context, r diagnosis.Reader, groups []rheo.GroupInfo
 	r.Keys = maxLimitedKeys
 	r.SkipDeadLetters = true
 	r.SkipNames = true
-	r.SkipSchedules = true
 	states, err := r.Read(ctx, groups...)
 	if err != nil {
 		otel.Handle(err)
 	}
 	for i := range states {
-		states[i].Schedule = schedules[states[i].Group.Stream]
+		if r.SkipSchedules {
+			states[i].Schedule = schedules[states[i].Group.Stream]
+		}
 	}
 	return states
 }

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -57,19 +58,22 @@ func (s *selection) describeGroups(ctx context.Context) []rheo.GroupInfo {
 		}
 		otel.Handle(err) // perhaps one group is damaged, and the others can have values
 	}
+	all := make([]rheo.GroupInfo, len(s.groups))
+	errs := make([]error, len(s.groups))
+	storeparts.ShareDeadline(ctx, len(s.groups), func(ctx context.Context, i int) {
+		all[i], errs[i] = s.groups[i].Info(ctx)
+	})
 	var infos []rheo.GroupInfo
 	isComplete := !s.isAll
-	for _, group := range s.groups {
-		info, err := group.Info(ctx)
+	for i, err := range errs {
 		if err == nil {
-			infos = append(infos, info)
+			infos = append(infos, all[i])
 			continue
 		}
-		otel.Handle(err)
-		isComplete = isComplete && errors.Is(err, rheo.ErrNotFound)
-		if ctx.Err() != nil {
-			return infos
+		if isComplete || ctx.Err() == nil { // after a timeout, one error stands for all
+			otel.Handle(err)
 		}
+		isComplete = isComplete && errors.Is(err, rheo.ErrNotFound)
 	}
 	if isComplete {
 		s.deletions.noteExisting(infos)

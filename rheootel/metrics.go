@@ -2,6 +2,7 @@ package rheootel
 
 import (
 	"context"
+	"slices"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
@@ -19,7 +20,7 @@ type metrics struct {
 	eventsFetched, eventsSettled, eventsDeadLettered  metric.Int64Counter
 	eventsDropped                                     metric.Int64Counter
 	leasesRenewed, leasesLost                         metric.Int64Counter
-	handlerPanics, consumerOutages                    metric.Int64Counter
+	handlerPanics, consumerOutages, storeFailures     metric.Int64Counter
 	consumersRunning                                  metric.Int64UpDownCounter
 	handlerDuration, storeDuration                    metric.Float64Histogram
 }
@@ -38,6 +39,7 @@ func newMetrics(meter metric.Meter) metrics {
 		leasesLost:         m.newCounter("rheo.leases.lost", "{lease}", "Leases that ended before their event was settled"),
 		handlerPanics:      m.newCounter("rheo.handler.panics", "{call}", "Calls of a handler that panicked"),
 		consumerOutages:    m.newCounter("rheo.consumer.outages", "{outage}", "Times that the store began to fail"),
+		storeFailures:      m.newCounter("rheo.store.failures", "{call}", "Store calls that failed, by reason"),
 		consumersRunning:   m.newUpDownCounter("rheo.consumer.running", "{consumer}", "Consumers and receivers that run"),
 		handlerDuration:    m.newHistogram("rheo.handler.duration", "Duration of calls of a handler, by outcome"),
 		storeDuration:      m.newHistogram("rheo.store.duration", "Duration of calls to the store, by operation"),
@@ -130,6 +132,10 @@ func combineOutcomes(outcomes []string) string {
 	return outcomes[0]
 }
 
+// failureReasons point to trouble in the store rather than in the request. Their counter has no other label, so that
+// it stays within OpenTelemetry's cardinality limit however many groups there are.
+var failureReasons = []string{"unavailable", "ambiguous", "timeout", "failed"}
+
 func (o *Observer) recordStoreCall(ctx context.Context, operation observe.Operation, result observe.Result) {
 	l := labels{stream: operation.Stream, group: operation.Group, operation: operation.Name, reason: result.Reason}
 	if isUnknownName(operation, result) {
@@ -137,6 +143,9 @@ func (o *Observer) recordStoreCall(ctx context.Context, operation observe.Operat
 		l.group = ""
 	}
 	o.metrics.storeDuration.Record(ctx, result.Duration.Seconds(), o.labelOptions(l).record...)
+	if slices.Contains(failureReasons, result.Reason) {
+		o.addCount(ctx, o.metrics.storeFailures, 1, labels{reason: result.Reason})
+	}
 	l.operation = ""
 	l.reason = ""
 	switch operation.Name {
@@ -218,5 +227,8 @@ func (o *Observer) startCounters(ctx context.Context, l labels) {
 		o.metrics.leasesLost, o.metrics.eventsDeadLettered, o.metrics.handlerPanics, o.metrics.consumerOutages,
 	} {
 		counter.Add(ctx, 0, o.labelOptions(l).add...)
+	}
+	for _, reason := range failureReasons {
+		o.metrics.storeFailures.Add(ctx, 0, o.labelOptions(labels{reason: reason}).add...)
 	}
 }

@@ -54,7 +54,9 @@ groups:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} gets no new events from a partition ({{ $labels.rheo_cause }})"
           description: "Its position is wrong, or a process keeps too many events. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoStoreFails
-        expr: sum by (rheo_reason) (rate(rheo_store_duration_seconds_count{rheo_reason=~"unavailable|ambiguous|timeout|failed"}[3m])) > 0
+        expr: |
+          sum by (rheo_reason) (rate(rheo_store_failures_total[3m])) > 0
+            or sum by (rheo_reason) (rate(rheo_store_duration_seconds_count{rheo_reason=~"unavailable|ambiguous|timeout|failed"}[3m])) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -78,6 +80,15 @@ groups:
         annotations:
           summary: "No process reports {{ $labels.rheo_stream }}/{{ $labels.rheo_group }} any more"
           description: "Its service may be down. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+      - alert: RheoVerdictMissing
+        expr: |
+          count by (rheo_stream, rheo_group) (rheo_group_finding{rheo_cause="incomplete", rheo_severity="warning"})
+            >= count by (rheo_stream, rheo_group) (rheo_group_unfinished)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The health of {{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is unknown"
+          description: "No process can read its details in time, so other alerts may not fire. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoSomeEventsHeld
         expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"some_failing|all_failing", rheo_severity="warning"}[2m]))
         for: 15m

@@ -57,3 +57,28 @@ tests:
         exp_samples:
           - {labels: '{alertname="RheoEverythingHeld", rheo_group="billing"}', value: 1}
           - {labels: '{alertname="RheoRateTooLow", rheo_group="mailer"}', value: 1}
+  - name: either metric shows a failing store, and a scrape that runs out of time does not
+    interval: 1m
+    input_series:
+      - {series: 'rheo_group_unfinished{rheo_stream="orders", rheo_group="billing"}', values: 0x10}
+      - {series: 'rheo_store_failures_total{rheo_reason="unavailable"}', values: 0+5x10}
+      - {series: 'rheo_store_failures_total{rheo_reason="timeout"}', values: 0x10}
+      - {series: 'rheo_store_duration_seconds_count{rheo_reason="timeout"}', values: 0+5x10}
+      - {series: 'rheo_store_duration_seconds_count{rheo_reason="canceled"}', values: 0+5x10}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="RheoStoreFails"}', value: 2}]
+  - name: a verdict is missing only if no process has one
+    interval: 1m
+    input_series:
+      - {series: 'rheo_group_unfinished{instance="a", rheo_stream="orders", rheo_group="billing"}', values: 9x30}
+      - {series: 'rheo_group_unfinished{instance="b", rheo_stream="orders", rheo_group="billing"}', values: 9x14 stale}
+      - series: 'rheo_group_finding{instance="a", rheo_stream="orders", rheo_group="billing", rheo_cause="incomplete", rheo_severity="warning"}'
+        values: 1x30
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 24m
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="RheoVerdictMissing", rheo_group="billing"}', value: 1}]
