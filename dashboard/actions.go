@@ -198,7 +198,7 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 	case actions[name].concerns == nil:
 	case len(chosen) > few && hasFlags && !v.searchesShownPayload(&s.Search):
 		words = flags
-	case len(chosen) > most || len(chosen) == 0:
+	case len(chosen) > most, len(chosen) == 0, slices.ContainsFunc(chosen, func(f failure) bool { return !f.isRead() }):
 		return ""
 	default:
 		for i := range chosen {

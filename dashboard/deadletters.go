@@ -1,9 +1,14 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // The page of dead letters answers "why do events fail?". It shows one entry for each reason, and not one for each
@@ -33,31 +38,49 @@ type groupLetters struct {
 	total int64 // of the group, whether they match or not
 }
 
-// findLetters searches the dead letters of the group that the URL names, or of all groups. It leaves out groups that have none.
-func (v *view) findLetters(ctx context.Context, s *search) ([]groupLetters, error) {
+// findLetters reads the dead letters of the group that the URL names, or of all groups that have any. A group that is
+// not read in time is marked as cut.
+func (v *view) findLetters(ctx context.Context, read func(context.Context, *rheo.GroupInfo) (foundLetters, error)) ([]groupLetters, error) {
 	if v.StoreError != nil {
 		return nil, v.StoreError
 	}
 	only := v.groupID()
-	var all []groupLetters
+	var groups []rheo.GroupInfo
 	for _, stream := range v.Progress.Streams {
 		for _, g := range stream.Groups {
-			id := groupID{g.Stream, g.Name}
-			if g.DeadLetters == 0 || only.Stream != "" && only != id {
-				continue
+			if g.DeadLetters > 0 && (only.Stream == "" || only == groupID{g.Stream, g.Name}) {
+				groups = append(groups, g)
 			}
-			found, err := v.deadLetters(ctx, id, s)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, groupLetters{id, found, max(g.DeadLetters, int64(len(found.failures)))})
 		}
 	}
-	return all, nil
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	all := make([]groupLetters, len(groups))
+	errs := make([]error, len(groups))
+	timing.ShareDeadline(ctx, len(groups), func(ctx context.Context, i int) {
+		g := &groups[i]
+		all[i] = groupLetters{groupID{g.Stream, g.Name}, foundLetters{isCut: true}, g.DeadLetters}
+		if ctx.Err() != nil {
+			return
+		}
+		found, err := read(ctx, g)
+		switch {
+		case err == nil:
+			all[i].foundLetters = found
+			all[i].total = max(g.DeadLetters, int64(len(found.failures)))
+		case ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded):
+			errs[i] = err
+		}
+	})
+	return all, cmp.Or(errs...)
 }
 
 // warning says that a group may have more dead letters than the page knows.
 func (g *groupLetters) warning() string {
+	if g.isSample {
+		return fmt.Sprintf("%s has %s. The counts below are for a sample of the latest %s, but actions also apply to older ones with the same reason. ",
+			g.groupID, countOf(g.total, "dead letter"), formatNumber(len(g.failures)))
+	}
 	if !g.isCut {
 		return ""
 	}
@@ -67,7 +90,7 @@ func (g *groupLetters) warning() string {
 
 // loadDeadLetters returns the dead letters of the group that the URL names, or of all groups.
 func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
-	groups, err := v.findLetters(ctx, &search{})
+	groups, err := v.findLetters(ctx, v.sampleLetters)
 	if err != nil {
 		return nil, err
 	}
@@ -85,6 +108,10 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 		total += g.total
 		page.Warning += g.warning()
 	}
+	if page.Warning != "" {
+		page.Title = countOf(total, "dead letter")
+		page.Text = ""
+	}
 	if len(all) == 0 {
 		return page, nil
 	}
@@ -98,9 +125,10 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	page.Reasons = v.showDeadLetters(reasons)
 	page.Event, err = v.selectFailure(ctx, page.Reasons, groupID{v.Query.Get("of-stream"), v.Query.Get("of-group")})
 	if err != nil {
-		return nil, err
+		page.Warning += unreadEvent
+	} else {
+		page.Form.Fields = listFields(page.Event.Event)
 	}
-	page.Form.Fields = listFields(page.Event.Event)
 	return page, nil
 }
 
@@ -124,6 +152,12 @@ func (v *view) showDeadLetters(reasons []*reason) []reasonView {
 func (v *view) offerRepairs(s selection, letters []failure) []offer {
 	s.Until = letters[0].At
 	offers := []offer{v.offer(redrive, s, letters...), v.offer(discard, s, letters...)}
+	if !letters[0].isRead() { // a sample, so only the confirmation knows the number
+		for i, verb := range []string{"Redrive", "Discard"} {
+			offers[i].Label = verb + " all…"
+			offers[i].Why = verb + " all with this reason"
+		}
+	}
 	if v.User == "" || len(letters) == 1 {
 		return offers
 	}

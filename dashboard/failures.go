@@ -7,6 +7,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/store"
 )
 
 // This file reads the events that a group could not handle: its dead letters, and the pending events that wait for a
@@ -15,7 +17,7 @@ import (
 
 const (
 	// maxFailures is how many pending events of a group the pages read.
-	maxFailures = 10_000
+	maxFailures = store.MaxBatch
 	// maxDeadLetters is how many dead letters of a group the pages keep. A search looks at all, and keeps as many of those that match.
 	maxDeadLetters = 100_000
 )
@@ -24,6 +26,7 @@ const (
 type foundLetters struct {
 	failures []failure
 	isCut    bool // there are too many, or the time was over before the last one was read
+	isSample bool // it has only the latest ones, without IDs, types and keys
 }
 
 // deadLetters returns the events that a group has given up on, and that the search selects.
@@ -36,7 +39,7 @@ func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (fou
 		var all []failure
 		for letter, err := range d.group(id).DeadLetters(ctx, filter) {
 			if err != nil || len(all) == maxDeadLetters {
-				return foundLetters{all, true}, ignoreTimeout(err, len(all))
+				return foundLetters{failures: all, isCut: true}, ignoreTimeout(err, len(all))
 			}
 			if !matches(letter.Event) || s.Error != "" && !reasons.Contains(letter.Reason, s.Error) {
 				continue
@@ -49,6 +52,29 @@ func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (fou
 		return foundLetters{failures: all}, nil
 	})
 }
+
+var sampleDeadLetters = storehook.SampleDeadLetters.(func(*rheo.Group, context.Context, *rheo.GroupInfo, time.Time) ([]rheo.DeadLetter, bool, error))
+
+// sampleLetters returns all dead letters of a group if that takes only a few store calls, and otherwise the latest ones.
+func (d *Dashboard) sampleLetters(ctx context.Context, g *rheo.GroupInfo) (foundLetters, error) {
+	const fewLetters = 1000
+	id := groupID{g.Stream, g.Name}
+	if g.DeadLetters <= fewLetters {
+		return d.deadLetters(ctx, id, &search{})
+	}
+	return share(ctx, d, "last dead "+g.Stream+"\n"+g.Name, func(ctx context.Context, _ foundLetters) (foundLetters, error) {
+		letters, _, err := sampleDeadLetters(d.group(id), ctx, g, time.Time{})
+		found := foundLetters{isSample: true}
+		for i := range letters {
+			l := &letters[i]
+			found.failures = append(found.failures, newFailure(id, &l.Event, l.Attempts, l.Reason, l.FailedAt))
+		}
+		return found, err
+	})
+}
+
+// isRead reports whether the ID, type and key of the event are known.
+func (f *failure) isRead() bool { return f.ID != "" }
 
 func newFailure(id groupID, e *rheo.Event, attempts int, reason string, at time.Time) failure {
 	return failure{groupID: id, place: placeOf(e), ID: e.ID, Type: e.Type, Key: e.Key, Attempts: attempts, Error: reason, At: at}

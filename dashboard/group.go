@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -19,6 +20,8 @@ import (
 type groupPage struct {
 	rheo.GroupInfo
 	Title, Text string
+	Warning     string // says what could not be read
+	Sample      string // says what is based on a sample
 	Report      diagnosis.Report
 	Problems    []problem
 	Strips      []strip // the partitions that are worth a large picture
@@ -44,23 +47,31 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	var pending []pendingEvent
+	var pendingErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { pending, pendingErr = v.pendingEvents(ctx, g) })
 	states, err := v.readStates(ctx, id.Stream+"\n"+id.Group, *g)
+	reading.Wait()
 	if err != nil {
 		return nil, err
 	}
 	state := &states[0]
 	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(id, state.Timeline.Samples)), Settings: describeSettings(g)}
 	page.Changed = describeLastChange(g.Config.Revision, g.LastChange)
-	pending, err := v.pendingEvents(ctx, g)
-	if err != nil {
-		return nil, err
+	page.Sample = describeSample(pending)
+	if pendingErr != nil {
+		page.Warning = "The unfinished events could not be listed, so this page only shows their counts."
+	}
+	if v.StoreError != nil {
+		page.Warning = "The store is not responding. These counts are from " + formatSeconds(v.countedAt()) + "."
 	}
 	report := diagnosis.Diagnose(state)
 	page.Report = report
 	page.Problems = listProblems(state, &report)
 	v.illustrate(page.Problems)
 	page.Title, page.Text = describeGroup(g, page.Problems, report.KeepsUp)
-	page.Strips, page.All, page.Hidden = chooseStrips(v.drawPartitions(g, pending))
+	page.Strips, page.All, page.Hidden = v.chooseStrips(v.drawPartitions(g, pending, pendingErr == nil))
 	page.Consumers = v.listProcesses(g, pending)
 	page.Work = v.listWork(id, pending)
 	retries := retriesOf(id, pending)
@@ -71,9 +82,12 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		reasons, more := limitReasons(groupReasons(retries))
 		page.Retries = v.showRetries(reasons, report.MayGiveUp)
 		page.MoreReasons = more
-		if page.Event, err = v.selectFailure(ctx, page.Retries, id); err != nil {
-			return nil, err
+		page.Event, err = v.selectFailure(ctx, page.Retries, id)
+		if err != nil {
+			page.Warning = unreadEvent
 		}
+	}
+	if page.Event != nil {
 		page.Event.MaxAttempts = max(0, g.Config.MaxAttempts)
 		isOutage := slices.ContainsFunc(page.Problems, func(p problem) bool { return p.Cause == diagnosis.AllFailing })
 		if isOutage && v.Query.Get("event") == "" {
@@ -144,7 +158,7 @@ func describeSettings(g *rheo.GroupInfo) string {
 }
 
 // chooseStrips splits the partitions into those with a large picture and those with a small one.
-func chooseStrips(strips []strip) (large, small []strip, hidden int) {
+func (v *view) chooseStrips(strips []strip) (large, small []strip, hidden int) {
 	const (
 		few  = 8
 		most = 128
@@ -153,7 +167,7 @@ func chooseStrips(strips []strip) (large, small []strip, hidden int) {
 		return strips, nil, 0
 	}
 	for _, s := range strips {
-		if s.WaitingForTime > 0 || s.Blocked != "" || s.Unfinished > 0 && ageOf(s.OldestUnfinished) > 10*time.Second {
+		if s.WaitingForTime > 0 || s.Blocked != "" || s.Unfinished > 0 && v.Age(s.OldestUnfinished) > 10*time.Second {
 			large = append(large, s)
 		}
 	}

@@ -46,12 +46,15 @@ const (
 	maxNotches = 12
 )
 
-// drawPartitions returns the pictures of all partitions of a group.
-func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []pendingEvent) []strip {
+// drawPartitions returns the pictures of all partitions of a group. Unless the pending events could be listed, it
+// only draws the counts.
+func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []pendingEvent, isListed bool) []strip {
 	id := groupID{g.Stream, g.Name}
 	// If there are too many pending events, the last partitions have no details.
 	incomplete := math.MaxInt
-	if len(pending) >= maxFailures {
+	if !isListed {
+		incomplete = 0
+	} else if len(pending) >= maxFailures {
 		incomplete = pending[len(pending)-1].Partition
 	}
 	strips := make([]strip, len(g.Partitions))

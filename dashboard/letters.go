@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+
+	"github.com/rheo-go/rheo"
 )
 
 // The page of dead letters shows only a few events of each reason. This page lists all that a search finds, 50 at a
@@ -41,20 +43,22 @@ type pager struct {
 func (v *view) loadLetters(ctx context.Context) (any, error) {
 	s := selection{groupID: v.groupID(), Reason: v.Query.Get("reason"), HasReason: v.Query.Has("reason"), Search: parseSearch(v.Query)}
 	page := &lettersPage{Title: "No dead letter matches", Form: letterForm{selection: s}}
-	groups, err := v.findLetters(ctx, &s.Search)
+	groups, err := v.findLetters(ctx, func(ctx context.Context, g *rheo.GroupInfo) (foundLetters, error) {
+		return v.deadLetters(ctx, groupID{g.Stream, g.Name}, &s.Search)
+	})
 	if err != nil {
 		return nil, err
 	}
 	var letters []failure
 	for _, g := range groups {
 		s.groupID = g.groupID
+		page.Warning += g.warning()
 		found := s.filter(g.failures)
 		switch {
 		case len(found) == 0:
 		case letters == nil:
 			letters = found
 			page.groupID = g.groupID
-			page.Warning = g.warning()
 			page.Title = countOf(g.total, "dead letter")
 			if int64(len(found)) < g.total {
 				page.Title = formatNumber(len(found)) + " of " + page.Title

@@ -64,7 +64,7 @@ func (d *Dashboard) renderUpdate(ctx context.Context, r *http.Request, p page) (
 	v := d.newView(r)
 	key := "update " + p.name + " " + r.URL.RawQuery + "\n" + v.User
 	return share(ctx, d, key, func(ctx context.Context, _ []byte) ([]byte, error) {
-		html, _ := v.render(ctx, p, true)
+		html, _ := v.render(context.WithoutCancel(ctx), p, true) // each read has its own timeout
 		return html, nil
 	})
 }

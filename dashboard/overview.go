@@ -16,6 +16,7 @@ import (
 // overviewPage says what needs attention, and then how far behind each group is.
 type overviewPage struct {
 	Title, Text  string
+	Warning      string
 	Problems     []problem
 	MoreProblems int64
 	Tables       []groupTable
@@ -49,10 +50,17 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 		}
 	}
 	verdicts := verdicts{groups: len(states)}
+	partial := 0
 	for i := range states {
 		report := diagnosis.Diagnose(&states[i])
 		verdicts.add(&report)
+		if len(report.Missing) > 0 {
+			partial++
+		}
 		page.Problems = append(page.Problems, listProblems(&states[i], &report)...)
+	}
+	if partial > 0 {
+		page.Warning = "Some details of " + countOf(partial, "group") + " could not be read in time. All counts are complete."
 	}
 	slices.SortStableFunc(page.Problems, func(a, b problem) int { return diagnosis.Compare(&a.Finding, &b.Finding) })
 	if more := len(page.Problems) - maxProblems; more > 0 {
@@ -72,12 +80,16 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 }
 
 // verdicts counts the groups that need attention, and those that keep up. A group can be neither, for example while it catches up.
-type verdicts struct{ groups, troubled, keepUp int }
+type verdicts struct{ groups, troubled, keepUp, unchecked int }
 
 func (v *verdicts) add(report *diagnosis.Report) {
-	if report.KeepsUp {
+	switch {
+	case report.KeepsUp:
 		v.keepUp++
-	} else if len(report.Findings) > 0 && report.Findings[0].Severity != diagnosis.Info {
+	case len(report.Findings) == 0 || report.Findings[0].Severity == diagnosis.Info:
+	case report.Findings[0].Cause == diagnosis.Incomplete:
+		v.unchecked++
+	default:
 		v.troubled++
 	}
 }
@@ -92,6 +104,8 @@ func (v *verdicts) describe() (title, text string) {
 		return "Both groups keep up", ""
 	case v.keepUp == v.groups:
 		return "All " + formatNumber(v.groups) + " groups keep up", ""
+	case v.troubled == 0 && v.unchecked > 0:
+		title = countOf(v.unchecked, "group") + " could not be checked"
 	case v.troubled == 0:
 		title = "No group needs attention"
 	default:
@@ -157,13 +171,13 @@ func (r *groupRow) Say() string {
 }
 
 // newGroupTable returns the table of a stream. If there are many groups, it leaves out those with nothing to see.
-func (d *Dashboard) newGroupTable(s *streamProgress, streams int) groupTable {
+func (v *view) newGroupTable(s *streamProgress, streams int) groupTable {
 	const most = 8
 	table := groupTable{Stream: s.Name}
 	for _, g := range s.Groups {
-		row := groupRow{GroupInfo: g, Age: ageOf(g.OldestUnfinished)}
+		row := groupRow{GroupInfo: g, Age: v.Age(g.OldestUnfinished)}
 		row.X = ageX(row.Age)
-		if points := d.history.pointsOf(groupID{g.Stream, g.Name}, nil); len(points) > 0 {
+		if points := v.history.pointsOf(groupID{g.Stream, g.Name}, nil); len(points) > 0 {
 			last := points[len(points)-1]
 			row.Handled = last.Handled
 			row.HasRate = true

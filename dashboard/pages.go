@@ -167,7 +167,7 @@ var (
 // templates returns the templates of all pages by their name. Each has the frame and the parts that pages share.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.New("").Funcs(template.FuncMap{
-		"number": formatNumber[int64], "count": countOf[int64], "rate": formatRate, "duration": formatDuration, "age": ageOf,
+		"number": formatNumber[int64], "count": countOf[int64], "rate": formatRate, "duration": formatDuration,
 		"wait": formatWait, "time": formatTime, "seconds": formatSeconds, "short": formatShort, "exact": formatExactTime,
 		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },

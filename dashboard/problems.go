@@ -37,17 +37,21 @@ func (p *problem) Sign() string {
 	return "late"
 }
 
-// readStates returns what the diagnosis needs to know of the groups. Pages with the same key share the reads of the details.
-func (d *Dashboard) readStates(ctx context.Context, key string, groups ...rheo.GroupInfo) ([]diagnosis.State, error) {
+// readStates returns what the diagnosis needs to know about the groups. Pages with the same key share the result.
+// A state whose details could not be read says so in its report.
+func (v *view) readStates(ctx context.Context, key string, groups ...rheo.GroupInfo) ([]diagnosis.State, error) {
 	const limitGroups = 4 * maxProblems // most groups with limits have no problem
-	return share(ctx, d, "states "+key, func(ctx context.Context, _ []diagnosis.State) ([]diagnosis.State, error) {
-		states, err := diagnosis.Reader{Client: d.client, History: &d.history.lastMinute, LimitGroups: limitGroups}.Read(ctx, groups...)
+	return share(ctx, v.Dashboard, "states "+key, func(ctx context.Context, _ []diagnosis.State) ([]diagnosis.State, error) {
+		ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
+		defer cancel()
+		reader := diagnosis.Reader{Client: v.client, At: v.countedAt(), History: &v.history.lastMinute, LimitGroups: limitGroups}
+		states, _ := reader.Read(ctx, groups...)
 		for i := range states {
 			s := &states[i]
-			s.Group.Holds = d.listHolds(&s.Group)
+			s.Group.Holds = v.listHolds(&s.Group)
 			s.FormatTime = formatTime
 		}
-		return states, err
+		return states, nil
 	})
 }
 
@@ -92,7 +96,7 @@ func (d *Dashboard) drawFailingPartition(s *diagnosis.State) *strip {
 	partition := s.Pending[first].Partition
 	one := s.Group
 	one.Partitions = one.Partitions[partition : partition+1]
-	if s.MorePending && s.Pending[len(s.Pending)-1].Partition == partition {
+	if s.MorePending {
 		return nil // the picture would show the others as done
 	}
 	pending := make([]pendingEvent, len(s.Pending))
@@ -100,7 +104,7 @@ func (d *Dashboard) drawFailingPartition(s *diagnosis.State) *strip {
 		pending[i] = pendingEvent{PendingEvent: s.Pending[i], Seen: s.Now}
 	}
 	markHeldUp(pending, &one.Config)
-	return &d.drawPartitions(&one, pending)[0]
+	return &d.drawPartitions(&one, pending, true)[0]
 }
 
 func drawDeadLetters(letters []rheo.DeadLetter) *bars {

@@ -4,15 +4,19 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // Ten people who watch a page must not put ten times the load on the store, least of all during an outage. So each read
 // has a key, and pages share its result while it is fresh. A read that took 300ms is fresh for 2.7s.
 
 const (
-	readTimeout  = 10 * time.Second
-	minFreshTime = time.Second // between two equal reads
-	unusedAfter  = 2 * sampleInterval
+	readTimeout = 10 * time.Second
+	// detailsTimeout is for reads that a page can do without.
+	detailsTimeout = 8 * time.Second
+	minFreshTime   = time.Second // between two equal reads
+	unusedAfter    = 2 * sampleInterval
 )
 
 // reads lets all open pages share what one of them has read from the store.
@@ -48,12 +52,14 @@ func share[T any](ctx context.Context, d *Dashboard, key string, load func(ctx c
 	}
 	select {
 	case <-r.done:
-		value, _ := r.value.(T)
-		return value, r.err
 	case <-ctx.Done():
+	}
+	if !r.isDone() {
 		var none T
 		return none, ctx.Err()
 	}
+	value, _ := r.value.(T)
+	return value, r.err
 }
 
 // begin returns the latest read with this key. If the caller has to carry it out, begin also returns the one before.
@@ -83,7 +89,7 @@ func (rs *reads) begin(key string) (r, before *read) {
 // loadInto carries out the read. Others may wait for it, so it goes on if the browser that has asked for it leaves.
 func loadInto[T any](ctx context.Context, d *Dashboard, r *read, before any, load func(ctx context.Context, before T) (T, error)) {
 	defer close(r.done)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
+	ctx, cancel := context.WithTimeout(storehook.MarkMonitoring(context.WithoutCancel(ctx)), readTimeout)
 	defer cancel()
 	defer context.AfterFunc(d.lifetime.Context(), cancel)()
 	began := time.Now()

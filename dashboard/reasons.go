@@ -79,7 +79,7 @@ func groupReasons(failures []failure) []*reason {
 			all = append(all, r)
 		}
 		r.Failures = append(r.Failures, f)
-		if len(r.Types) < maxTypes && !slices.Contains(r.Types, f.Type) {
+		if f.isRead() && len(r.Types) < maxTypes && !slices.Contains(r.Types, f.Type) {
 			r.Types = append(r.Types, f.Type)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 type replayPage struct {
 	groupID
 	Title   string
+	Warning string
 	Search  search
 	Count   int64
 	IsMore  bool // there are more than Count
@@ -47,6 +48,13 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	q := fixed.query(id.Stream)
 	q.Set("group", id.Group)
 	page.URL = replay + "?" + q.Encode()
+	retained, err := v.client.Stream(id.Stream).RetainedSince(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if filter.Since.Before(retained) {
+		page.Warning = "Retention has removed the events before " + formatTime(retained) + ", so they cannot be replayed."
+	}
 	page.Count, page.IsMore, err = v.countEvents(ctx, g, filter)
 	return page, err
 }

@@ -19,6 +19,9 @@ import (
 // defaultSample is for how long a command measures the rates of a backlog.
 const defaultSample = 3 * time.Second
 
+// detailsTimeout is how long a command waits for the details of groups before it prints what it has.
+const detailsTimeout = 10 * time.Second
+
 const sampleHelp = `The rates of a backlog come from the last minutes, which consumers store. If
 they are missing, the command first measures for 3 seconds. With --json, it
 measures only if you give --sample.`
@@ -27,6 +30,20 @@ measures only if you give --sample.`
 type diagnosedGroup struct {
 	rheo.GroupInfo
 	Diagnosis diagnosis.Report `json:"diagnosis"`
+
+	countedAt time.Time
+}
+
+func newDiagnosedGroup(s *diagnosis.State) diagnosedGroup {
+	return diagnosedGroup{GroupInfo: s.Group, Diagnosis: diagnosis.Diagnose(s), countedAt: s.Now}
+}
+
+// formatAge returns the age that an event had when the group was counted, however long the command has run since.
+func (g *diagnosedGroup) formatAge(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return formatDuration(g.countedAt.Sub(t))
 }
 
 // addSample gives --sample to a command that calls [app.diagnoseGroups].
@@ -69,17 +86,24 @@ func (a *app) diagnoseGroups(ctx context.Context, client *rheo.Client, list func
 	}
 	groups := make([]diagnosedGroup, len(states))
 	for i := range states {
-		groups[i] = diagnosedGroup{states[i].Group, diagnosis.Diagnose(&states[i])}
+		groups[i] = newDiagnosedGroup(&states[i])
 	}
 	return groups, nil
 }
 
 func (a *app) readStates(ctx context.Context, client *rheo.Client, list func() ([]rheo.GroupInfo, error)) ([]diagnosis.State, error) {
+	askedAt := time.Now()
 	groups, err := list()
 	if err != nil {
 		return nil, err
 	}
-	return diagnosis.Reader{Client: client, History: &a.history}.Read(ctx, groups...)
+	limited, cancel := context.WithTimeout(ctx, detailsTimeout)
+	defer cancel()
+	states, err := diagnosis.Reader{Client: client, At: askedAt, History: &a.history}.Read(limited, groups...)
+	if err != nil && limited.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // the findings say what is missing
+		a.printError(err)
+	}
+	return states, ctx.Err()
 }
 
 // chooseSample returns for how long to measure. A script that polls with --json must not become slower when a backlog appears.

@@ -195,18 +195,14 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 			if a.json {
 				return a.writeGroupJSON(ctx, c, info, &diagnosed.Diagnosis)
 			}
-			waiting, err := readWaiting(ctx, group, info)
-			if err != nil {
-				return err
-			}
 			return errors.Join(
 				a.printVerdict(diagnosed),
 				a.printFindings(sortFindings(*diagnosed)),
-				a.describeGroup(info),
+				a.describeGroup(diagnosed),
 				a.printProcesses(info),
 				a.printLimits(ctx, c, info),
 				a.printHolds(info, diagnosed.Diagnosis.MayGiveUp),
-				a.printWaiting(info, waiting, args),
+				a.printWaiting(info, readWaiting(ctx, group, info), args),
 			)
 		})
 	})
@@ -228,7 +224,7 @@ func (a *app) printVerdict(g *diagnosedGroup) error {
 }
 
 // describeGroup prints the settings and the partitions.
-func (a *app) describeGroup(g *rheo.GroupInfo) error {
+func (a *app) describeGroup(g *diagnosedGroup) error {
 	if err := a.printText("\n%s; retries after %s to %s; ordering %s", describeAttempts(g.Config.MaxAttempts),
 		formatDuration(g.Config.MinRetryDelay), formatDuration(g.Config.MaxRetryDelay), g.Config.Ordering,
 	); err != nil {
@@ -249,7 +245,7 @@ func (a *app) describeGroup(g *rheo.GroupInfo) error {
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
 		t.add(strconv.Itoa(p.Partition), formatNumber(p.Unfinished),
-			formatNumber(p.Lag), formatNumber(p.Frontier), formatNumber(p.Last), formatAge(p.OldestUnfinished))
+			formatNumber(p.Lag), formatNumber(p.Frontier), formatNumber(p.Last), g.formatAge(p.OldestUnfinished))
 	}
 	return a.printTable(t)
 }
@@ -287,6 +283,7 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.noteRemovedAfter(ctx, group.Stream(), position)
 				return a.printResult(info, "moved group %s of stream %s: %s unfinished", args[1], args[0], countOf(info.Unfinished, "event"))
 			})
 		})

@@ -47,7 +47,7 @@ func (a *app) newLagCommand() *cobra.Command {
 				for i := range groups {
 					g := &groups[i]
 					t.add(g.Stream, g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.WaitingForTime+g.WaitingForKey),
-						formatAge(g.OldestUnfinished), formatNumber(g.Lag), formatNumber(g.DeadLetters))
+						g.formatAge(g.OldestUnfinished), formatNumber(g.Lag), formatNumber(g.DeadLetters))
 				}
 				return errors.Join(a.printTable(t), a.printCurrentFindings(groups...))
 			})
@@ -76,9 +76,9 @@ func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {
 	for i := range info.Partitions {
 		p := &info.Partitions[i]
 		t.add(strconv.Itoa(p.Partition), formatNumber(p.Unfinished), formatNumber(p.InFlight), formatNumber(p.WaitingForTime+p.WaitingForKey),
-			formatAge(p.OldestUnfinished), formatNumber(p.Lag))
+			info.formatAge(p.OldestUnfinished), formatNumber(p.Lag))
 	}
 	t.add("all", formatNumber(info.Unfinished), formatNumber(info.InFlight), formatNumber(info.WaitingForTime+info.WaitingForKey),
-		formatAge(info.OldestUnfinished), formatNumber(info.Lag))
+		info.formatAge(info.OldestUnfinished), formatNumber(info.Lag))
 	return errors.Join(a.printTable(t), a.printText("%s", describeUnfinished(&info.GroupInfo)), a.printCurrentFindings(*info))
 }

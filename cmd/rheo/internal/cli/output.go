@@ -124,12 +124,14 @@ func (a *app) suggest(purpose, command string, args []string, flags ...string) {
 	a.printNote("%s: %s", purpose, command)
 }
 
-// eventPrinter prints events as they come. With --json, each is one line of JSON. On a terminal each has two lines, so that it
-// fits. In a pipe each is one line, so that grep for a key also shows the ID and the payload.
+// eventPrinter prints events as they come. With --json, each is one line of JSON. On a narrow terminal each is a block of two
+// aligned lines. In a pipe each is one line, so that grep for a key also shows the ID and the payload.
 type eventPrinter struct {
 	app    *app
 	w      io.Writer
 	titled bool
+	// typeWidth is that of the longest type so far, on a terminal.
+	typeWidth int
 }
 
 // eventRow has the cells of an event, or their titles.
@@ -188,6 +190,10 @@ func printEvents[T any](
 
 // printRow prints the titles before the first event.
 func (p *eventPrinter) printRow(titles, row eventRow) error {
+	if p.app.width > 0 {
+		const widestType = 24
+		p.typeWidth = min(max(p.typeWidth, utf8.RuneCountInString(row.eventType)), widestType)
+	}
 	text := p.formatRow(row)
 	if !p.titled {
 		p.titled = true
@@ -198,12 +204,19 @@ func (p *eventPrinter) printRow(titles, row eventRow) error {
 }
 
 func (p *eventPrinter) formatRow(row eventRow) string {
-	short := fmt.Sprintf("%s  %-16s  %-16s", row.first, formatText(row.eventType), formatText(row.key))
-	if p.app.width == 0 {
-		return fmt.Sprintf("%s  %-36s  %s\n", short, formatText(row.id), formatText(row.text)) // a generated ID has 36 characters
+	const (
+		idWidth      = 36  // of a generated ID
+		oneLineWidth = 160 // leaves room for a short payload
+	)
+	short := fmt.Sprintf("%s  %-*s  %-16s", row.first, max(16, p.typeWidth), formatText(row.eventType), formatText(row.key))
+	long := fmt.Sprintf("%-*s  %s", idWidth, formatText(row.id), formatText(row.text))
+	switch {
+	case p.app.width == 0:
+		return short + "  " + long + "\n"
+	case p.app.width >= oneLineWidth:
+		return p.app.cutLine(short+"  "+long) + "\n"
 	}
-	long := "    " + formatText(row.id) + "  " + formatText(row.text)
-	return p.app.cutLine(short) + "\n" + p.app.cutLine(long) + "\n"
+	return p.app.cutLine(short) + "\n" + p.app.cutLine("     "+long) + "\n\n" // the payload lines up with the type
 }
 
 // noteNothing tells a person that there is nothing to print.

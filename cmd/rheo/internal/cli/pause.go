@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +16,8 @@ running, and finish the events that they have already. New events wait in the
 stream until the time is over, or until you run "rheo group resume".
 
 With --key, only the events with that key wait, and the others go on. With the
-ordering partition, the events behind them wait, too.`
+ordering partition, the events behind them wait, too. Keys are matched
+literally: there are no wildcards or prefixes.`
 
 func (a *app) newGroupPauseCommand() *cobra.Command {
 	var reason string
@@ -64,6 +66,7 @@ func (a *app) newGroupResumeCommand() *cobra.Command {
 func (a *app) changeKeys(ctx context.Context, args, keys []string, state string, change func(g *rheo.Group, key string) error) error {
 	return a.withStore(ctx, func(c *connection) error {
 		group := c.Stream(args[0]).Group(args[1])
+		a.notePatterns(keys)
 		for _, key := range keys {
 			err := change(group, key)
 			if err == nil && !a.json {
@@ -85,6 +88,16 @@ func (a *app) changeKeys(ctx context.Context, args, keys []string, state string,
 		}
 		return a.printText("%s", describePause(&info))
 	})
+}
+
+// notePatterns warns about keys that look like patterns. It does not refuse them, because they are valid keys.
+func (a *app) notePatterns(keys []string) {
+	for _, key := range keys {
+		if strings.ContainsAny(key, "*?%[") || strings.HasSuffix(key, "/") {
+			a.printNote("Keys are matched literally, without wildcards or prefixes, so this only affects events whose key is exactly %q. "+
+				"Repeat --key to name several keys.", key)
+		}
+	}
 }
 
 // changePause pauses or resumes the group that args names, and prints its new state.

@@ -26,9 +26,9 @@ type repair struct {
 	result string
 	field  string // has the number of changed events in the JSON output
 
-	ids    *[]string    // that the person has named
-	filter *rheo.Filter // nil if the command has none
-	find   func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
+	ids, keys *[]string    // that the person has named
+	filter    *rheo.Filter // nil if the command has none
+	find      func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
 	// change returns how many events it has changed.
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
 }
@@ -59,6 +59,9 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 			})
 			if err != nil {
 				return err
+			}
+			if n == 0 {
+				a.notePatterns(*r.keys)
 			}
 			return a.printResult(map[string]any{"stream": args[0], "group": args[1], r.field: n}, r.result, countOf(n, r.thing), args[0], args[1])
 		})
@@ -128,7 +131,7 @@ func (a *app) newRedriveCommand() *cobra.Command {
 	var filter deadLetterFilter
 	cmd := a.newRepairCommand("redrive", "Deliver dead letters to the group again", &repair{
 		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven",
-		ids: &filter.event.IDs, filter: &filter.event, find: filter.findEvents,
+		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Redrive(ctx, lettersOf(events)...)
 			return int64(n), err
@@ -151,7 +154,7 @@ func (a *app) newDiscardCommand() *cobra.Command {
 	cmd := a.newRepairCommand("discard", "Remove dead letters", &repair{
 		thing: "dead letter", result: "removed %s of stream %s from group %s", field: "discarded",
 		warning: "this removes %s of group %s, and their reasons are lost",
-		ids:     &filter.event.IDs, filter: &filter.event, find: filter.findEvents,
+		ids:     &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Discard(ctx, lettersOf(events)...)
 			return int64(n), err
@@ -193,7 +196,7 @@ func (a *app) newRetryNowCommand() *cobra.Command {
 	var filter pendingFilter
 	cmd := a.newRepairCommand("retry-now", "Retry events now, whatever their backoff or circuit breaker", &repair{
 		thing: "event", result: "%s of stream %s will be delivered to group %s at once", field: "retried",
-		ids: &filter.ids, find: filter.findDelayed,
+		ids: &filter.ids, keys: &filter.keys, find: filter.findDelayed,
 		change: func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			if filter.isEmpty() {
 				return group.RetryNow(ctx)

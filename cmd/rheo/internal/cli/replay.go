@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,12 +34,21 @@ func (a *app) newReplayCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if n == 0 {
-					a.printNote("The filter selects no event that the group has had. Events that it has not had are still to come.")
+				result := map[string]any{"stream": args[0], "group": args[1], "replayed": n}
+				var removedBefore time.Time
+				if len(filter.IDs) == 0 || n < int64(len(filter.IDs)) {
+					removedBefore = a.noteRemoved(ctx, c.Stream(args[0]), filter.Since, filter.Before)
+				}
+				if !removedBefore.IsZero() {
+					result["removed_before"] = removedBefore
+				}
+				isAllRemoved := !removedBefore.IsZero() && removedBefore.Equal(filter.Before)
+				if n == 0 && !isAllRemoved {
+					a.printNote("The filter matches no event that the group has already received. Events that it has not reached yet need no replay.")
+					a.notePatterns(filter.Keys)
 					a.explainNoMatch(ctx, c.Stream(args[0]), filter)
 				}
-				return a.printResult(map[string]any{"stream": args[0], "group": args[1], "replayed": n},
-					"%s of stream %s will be delivered to group %s again", countOf(n, "event"), args[0], args[1])
+				return a.printResult(result, "%s of stream %s will be delivered to group %s again", countOf(n, "event"), args[0], args[1])
 			})
 		})
 	cmd.Long = replayHelp

@@ -13,6 +13,7 @@ import (
 type table struct {
 	isNumber []bool
 	rows     [][]string // the first has the headings
+	above    []string   // the first words of headings that take two lines
 }
 
 func newTable(headings ...string) *table {
@@ -36,34 +37,69 @@ func (t *table) add(cells ...string) {
 // printTable prints a table so that it fits the terminal. It cuts only the last column, and only if that has text. If a name is too
 // long for its column, the row continues on the next line. In a pipe, each row is one line, and nothing is cut.
 func (a *app) printTable(t *table) error {
+	if _, total := t.measureColumns(); a.width > 0 && total > a.width {
+		t.stackHeadings()
+	}
 	widths, gap := t.fitColumns(a.width)
+	rows := t.rows
+	if t.above != nil {
+		rows = append([][]string{t.above}, rows...)
+	}
 	var text strings.Builder
-	for _, row := range t.rows {
+	for _, row := range rows {
 		text.WriteString(t.formatRow(row, widths, gap, a.width) + "\n")
 	}
 	_, err := io.WriteString(a.stdout, text.String())
 	return outputError(err)
 }
 
-// fitColumns returns the width of each column, and the space between them. A limit of 0 means that there is none.
-func (t *table) fitColumns(limit int) (widths []int, gap int) {
+// stackHeadings makes columns of numbers narrower by putting their headings on two lines.
+func (t *table) stackHeadings() {
+	above := make([]string, len(t.isNumber))
+	for i, heading := range t.rows[0] {
+		first, rest, hasWords := strings.Cut(heading, " ")
+		if hasWords && t.isNumber[i] && len(first) <= len(rest) {
+			above[i] = first
+			t.rows[0][i] = rest
+			t.above = above
+		}
+	}
+}
+
+// measureColumns returns the width that each column needs, and their total with gaps of two spaces.
+func (t *table) measureColumns() (widths []int, total int) {
 	const lastTextWidth = 24 // a text in the last column gets at least so much before it is cut
 	last := len(t.isNumber) - 1
 	widths = make([]int, last+1)
-	spare := make([]int, last+1) // how much narrower each column can become
-	excess := 2*last - limit
 	for i, isNumber := range t.isNumber {
 		for _, row := range t.rows {
 			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
 		}
 		if !isNumber && i == last {
 			widths[i] = min(widths[i], lastTextWidth)
-		} else if !isNumber {
+		}
+		total += widths[i]
+	}
+	return widths, total + 2*last
+}
+
+// fitColumns returns the width of each column, and the space between them. A limit of 0 means that there is none.
+func (t *table) fitColumns(limit int) (widths []int, gap int) {
+	widths, total := t.measureColumns()
+	last := len(widths) - 1
+	switch {
+	case limit == 0 || total <= limit:
+		return widths, 2
+	case total-last <= limit:
+		return widths, 1
+	}
+	spare := make([]int, last+1) // how much narrower each column can become
+	for i, isNumber := range t.isNumber[:last] {
+		if !isNumber {
 			spare[i] = widths[i] - len(t.rows[0][i])
 		}
-		excess += widths[i]
 	}
-	for ; limit > 0 && excess > 0; excess-- {
+	for range total - limit {
 		i := slices.Index(spare, slices.Max(spare))
 		if spare[i] == 0 {
 			return widths, 1
@@ -80,11 +116,8 @@ func (t *table) formatRow(cells []string, widths []int, gap, limit int) string {
 	for i, cell := range cells {
 		used := utf8.RuneCountInString(line)
 		start := column
-		switch {
-		case t.isNumber[i]:
+		if t.isNumber[i] {
 			start += widths[i] - utf8.RuneCountInString(cell)
-		case i > 0 && used+gap+utf8.RuneCountInString(cell) <= limit: // a long name pushes the next one to the right
-			start = max(start, used+gap)
 		}
 		if i > 0 && start < used+gap {
 			above = above + line + "\n"

@@ -50,6 +50,25 @@ orders  billing-north-america
 	}
 }
 
+func TestHeadingsMakeRoomForNames(t *testing.T) {
+	t.Parallel()
+	table := newTable("STREAM", "GROUP", ">DEAD LETTERS")
+	table.add("appointments", "export", "7")
+	table.add("sms", "sender", "0")
+	var b strings.Builder
+	if err := (&app{stdout: &b, width: 29}).printTable(table); err != nil {
+		t.Fatal(err)
+	}
+	const want = `                         DEAD
+STREAM        GROUP   LETTERS
+appointments  export        7
+sms           sender        0
+`
+	if b.String() != want {
+		t.Errorf("got\n%swant\n%s", &b, want)
+	}
+}
+
 func TestOutputFitsTerminal(t *testing.T) {
 	t.Parallel()
 	const stream, group = "customer-orders-from-the-european-shop", "send-confirmation-mails-to-customers"

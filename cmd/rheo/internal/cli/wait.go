@@ -173,7 +173,8 @@ func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
 		case err != nil:
 			a.printError(err)
 		default:
-			findings = a.printProgress(&diagnosedGroup{states[0].Group, diagnosis.Diagnose(&states[0])}, findings)
+			diagnosed := newDiagnosedGroup(&states[0])
+			findings = a.printProgress(&diagnosed, findings)
 		}
 		timer.Reset(interval)
 	}
