@@ -28,7 +28,10 @@ func TestCostsStayFlat(t *testing.T) {
 			if store == "postgresql" {
 				t.Run("states", checkGroupStates)
 			}
-			checkStore(t, store, program)
+			t.Run("scattered failures", func(t *testing.T) {
+				checkScatteredFailures(t, newShop(t, store, program, map[size]int{partitions: 1, streams: 1, groups: 1, events: 2}))
+			})
+			t.Run("sizes", func(t *testing.T) { checkStore(t, store, program) })
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package prometheustest
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -8,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/rheootel"
 )
 
@@ -29,7 +32,19 @@ type monitor struct {
 	registry *client.Registry
 	series   map[string]map[int]float64 // by scrape
 	scrapes  int
+	calls    callCounter
 }
+
+// callCounter is an observer that counts store calls.
+type callCounter struct{ atomic.Int64 }
+
+func (c *callCounter) Start(ctx context.Context, _ observe.Operation) context.Context {
+	c.Add(1)
+	return ctx
+}
+
+func (*callCounter) End(context.Context, observe.Operation, observe.Result) {}
+func (*callCounter) Notice(context.Context, observe.Notice)                 {}
 
 func newMonitor(t *testing.T, store rheo.Store) *monitor {
 	t.Helper()
@@ -37,7 +52,7 @@ func newMonitor(t *testing.T, store rheo.Store) *monitor {
 	exporter, err := prometheus.New(prometheus.WithRegisterer(m.registry), prometheus.WithoutScopeInfo())
 	must(t, err)
 	observer := rheootel.New(&rheootel.Options{MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter))})
-	_, err = observer.RegisterGauges(rheo.New(store, nil), &rheootel.GaugeOptions{AllGroups: true})
+	_, err = observer.RegisterGauges(rheo.New(store, &rheo.Options{Observer: &m.calls}), &rheootel.GaugeOptions{AllGroups: true})
 	must(t, err)
 	return m
 }

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,14 +67,25 @@ func checkSeed(t *testing.T, seed uint64, s score) {
 	incident := simulation.GenerateOperation(seed)
 	var m *monitor
 	var last diagnosis.Report
+	var mostCalls int64
+	advisedAt := make(map[simulation.Limits]int) // the number of the first scrape with this advice
 	truth := simulation.Watch(t, incident, scrapeInterval, func(t *testing.T, store rheo.Store, isLast bool) {
 		t.Helper()
 		if m == nil {
 			m = newMonitor(t, store)
 		}
 		m.scrape(t)
-		if isLast {
-			last = diagnoseOnce(t, store)
+		mostCalls = max(mostCalls, m.calls.Swap(0))
+		if !isLast && m.scrapes%5 != 0 {
+			return
+		}
+		last = diagnoseOnce(t, rheo.New(store, &rheo.Options{Observer: &m.calls}))
+		mostCalls = max(mostCalls, m.calls.Swap(0))
+		at := time.Duration(m.scrapes) * scrapeInterval
+		limits := listRaisedLimits(&last)
+		canBeChecked := at > incident.SteadyAt+time.Minute && at < incident.Duration-10*time.Minute
+		if canBeChecked && limits != (simulation.Limits{}) && advisedAt[limits] == 0 {
+			advisedAt[limits] = m.scrapes
 		}
 	})
 	alerts := m.listAlerts(t)
@@ -83,6 +95,20 @@ func checkSeed(t *testing.T, seed uint64, s score) {
 		if !s.note(claim, isTrue) {
 			t.Errorf("not true: %s\n%s", claim, describe)
 		}
+	}
+	check("monitoring stays within its budget of store calls", mostCalls <= callBudget)
+	for limits, scrape := range advisedAt {
+		raised := incident
+		raised.Raise = simulation.Raise{At: time.Duration(scrape) * scrapeInterval, Limits: limits}
+		replayed := simulation.Watch(t, raised, scrapeInterval, func(*testing.T, rheo.Store, bool) {})
+		before := sum(truth.Backlog[scrape:])
+		after := sum(replayed.Backlog[scrape:])
+		t.Logf("with %+v, the summed backlog changes from %d to %d", raised.Raise, before, after)
+		check("raising a limit as advised improves the backlog", after < before)
+	}
+	if truth.MassRejection > 0 {
+		isInTime := func(a alert) bool { return isCritical(a) && a.At <= truth.MassRejection+10*time.Minute }
+		check("a mass rejection pages within 10 minutes", slices.ContainsFunc(alerts, isInTime))
 	}
 	if len(incident.Causes) == 0 && truth.DrainsFallBehind {
 		isOther := func(a alert) bool { return a.Name != "RheoGroupFallsBehind" }
@@ -111,10 +137,30 @@ func checkSeed(t *testing.T, seed uint64, s score) {
 	}
 }
 
+// callBudget is the 30 calls that a diagnosis.Reader may make for one group, plus those that all groups share.
+const callBudget = 30 + 7
+
+// listRaisedLimits returns the limits that the findings suggest raising.
+func listRaisedLimits(report *diagnosis.Report) simulation.Limits {
+	advises := func(text string) bool {
+		return slices.ContainsFunc(report.Findings, func(f diagnosis.Finding) bool { return strings.Contains(f.Advice, text) })
+	}
+	return simulation.Limits{
+		Handlers: advises("raise Concurrency"), MaxConcurrent: advises("raise the limit"),
+		MaxPerKey: advises("raise MaxPerKey"), Rate: advises("raise the rate"),
+	}
+}
+
+func sum(numbers []int) (total int) {
+	for _, n := range numbers {
+		total += n
+	}
+	return total
+}
+
 // diagnoseOnce does what a command does: it has no earlier reading.
-func diagnoseOnce(t *testing.T, store rheo.Store) diagnosis.Report {
+func diagnoseOnce(t *testing.T, client *rheo.Client) diagnosis.Report {
 	t.Helper()
-	client := rheo.New(store, nil)
 	groups, err := client.Groups(t.Context())
 	must(t, err)
 	states, err := diagnosis.Reader{Client: client}.Read(t.Context(), groups...)

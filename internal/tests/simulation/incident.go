@@ -47,7 +47,7 @@ type Trouble struct {
 	From, Until time.Duration
 	CallTime    time.Duration
 	Succeeds    bool // the calls are only slow
-	// Outcome is a release or a throttle for Wait, which the calls return in place of an error.
+	// Outcome is a rejection, or a release or throttle for Wait, which the calls return in place of an error.
 	Outcome error
 	Wait    time.Duration
 }

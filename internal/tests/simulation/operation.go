@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file draws services of all shapes for the tests of alerts. Two in five are healthy. The others get one or two
+// This file draws services of all shapes for the tests of alerts. About a third are healthy. The others get one or two
 // mishaps, which last until the end. operator.go plays them, and internal/tests/prometheustest compares their Causes
 // with the names of findings in package diagnosis. A new draw changes what each seed means, so run make alerts then.
 
@@ -25,9 +25,22 @@ type Operation struct {
 	StopAt     time.Duration // all processes end, and no job starts any more; 0 for never
 	IsStopKill bool
 	OverloadAt time.Duration // from then on, more events arrive than the service can handle; 0 for never
+	// From SlowStoreAt on, each fetch and settlement takes StoreLatency.
+	SlowStoreAt, StoreLatency time.Duration
+	SteadyAt                  time.Duration // no further mishap starts after this time
+	Raise                     Raise
 	// Causes has the findings that would be a true explanation. It is empty for a healthy service.
 	Causes []string
 }
+
+// Raise doubles some limits while the service is running, as an operator would on Rheo's advice.
+type Raise struct {
+	At time.Duration // 0 for never
+	Limits
+}
+
+// Limits selects limits. Handlers is the Concurrency of all processes together.
+type Limits struct{ Handlers, MaxConcurrent, MaxPerKey, Rate bool }
 
 // Pause is a wait of the group or of its first key.
 type Pause struct {
@@ -49,10 +62,16 @@ func GenerateOperation(seed uint64) Incident {
 	}
 	from := 2*in.DrainInterval + drawDuration(random, 2*time.Minute, 15*time.Minute)
 	in.Duration = max(in.Duration, from+35*time.Minute)
-	for range drawOne(random, 0, 0, 1, 1, 2) {
+	count := drawOne(random, 0, 0, 1, 1, 2)
+	if mishap, ok := soleMishaps[seed%10]; ok {
+		mishap(&in, random, from)
+		count = 0
+	}
+	for range count {
 		drawOne(random, mishaps...)(&in, random, from)
 		from += drawDuration(random, time.Second, 3*time.Minute)
 	}
+	in.SteadyAt = max(from, in.Pause.From)
 	if in.Pause.Until > 0 && len(in.Causes) > 0 {
 		in.OverloadAt = 0 // the backlog has another reason, too
 	}
@@ -172,6 +191,32 @@ var mishaps = []func(*Incident, *rand.Rand, time.Duration){
 		in.OverloadAt = time.Second
 		in.Causes = append(in.Causes, "rate_limited", "falling_behind")
 	},
+}
+
+// soleMishaps are chosen by the last digit of the seed, so that any ten consecutive seeds include both.
+var soleMishaps = map[uint64]func(*Incident, *rand.Rand, time.Duration){1: rejectEvents, 4: slowStoreDown}
+
+var errRejected = rheo.Reject(errTrouble)
+
+// rejectEvents makes dead letters of all events, nearly all, or only a few.
+func rejectEvents(in *Incident, random *rand.Rand, from time.Duration) {
+	trouble := Trouble{
+		Scope: Payloads, Share: drawOne(random, 1, 1, 0.99, 0.1), Outcome: errRejected,
+		From: from, CallTime: min(in.CallTime, drawDuration(random, time.Millisecond, time.Second)),
+	}
+	in.addTrouble(trouble, "all_failing", "dead_letters")
+}
+
+// slowStoreDown often adds a limit that would be high enough with a quick store, and must not get the blame.
+func slowStoreDown(in *Incident, random *rand.Rand, from time.Duration) {
+	in.SlowStoreAt = from
+	in.StoreLatency = drawDuration(random, 500*time.Millisecond, 5*time.Second)
+	if random.IntN(3) > 0 {
+		needed := in.Traffic.PerSecond * in.CallTime.Seconds() * float64(in.Steps+1)
+		in.Config.MaxConcurrent = int(math.Ceil(4 * needed))
+	}
+	in.OverloadAt = from
+	in.Causes = append(in.Causes, "store_slow")
 }
 
 // slowDown makes the calls too slow for the traffic, if that is possible below the limit of a call.

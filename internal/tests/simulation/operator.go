@@ -53,3 +53,27 @@ func (s *service) pauseGroup(ctx context.Context, group *rheo.Group) {
 		s.failOn(group.Pause(ctx, "repair", s.start.Add(p.Until)))
 	}
 }
+
+func (s *service) raiseLimits(ctx context.Context, stream *rheo.Stream) {
+	raise := s.incident.Raise
+	if raise.At == 0 || sleep(ctx, raise.At) != nil {
+		return
+	}
+	config := s.incident.Config
+	if raise.MaxConcurrent {
+		config.MaxConcurrent *= 2
+	}
+	if raise.MaxPerKey {
+		config.MaxPerKey *= 2
+	}
+	if raise.Rate {
+		config.Rate.Events *= 2
+	}
+	_, err := stream.EnsureGroup(ctx, Group, &config)
+	s.failOn(err)
+	if raise.Handlers {
+		for number := range s.incident.Processes {
+			s.startProcess(ctx, s.incident.Processes+number)
+		}
+	}
+}

@@ -42,7 +42,7 @@ type service struct {
 
 	mu          sync.Mutex // guards what follows, and what changes in the events
 	events      []*Event
-	processes   []*process
+	processes   map[int]*process
 	starts      int
 	failedCalls int
 	progress    int           // successes and steps
@@ -71,7 +71,7 @@ func newService(t *testing.T, incident *Incident, options Options) *service {
 		store:     memstore.New(nil),
 		start:     time.Now(),
 		events:    incident.listEvents(),
-		processes: make([]*process, incident.Processes),
+		processes: make(map[int]*process),
 	}
 }
 
@@ -89,6 +89,7 @@ func (s *service) startService(ctx context.Context) *rheo.Group {
 	s.running.Go(func() { s.startDrains(ctx) })
 	s.running.Go(func() { s.stopProcesses(ctx) })
 	s.running.Go(func() { s.pauseGroup(ctx, group) })
+	s.running.Go(func() { s.raiseLimits(ctx, stream) })
 	return group
 }
 
@@ -166,6 +167,7 @@ func (s *service) handleEvent(ctx context.Context, d *rheo.Delivery, process int
 	}
 	if outcome != nil {
 		s.failedCalls++
+		e.isRejected = errors.Is(outcome, errRejected)
 		return outcome
 	}
 	s.progress++

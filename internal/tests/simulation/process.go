@@ -27,7 +27,7 @@ func (s *service) startProcess(ctx context.Context, number int) (old *process) {
 	s.processes[number] = &process{stop: stop, kill: kill}
 	s.starts++
 
-	client := newClient(&connection{Store: s.store, killed: alive.Done()}, fmt.Sprintf("worker-%d-%d", number, s.starts))
+	client := newClient(&connection{Store: s.store, killed: alive.Done(), latency: s.storeLatency}, fmt.Sprintf("worker-%d-%d", number, s.starts))
 	handler := func(ctx context.Context, d *rheo.Delivery) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -59,7 +59,15 @@ func (s *service) restartProcess(ctx context.Context, restart Restart) {
 // connection is the store as one process sees it. A killed process still shuts down, but its writes do not arrive.
 type connection struct {
 	*memstore.Store
-	killed <-chan struct{}
+	killed  <-chan struct{}
+	latency func() time.Duration
+}
+
+func (s *service) storeLatency() time.Duration {
+	if s.now() < s.incident.SlowStoreAt {
+		return 0
+	}
+	return s.incident.StoreLatency
 }
 
 func (c *connection) checkAlive() error {
@@ -73,13 +81,16 @@ func (c *connection) checkAlive() error {
 
 func (c *connection) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	// A round trip with jitter, so that no process always wins.
-	if err := sleep(ctx, time.Millisecond+rand.N(time.Millisecond)); err != nil {
+	if err := sleep(ctx, c.latency()+time.Millisecond+rand.N(time.Millisecond)); err != nil {
 		return nil, store.FetchReport{}, err
 	}
 	return c.Store.Fetch(ctx, r)
 }
 
 func (c *connection) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	if latency := c.latency(); latency > 0 && sleep(ctx, latency) != nil {
+		return nil, ctx.Err()
+	}
 	if err := c.checkAlive(); err != nil {
 		return nil, err
 	}

@@ -25,6 +25,7 @@ type Event struct {
 	IsDone    bool          // a call has succeeded
 	Began     time.Duration // that call
 
+	isRejected    bool
 	payload       float64 // from 0 to 1
 	callTime      time.Duration
 	waitEnds      time.Duration // of its first wait

@@ -18,21 +18,27 @@ type Truth struct {
 	Standstill time.Duration
 	// Overload is the start of an overload that has lasted half an hour, and left at least one event a minute behind.
 	Overload time.Duration
-	// GetsWorkDone is true if, in any two minutes with late work, the progress was at least a fifth of the arrivals.
+	// GetsWorkDone is true if, in any two minutes with late or rejected work, the progress was at least a fifth of the arrivals.
 	GetsWorkDone bool
 	// DrainsFallBehind is true if each run of a quarter of an hour has left more events untried, and ten more in all.
 	// That needs no mishap: with order per key, a single failure can stop a busy key until the next run.
 	DrainsFallBehind bool
+	// MassRejection is the first time from which more than ten events were rejected in each of two periods of five
+	// minutes, with at most one success for every fifty of them.
+	MassRejection time.Duration
+	// Backlog has the number of unfinished events at each look.
+	Backlog []int
 }
 
 // moment is the state of the service at one time.
 type moment struct {
-	at                time.Duration
-	arrived, progress int
-	owed              int // events that wait, but not on purpose
-	untried           int // events that were there at the start of the last drain, and have had no call
-	isOverdue, isLate bool
-	hasLongCall       bool // one runs that counts as progress
+	at                   time.Duration
+	arrived, progress    int
+	rejected, unfinished int
+	owed                 int // events that wait, but not on purpose
+	untried              int // events that were there at the start of the last drain, and have had no call
+	isOverdue, isLate    bool
+	hasLongCall          bool // one runs that counts as progress
 }
 
 // Watch plays the incident for its Duration, and calls look after each interval.
@@ -69,6 +75,13 @@ func (s *service) describeMoment() moment {
 			break
 		}
 		m.arrived++
+		if e.isRejected {
+			m.rejected++
+			continue
+		}
+		if !e.IsDone {
+			m.unfinished++
+		}
 		if e.Calls == 0 && e.Appended < m.at.Truncate(in.DrainInterval) {
 			m.untried++
 		}
@@ -116,8 +129,18 @@ func (in *Incident) findTruth(moments []moment, interval time.Duration) Truth {
 	during := func(from, length time.Duration) []moment {
 		return moments[min(int(from/interval), len(moments)-1):min(int((from+length)/interval)+1, len(moments))]
 	}
+	rejectsAll := func(from time.Duration) bool {
+		period := during(from, 5*time.Minute)
+		first := period[0]
+		last := period[len(period)-1]
+		return last.rejected-first.rejected > max(10, 50*(last.progress-first.progress)) && !first.hasLongCall
+	}
 	truth := Truth{GetsWorkDone: in.StopAt == 0, DrainsFallBehind: in.doDrainsFallBehind(moments)}
 	for _, m := range moments {
+		truth.Backlog = append(truth.Backlog, m.unfinished)
+		if truth.MassRejection == 0 && m.rejected > 0 && rejectsAll(m.at) && rejectsAll(m.at+5*time.Minute) {
+			truth.MassRejection = m.at
+		}
 		lastRun := during(max(0, m.at-in.DrainInterval-interval), 0)[0] // without drains, that is m
 		goesOn := func(later moment) bool {
 			return !later.isOverdue || later.hasLongCall || later.progress > lastRun.progress
@@ -127,7 +150,7 @@ func (in *Incident) findTruth(moments []moment, interval time.Duration) Truth {
 			truth.Standstill = m.at
 		}
 		before := during(max(0, m.at-2*time.Minute-interval), 0)[0]
-		if m.isLate && 5*(m.progress-before.progress) <= m.arrived-before.arrived {
+		if (m.isLate || m.rejected > before.rejected) && 5*(m.progress-before.progress) <= m.arrived-before.arrived {
 			truth.GetsWorkDone = false
 		}
 	}
