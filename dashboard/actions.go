@@ -52,7 +52,7 @@ const (
 var actions = map[string]action{
 	redrive: {
 		Name: redrive, Verb: "Redrive", Past: "will be delivered again", Thing: "event",
-		Explain:  "%s gets them again, beginning with attempt 1. If the cause is not fixed, they become dead letters once more.",
+		Explain:  "%s will receive them again, starting at attempt 1. If the cause is not fixed, they become dead letters once more.",
 		concerns: (*Dashboard).searchedLetters,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
 			return g.Redrive(ctx, asDeadLetters(failures)...)
@@ -60,7 +60,7 @@ var actions = map[string]action{
 	},
 	discard: {
 		Name: discard, Verb: "Discard", Past: "discarded", Thing: "dead letter", IsFinal: true,
-		Explain: "%s will not handle these events. They stay in the stream, and other groups do not notice. " +
+		Explain: "%s will not handle these events. They stay in the stream, and other groups are not affected. " +
 			"To deliver them after all, replay them.",
 		concerns: (*Dashboard).searchedLetters,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
@@ -68,9 +68,9 @@ var actions = map[string]action{
 		},
 	},
 	retryNow: {
-		Name: retryNow, Verb: "Retry", When: " now", Past: "will be tried at once", Thing: "event",
-		Explain: "%s tries them at once, and not only after their backoff. Their attempts stay counted. " +
-			"Events that a circuit breaker has deferred come at once, too.",
+		Name: retryNow, Verb: "Retry", When: " now", Past: "will be retried immediately", Thing: "event",
+		Explain: "%s will retry them immediately instead of waiting for their backoff. Their attempt counts are not reset. " +
+			"This includes events that a circuit breaker has deferred.",
 		run: func(g *rheo.Group, ctx context.Context, _ []failure) (int, error) {
 			n, err := g.RetryNow(ctx)
 			return int(n), err
@@ -78,7 +78,7 @@ var actions = map[string]action{
 	},
 	giveUp: {
 		Name: giveUp, Verb: "Give up on", Past: "given up", Thing: "event", IsFinal: true,
-		Explain:  "They become dead letters of %s and are not tried again, until you redrive them. Other groups do not notice.",
+		Explain:  "They become dead letters of %s and are not retried until you redrive them. Other groups are not affected.",
 		concerns: (*Dashboard).retries,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
 			return g.GiveUp(ctx, asPendingEvents(failures)...)
@@ -93,10 +93,10 @@ var actions = map[string]action{
 	replay: {Name: replay, Verb: "Replay", Past: "will be delivered again", Thing: "event"},
 	pause: {
 		Name: pause, Verb: "Pause", Past: "paused",
-		Explain: "The consumers of %s finish the events that they have, in all processes. All other events wait in the stream.",
+		Explain: "The consumers of %s finish the events that they have already fetched, in all processes. All other events wait in the stream.",
 	},
 	cancel: {Name: cancel, Past: "cancelled", Thing: "scheduled event", Explain: "The event %s will never be appended, and no group will get it."},
-	resume: {Name: resume, Verb: "Resume", Past: "resumed", Explain: "The consumers of %s go on where they have stopped."},
+	resume: {Name: resume, Verb: "Resume", Past: "resumed", Explain: "The consumers of %s continue where they left off."},
 }
 
 func asPendingEvents(failures []failure) []rheo.PendingEvent {
@@ -215,12 +215,12 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action) {
 	v := d.newView(r)
 	if v.User == "" {
-		http.Error(w, "you can only look", http.StatusForbidden)
+		http.Error(w, "you have read-only access", http.StatusForbidden)
 		return
 	}
 	s, err := parseSelection(v.Query)
 	if r.ParseForm() != nil {
-		err = fmt.Errorf("%w: the form is damaged", rheo.ErrInvalid)
+		err = fmt.Errorf("%w: the form is malformed", rheo.ErrInvalid)
 	}
 	n := 0
 	if err == nil {
@@ -280,7 +280,7 @@ func (v *view) Done() string {
 		return ""
 	}
 	if a.Name == cancel && n == 0 {
-		return "Nothing was cancelled. The event has been appended, or somebody has cancelled it before."
+		return "Nothing was cancelled. The event has already been appended or cancelled."
 	}
 	if a.Name == pauseKey || a.Name == resumeKey {
 		return "You have " + a.Past + " the key."

@@ -216,7 +216,7 @@ func newCharts(points []point) []*chart {
 	}
 	formatCount := func(v float64) string { return formatNumber(int64(v)) }
 	charts := []*chart{
-		newChart("Events a second", points, formatRate, handledSeries, series{"arrive", func(p point) float64 { return p.Appended }}),
+		newChart("Events per second", points, formatRate, handledSeries, series{"arriving", func(p point) float64 { return p.Appended }}),
 		newChart("Unfinished events", points, formatCount, series{"unfinished", func(p point) float64 { return p.Unfinished }}),
 	}
 	if timed := slices.DeleteFunc(slices.Clone(points), func(p point) bool { return p.HandlerTime == 0 }); len(timed) > 1 {

@@ -46,7 +46,7 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("%w: somebody or something has dealt with these events already", rheo.ErrNotFound)
+		return nil, fmt.Errorf("%w: these events have already been dealt with", rheo.ErrNotFound)
 	}
 	what := a.Verb + " " + countOf(len(chosen), a.Thing) + a.When
 	page := &confirmPage{

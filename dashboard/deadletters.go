@@ -84,7 +84,7 @@ func (g *groupLetters) warning() string {
 	if !g.isCut {
 		return ""
 	}
-	return fmt.Sprintf("%s has %s, and this page could not read them all. The numbers and buttons concern the %s that it has found. ",
+	return fmt.Sprintf("%s has %s, and this page could not read them all. The counts and buttons apply to the %s that it found. ",
 		g.groupID, countOf(g.total, "dead letter"), formatNumber(len(g.failures)))
 }
 
@@ -95,11 +95,11 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	page := &deadLettersPage{
-		Title: "No dead letters", Text: "No group has given up on an event. If one does, you find the event here, with its error.",
+		Title: "No dead letters", Text: "No group has given up on an event. If one does, the event will appear here with its error.",
 	}
 	page.Form.groupID = v.groupID()
 	if page.Form.Group != "" {
-		page.Text = page.Form.Group + " has not given up on an event. If it does, you find the event here, with its error."
+		page.Text = page.Form.Group + " has not given up on an event. If it does, the event will appear here with its error."
 	}
 	var all []failure
 	total := int64(0)

@@ -26,7 +26,7 @@ func (v *view) loadFind(ctx context.Context) (any, error) {
 	page := &findPage{Title: "Find " + formatLine(text), Text: "No stream, group or event has this name, ID or key."}
 	if text == "" {
 		page.Title = "Find"
-		page.Text = "Write a part of the name of a stream or a group, or the ID, key or correlation ID of an event."
+		page.Text = "Enter part of a stream or group name, or an event's ID, key or correlation ID."
 		return page, nil
 	}
 	contains := func(name string) bool { return strings.Contains(strings.ToLower(name), strings.ToLower(text)) }

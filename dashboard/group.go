@@ -116,7 +116,7 @@ func describeGroup(g *rheo.GroupInfo, problems []problem, keepsUp bool) (title, 
 	case len(problems) > 0:
 		title = g.Name + " " + problems[0].Summary
 	case keepsUp:
-		title = g.Name + " keeps up"
+		title = g.Name + " is keeping up"
 	default:
 		title = g.Name + " has " + countOf(g.Unfinished, "unfinished event")
 	}
@@ -126,14 +126,14 @@ func describeGroup(g *rheo.GroupInfo, problems []problem, keepsUp bool) (title, 
 	unfinished := countVerb(g.Unfinished, "event", "is unfinished", "are unfinished")
 	text = unfinished + ", the oldest from " + formatTime(g.OldestUnfinished) + "."
 	if g.Lag > 10*g.Unfinished {
-		text = fmt.Sprintf("Lag says %s, but only %s.", formatNumber(g.Lag), unfinished)
+		text = fmt.Sprintf("The lag is %s, but only %s.", formatNumber(g.Lag), unfinished)
 	}
 	return title, text
 }
 
 func describeSettings(g *rheo.GroupInfo) string {
 	c := &g.Config
-	text := fmt.Sprintf("An event that fails is tried again after %s, and then after up to %s.",
+	text := fmt.Sprintf("A failed event is retried after %s, with exponential backoff up to %s.",
 		formatDelay(c.MinRetryDelay), formatDelay(c.MaxRetryDelay))
 	if c.MaxAttempts > 0 {
 		text += " It becomes a dead letter after " + countOf(c.MaxAttempts, "attempt") + "."
@@ -149,7 +149,7 @@ func describeSettings(g *rheo.GroupInfo) string {
 	}
 	text += describeRates(c)
 	if filter := string(rheo.JSON(c.Filter)); filter != "{}" {
-		text += " The group gets only events that meet " + formatLine(shorten(filter, 1000)) + "."
+		text += " The group only receives events that match " + formatLine(shorten(filter, 1000)) + "."
 	}
 	if g.Missed > 0 {
 		text += " " + countVerb(g.Missed, "event", "was", "were") + " removed before the group could read them."

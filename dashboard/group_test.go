@@ -122,7 +122,7 @@ func TestKeyBehindPutOff(t *testing.T) {
 		b.consume(group, func(context.Context, *rheo.Delivery) error { return rheo.Release(time.Hour) })
 		b.pass(time.Minute)
 		b.see(billingPage, "1</b> waiting for a retry or a delay", "2</b> waiting for their key", "0</b> not reached",
-			"Event 1</a> is deferred, and comes again in")
+			"Event 1</a> is deferred and will be redelivered in")
 	})
 }
 
@@ -139,7 +139,7 @@ func TestHandlerTime(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		group := b.createBilling(1, nil, "a", "b", "c")
 		b.pass(5 * time.Minute)
-		if strings.Contains(b.see(billingPage, "Events a second"), "Handler time") {
+		if strings.Contains(b.see(billingPage, "Events per second"), "Handler time") {
 			b.Error("there is a handler time without a handler")
 		}
 		b.startSlowConsumer(group, 42*time.Millisecond)
@@ -178,7 +178,7 @@ func TestLargePages(t *testing.T) {
 		b.pass(time.Hour)
 		files := len(b.see("style.css")) + len(b.see("script.js")) + len(b.see("icon.svg"))
 		for path, want := range map[string]string{
-			"": "70 less urgent problems", billingPage: "116 rarer reasons", "dead-letters": "116 rarer reasons", "stream?stream=mails": "campaign-79",
+			"": "70 less urgent problems", billingPage: "116 less common reasons", "dead-letters": "116 less common reasons", "stream?stream=mails": "campaign-79",
 		} {
 			if size := files + len(b.see(path, want)); size > 200_000 {
 				b.Errorf("%q has %d bytes", path, size)

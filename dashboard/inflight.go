@@ -16,7 +16,7 @@ const giveUpInFlight = "give-up-in-flight"
 
 var giveUpInFlightAction = action{
 	Name: giveUpInFlight, Verb: "Give up on", When: " in flight", Past: "given up", Thing: "event", IsFinal: true,
-	Explain: "The context of the handler ends within five seconds, and its transaction cannot commit. When the handler has returned, " +
+	Explain: "The handler's context is cancelled within five seconds, and its transaction cannot commit. When the handler has returned, " +
 		"the event becomes a dead letter of %s. This does not undo the work that the handler has done so far.",
 	concerns: (*Dashboard).listUnfinished,
 	run: func(g *rheo.Group, ctx context.Context, chosen []failure) (int, error) {

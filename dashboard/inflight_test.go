@@ -50,6 +50,6 @@ func TestGiveUpInFlight(t *testing.T) {
 		if cause := context.Cause(handling); !errors.Is(cause, rheo.ErrGivenUp) {
 			b.Errorf("cause %v", cause)
 		}
-		b.see(group, "given up, still runs")
+		b.see(group, "given up, still running")
 	})
 }

@@ -266,7 +266,7 @@ func (r *run) Title() string {
 	switch {
 	case r.HeldUp > 0:
 		return fmt.Sprintf("%s done, %s for an earlier one with the same key",
-			formatNumber(r.Count-r.HeldUp), countVerb(r.HeldUp, "event", "waits", "wait"))
+			formatNumber(r.Count-r.HeldUp), countVerb(r.HeldUp, "event", "is waiting", "are waiting"))
 	case r.State == "done":
 		return which + " done"
 	case r.State == "new":

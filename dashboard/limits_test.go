@@ -45,8 +45,8 @@ func TestRatesAreShown(t *testing.T) {
 		group := b.createBilling(1, config, "ann", "ann", "bob", "cid", "dan", "eve", "fay", "gus")
 		defer b.startConsumer(group, func(context.Context, *rheo.Delivery) error { return nil })()
 		b.pass(70 * time.Second)
-		b.see("", "billing</a> waits for its rate of 2/m, and delays the keys")
-		b.see(billingPage, "Why events wait", "the whole group", "rate 1/h", "action=pause-key",
+		b.see("", "billing</a> has reached its rate limit of 2/m, and is delaying the keys")
+		b.see(billingPage, "Why events are waiting", "the whole group", "rate 1/h", "action=pause-key",
 			"All processes together get at most 2/m. Each key gets at most 1/h.")
 	})
 }
@@ -69,7 +69,7 @@ func TestActionsOnOneKey(t *testing.T) {
 			return nil
 		})()
 		b.pass(10 * time.Second)
-		b.see("", "delays the key &#34;ann&#34; (paused)", "delays the key &#34;busy&#34; (throttled)")
+		b.see("", "is delaying the key &#34;ann&#34; (paused)", "is delaying the key &#34;busy&#34; (throttled)")
 		b.see(billingPage, "action=resume-key", "action=retry-key")
 		if page := b.send(http.MethodGet, billingPage).Body.String(); strings.Contains(page, "action=resume-key") {
 			b.Error("people who can only look get a button")
@@ -77,7 +77,7 @@ func TestActionsOnOneKey(t *testing.T) {
 		b.see("confirm?action=give-up-key&key=down&stream=orders&group=billing", "rheo give-up orders billing --key down<")
 		b.see(b.postKeyAction("give-up-key?key=down", "", http.StatusSeeOther), "3 events given up.")
 		isRepaired.Store(true)
-		b.see(b.postKeyAction("retry-key?key=busy", "", http.StatusSeeOther), "1 event will be tried at once.")
+		b.see(b.postKeyAction("retry-key?key=busy", "", http.StatusSeeOther), "1 event will be retried immediately.")
 		b.see(b.postKeyAction("resume-key?key=ann", "", http.StatusSeeOther), "You have resumed the key.")
 		b.pass(10 * time.Second)
 		info := must(group.Info(b.Context()))

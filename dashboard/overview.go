@@ -35,7 +35,7 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 	if v.Progress == nil {
 		return nil, v.StoreError
 	}
-	page := &overviewPage{Title: "No streams yet", Text: "A stream appears here when your service has created it. Or create one now:"}
+	page := &overviewPage{Title: "No streams yet", Text: "A stream appears here once your service has created it. Or create one now:"}
 	var groups []rheo.GroupInfo
 	for i := range v.Progress.Streams {
 		s := &v.Progress.Streams[i]
@@ -97,13 +97,13 @@ func (v *verdicts) add(report *diagnosis.Report) {
 func (v *verdicts) describe() (title, text string) {
 	switch {
 	case v.groups == 0:
-		return "No groups yet", "A group reads a stream. It appears here when your service has created it."
+		return "No groups yet", "A group reads a stream. It appears here once your service has created it."
 	case v.keepUp == v.groups && v.groups == 1:
-		return "The group keeps up", ""
+		return "The group is keeping up", ""
 	case v.keepUp == v.groups && v.groups == 2:
-		return "Both groups keep up", ""
+		return "Both groups are keeping up", ""
 	case v.keepUp == v.groups:
-		return "All " + formatNumber(v.groups) + " groups keep up", ""
+		return "All " + formatNumber(v.groups) + " groups are keeping up", ""
 	case v.troubled == 0 && v.unchecked > 0:
 		title = countOf(v.unchecked, "group") + " could not be checked"
 	case v.troubled == 0:
@@ -112,7 +112,7 @@ func (v *verdicts) describe() (title, text string) {
 		title = countVerb(int64(v.troubled), "group", "needs", "need") + " attention"
 	}
 	if v.keepUp > 0 {
-		text = countVerb(int64(v.keepUp), "group", "keeps", "keep") + " up."
+		text = countVerb(int64(v.keepUp), "group", "is", "are") + " keeping up."
 	}
 	return title, text
 }

@@ -118,7 +118,7 @@ func (v *view) render(ctx context.Context, p page, isUpdate bool) (html []byte, 
 	var b bytes.Buffer
 	if err := templates()[p.name].ExecuteTemplate(&b, root, &frame); err != nil {
 		v.options.Logger.ErrorContext(ctx, "cannot show a page of the dashboard", "page", p.name, "error", err)
-		return []byte("This page has a bug. The log says more."), http.StatusInternalServerError
+		return []byte("This page could not be rendered. See the log for details."), http.StatusInternalServerError
 	}
 	return b.Bytes(), status
 }
@@ -138,13 +138,13 @@ func describeError(err error) errorPage {
 	text := shorten(strings.TrimPrefix(err.Error(), "rheo: "), most)
 	switch {
 	case errors.Is(err, rheo.ErrNotFound):
-		return errorPage{"There is nothing here", text}
+		return errorPage{"Not found", text}
 	case errors.Is(err, rheo.ErrInvalid):
-		return errorPage{"This does not work", text}
+		return errorPage{"This request is not valid", text}
 	case errors.Is(err, context.DeadlineExceeded):
-		return errorPage{"This took too long", "The store needed more than 10 seconds. If you have searched, choose a shorter time."}
+		return errorPage{"This took too long", "The store did not respond within 10 seconds. If you were searching, try a shorter time range."}
 	}
-	return errorPage{"The store does not answer", text}
+	return errorPage{"The store is not responding", text}
 }
 
 func statusOf(err error) int {

@@ -33,7 +33,7 @@ func TestPages(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		b.fill()
 		b.pass(8 * time.Minute)
-		b.see("", "2 groups need attention", "keeps failing at 1 event", "card service is down",
+		b.see("", "2 groups need attention", "keeps failing on 1 event", "card service is down",
 			"has 5 dead letters, 5 of them from the last 24 hours", "no address for …", "has no consumer", `<span class="n">5</span>`)
 		b.see("stream?stream=orders", "OrderPlaced", "customer-19", "rheo tail orders", "<dd>20</dd>")
 		b.see("stream?stream=orders&type=Other", "No event matches")
@@ -106,7 +106,7 @@ func TestRemovedEvents(t *testing.T) {
 		orders := b.client.Stream("orders")
 		must(b.client.EnsureStream(b.Context(), "orders", &rheo.StreamConfig{MaxEvents: 1}))
 		b.pass(time.Minute)
-		b.see("stream?stream=orders", "It removes events that come before the last 1", "reports</a> keeps old events from being removed")
+		b.see("stream?stream=orders", "It removes events that come before the last 1", "reports</a> is preventing old events from being removed")
 		if err := orders.Group("reports").Delete(b.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,7 @@ func TestStoreIsDown(t *testing.T) {
 		b.see("", "billing")
 		b.store.isDown.Store(true)
 		b.pass(time.Minute)
-		b.see("", "The store does not answer", "connection refused", "billing")
+		b.see("", "The store is not responding", "connection refused", "billing")
 		if w := b.send(http.MethodGet, "dead-letters"); w.Code != http.StatusServiceUnavailable {
 			t.Errorf("status %d", w.Code)
 		}

@@ -108,7 +108,7 @@ func TestTry(t *testing.T) {
 		next := redriveOne()
 		b.see(next, "Waiting for a consumer", "Redrive the other 4")
 		b.consume(group, rejectAll)
-		b.see(next, "It has failed again", "cannot handle OrderPlaced")
+		b.see(next, "The event failed again", "cannot handle OrderPlaced")
 		next = redriveOne()
 		b.consume(group, func(context.Context, *rheo.Delivery) error { return nil })
 		b.see(next, "It worked", `class="primary">Redrive the other 4`)

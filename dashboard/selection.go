@@ -68,7 +68,7 @@ func parseSelection(q url.Values) (selection, error) {
 		s.Events[i], err = parsePlace(q["event"][i])
 	}
 	if err != nil {
-		return selection{}, fmt.Errorf("%w: the link is damaged: %w", rheo.ErrInvalid, err)
+		return selection{}, fmt.Errorf("%w: the link is malformed: %w", rheo.ErrInvalid, err)
 	}
 	return s, nil
 }

@@ -64,7 +64,7 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	if g := s.findGroup(s.HeldBy); g != nil && g.Paused != "" {
 		page.Advice = "The group is paused. Resume it, or delete it if nobody needs it."
 	} else if g != nil && g.Retrying > 0 && g.NotReached < s.Overdue {
-		page.Advice = "More than a tenth of the old events wait in this group. They go when these are finished or given up."
+		page.Advice = "More than a tenth of the old events are waiting in this group. They will be removed once they are finished or given up."
 	}
 	if page.Scheduled, err = v.readScheduleInfo(ctx, name); err != nil {
 		return nil, err
@@ -345,5 +345,5 @@ func describeRetention(c *rheo.StreamConfig) string {
 	if len(limits) == 0 {
 		return ""
 	}
-	return "It removes events that " + strings.Join(limits, " or ") + ", when all groups have finished them."
+	return "It removes events that " + strings.Join(limits, " or ") + ", once all groups have finished them."
 }

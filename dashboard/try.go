@@ -43,11 +43,11 @@ func (v *view) loadTry(ctx context.Context) (any, error) {
 		page.Text = "This page shows the result as soon as it is known."
 	case rheo.StateFailed:
 		page.State = stateRetry
-		page.Title = "It has failed again"
+		page.Title = "The event failed again"
 		page.Text = fmt.Sprintf("%s tries %s again %s.", s.Group, which, formatWait(state.Until))
 	case rheo.StateDeadLetter:
 		page.State = stateDead
-		page.Title = "It has failed again"
+		page.Title = "The event failed again"
 		page.Text = s.Group + " has given up on " + which + " once more."
 	case rheo.StateWaiting, rheo.StateNotReached:
 		page.State = stateNew

@@ -307,9 +307,9 @@ func (d *diagnosis) explainVerdict() {
 		return
 	}
 	d.add(Finding{
-		Cause: NoProgress, Severity: d.verdict, Summary: "leaves work undone",
+		Cause: NoProgress, Severity: d.verdict, Summary: "is leaving work unfinished",
 		Detail:  joinSentences(d.describeWaiting(), d.describeLastProgress(), d.describeLoad()),
-		Advice:  "Look for crashes, lost leases and errors of the store in the log of its processes. To see the events:",
+		Advice:  "Check its processes' logs for crashes, lost leases and store errors. To see the events:",
 		Command: d.command("pending"),
 	})
 }

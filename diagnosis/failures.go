@@ -13,7 +13,7 @@ import (
 
 // This file finds failures: open circuit breakers, events that are retried, dead letters and missed events.
 
-const retryAdvice = "Fix the cause. Consumers then go on by themselves. To end the backoff at once:"
+const retryAdvice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
 
 // doOthersGoOn reports whether calls have just succeeded, and no circuit breaker has opened since.
 func (d *diagnosis) doOthersGoOn() bool {
@@ -62,20 +62,20 @@ func (d *diagnosis) checkOutage() {
 	if !d.isOutage() {
 		return
 	}
-	f := Finding{Cause: AllFailing, Severity: Warning, Summary: "fails at all events", Advice: retryAdvice, Command: d.command("retry-now")}
+	f := Finding{Cause: AllFailing, Severity: Warning, Summary: "is failing on all events", Advice: retryAdvice, Command: d.command("retry-now")}
 	if d.hasProgressWithin(quietTime) && d.verdict == Critical {
-		f.Summary = "fails at nearly all events"
+		f.Summary = "is failing on nearly all events"
 	}
 	f.Detail = joinSentences(d.describeWaiting(), d.describeLastProgress())
 	if last := d.lastDrain(); d.hasFruitlessDrain() {
-		f.Detail += fmt.Sprintf(" In its last run of Drain, %s failed or met the deadline.", wording.Count(last.Failed, "call"))
+		f.Detail += fmt.Sprintf(" In its last Drain run, %s failed or hit the deadline.", wording.Count(last.Failed, "call"))
 	}
 	f.Detail = joinSentences(f.Detail, d.describeLoneFailure())
 	var intro string
 	intro, f.Error = d.describeFailing(d.listFailed())
 	if holds := reasons.MergeHolds(d.listHolds()); len(holds.List) > 0 && holds.List[0].Kind == rheo.HoldEverything {
 		f.Summary = "has an open circuit breaker for " + holds.Subject()
-		intro = "Its consumers send only probes, because events have kept failing since " + d.formatTime(holds.Since()) + ":"
+		intro = "Its consumers are only sending probes, because events have been failing since " + d.formatTime(holds.Since()) + ":"
 		f.Error = holds.List[0].Reason
 	}
 	f.Detail = joinSentences(f.Detail, intro)
@@ -90,7 +90,7 @@ func (d *diagnosis) checkHolds() {
 	first := &holds.List[0]
 	f := Finding{
 		Cause: SomeFailing, Severity: Warning, Summary: "has an open circuit breaker for " + holds.Subject(),
-		Detail: joinSentences(d.describeLastProgress(), "These have kept failing since "+d.formatTime(holds.Since())+":"),
+		Detail: joinSentences(d.describeLastProgress(), "The affected events have been failing since "+d.formatTime(holds.Since())+":"),
 		Error:  first.Reason, Advice: retryAdvice, Command: d.command("retry-now"),
 	}
 	if first.Kind == rheo.HoldEverything {
@@ -122,7 +122,7 @@ func (d *diagnosis) checkRetries() {
 		return
 	}
 	f := Finding{
-		Cause: Retrying, Severity: Info, Summary: "keeps failing at " + wording.Count(count, "event"),
+		Cause: Retrying, Severity: Info, Summary: "keeps failing on " + wording.Count(count, "event"),
 		Advice: retryAdvice, Command: d.command("retry-now"),
 	}
 	if d.keepsFailing() || slices.ContainsFunc(failing, func(e *rheo.PendingEvent) bool { return e.Until.Sub(d.Now) >= normalAge }) {
@@ -143,9 +143,9 @@ func (d *diagnosis) describeBehindRetries() string {
 	switch {
 	case behind <= 0:
 	case d.g.Config.Ordering == rheo.OrderingPartition:
-		return wording.CountVerb(behind, "later event", "waits", "wait") + ", because this group handles each partition in order."
+		return wording.CountVerb(behind, "later event", "is waiting", "are waiting") + ", because this group handles each partition in order."
 	case d.g.Config.Ordering == rheo.OrderingKey:
-		return joinSentences(wording.CountVerb(behind, "later event", "waits for its key", "wait for their key")+".", d.describeLastProgress())
+		return joinSentences(wording.CountVerb(behind, "later event", "is waiting for its key", "are waiting for their key")+".", d.describeLastProgress())
 	}
 	return ""
 }
@@ -163,12 +163,12 @@ func (d *diagnosis) describeFailing(failing []*rheo.PendingEvent) (intro, reason
 		return intro, reason
 	}
 	e := failing[0]
-	intro = fmt.Sprintf("Event %.60q has failed in attempt %d", e.ID, e.Attempts)
+	intro = fmt.Sprintf("Event %.60q failed on attempt %d", e.ID, e.Attempts)
 	if most := d.g.Config.MaxAttempts; most > 0 {
 		intro += fmt.Sprintf(" of %d", most)
 	}
 	if wait := e.Until.Sub(d.Now); e.Consumer == "" && wait >= time.Second {
-		intro += ", and is tried again in " + wording.Duration(wait)
+		intro += " and will be retried in " + wording.Duration(wait)
 	}
 	return intro + ":", reasons.Headline(e.LastError)
 }
@@ -200,9 +200,9 @@ func describeReasons(errors []string) (intro, most string) {
 	case most == "":
 		return "", ""
 	case len(counts) == 1:
-		return "The reason:", most
+		return "The error:", most
 	}
-	return fmt.Sprintf("They have %d reasons. The most frequent, of %s:", len(counts), wording.Count(counts[most], "event")), most
+	return fmt.Sprintf("There are %d different errors. The most common one affects %s:", len(counts), wording.Count(counts[most], "event")), most
 }
 
 func (d *diagnosis) checkDeadLetters() {
@@ -227,7 +227,7 @@ func (d *diagnosis) checkDeadLetters() {
 			f.Detail = joinSentences(describeSample(len(d.DeadLetters)), f.Detail)
 		}
 	case !d.g.LastFailedAt.IsZero():
-		f.Detail = "The last one is from " + d.formatTime(d.g.LastFailedAt) + "."
+		f.Detail = "The most recent one is from " + d.formatTime(d.g.LastFailedAt) + "."
 		if d.Now.Sub(d.g.LastFailedAt) < recently {
 			f.Severity = Warning
 		}
@@ -242,6 +242,6 @@ func (d *diagnosis) checkMissed() {
 	d.add(Finding{
 		Cause: Missed, Severity: Info, Summary: "has missed " + wording.Count(d.g.Missed, "event"),
 		Detail: "They were removed before it could read them.",
-		Advice: "If the group must get every event, raise AbandonedAfter of the stream, and delete no events by hand.",
+		Advice: "If the group must receive every event, raise the stream's AbandonedAfter, and do not delete events by hand.",
 	})
 }

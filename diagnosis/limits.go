@@ -32,7 +32,7 @@ func (d *diagnosis) describeKeyPauses(paused []rheo.Limit) Finding {
 		Advice: "To resume the key now:", Command: d.commandToResume(first.Key),
 	}
 	if first.Key == wording.ErasedKey {
-		f.Detail = "An erasure has removed the name of the key, but has not ended its pause. " + d.describeKeyWaits()
+		f.Detail = "The key's name was erased, but its pause is still in effect. " + d.describeKeyWaits()
 		f.Advice = "To end the pause, pass the key that was erased:"
 	}
 	return f
@@ -49,9 +49,9 @@ func (d *diagnosis) commandToResume(key string) *Command {
 // describeKeyWaits speaks of the group, because the store does not count the events of each key.
 func (d *diagnosis) describeKeyWaits() string {
 	if d.g.WaitingForKey == 0 {
-		return "The pause concerns no other key."
+		return "Other keys are not affected."
 	}
-	return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "waits for its key", "wait for their key") + "."
+	return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "is waiting for its key", "are waiting for their key") + "."
 }
 
 // isNoticeable reports whether a limit makes events wait for longer than a busy group does anyway.
@@ -68,7 +68,7 @@ func (d *diagnosis) checkThrottles() {
 	f := Finding{
 		Cause: Throttled, Severity: Info, Summary: reasons.DescribeLimits(throttles, &d.g.Config),
 		Detail: "A handler has asked to wait until " + d.formatTime(first.Until) + ".",
-		Advice: "The wait ends by itself. If the service takes requests again, end it now:", Command: d.command("group resume"),
+		Advice: "The throttle expires by itself. If the service is accepting requests again, you can end it now:", Command: d.command("group resume"),
 	}
 	if first.Key != "" {
 		f.Command = d.commandToResume(first.Key)
@@ -76,7 +76,7 @@ func (d *diagnosis) checkThrottles() {
 	repeated := d.work.counts[deferredAgain] + d.work.counts[lingering]
 	if repeated > 0 {
 		f.Detail = joinSentences(f.Detail+" "+d.describeWaiting(), d.describeLastProgress())
-		f.Advice = "Find out why the service keeps refusing, and set a Rate or MaxConcurrent that it allows. Then end the wait:"
+		f.Advice = "Find out why the service keeps refusing requests, and set a Rate or MaxConcurrent that it accepts. Then end the throttle:"
 	}
 	if d.waitsAgain() {
 		f.Severity = Warning
@@ -94,9 +94,9 @@ func (d *diagnosis) checkReleases() {
 		return
 	}
 	f := Finding{
-		Cause: Released, Severity: Info, Summary: "puts its events off again and again",
-		Detail: joinSentences("Its handlers return Release or a throttle. "+d.describeWaiting(), d.describeLastProgress()),
-		Advice: "Find out what the handlers wait for. To see the events:", Command: d.command("pending"),
+		Cause: Released, Severity: Info, Summary: "keeps postponing its events",
+		Detail: joinSentences("Its handlers keep returning Release or a throttle. "+d.describeWaiting(), d.describeLastProgress()),
+		Advice: "Find out what the handlers are waiting for. To see the events:", Command: d.command("pending"),
 	}
 	if d.waitsAgain() {
 		f.Severity = Warning
@@ -111,7 +111,7 @@ func (d *diagnosis) checkRates() {
 	})
 	f := Finding{
 		Cause: RateLimited, Severity: Info, Detail: d.describeWaiting(),
-		Advice: "More processes do not help with that. If the service allows it, raise the rate:",
+		Advice: "More processes will not help. If the downstream service allows it, raise the rate:",
 	}
 	limited := d.countQueued()
 	switch {

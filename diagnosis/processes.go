@@ -43,16 +43,16 @@ func (d *diagnosis) checkProcesses() {
 	first := &d.badProcesses[0]
 	a := first.Activity
 	f := Finding{
-		Cause: ProcessFailing, Severity: Warning, Summary: "fails in " + d.nameProcesses(d.badProcesses...),
+		Cause: ProcessFailing, Severity: Warning, Summary: "is failing in " + d.nameProcesses(d.badProcesses...),
 		Detail: fmt.Sprintf("%s of its last %s calls have failed.", wording.Number(a.Failed), wording.Number(a.Failed+a.Succeeded+a.Continued)),
-		Advice: "Stop it, or roll its build back. If the others have the same build, compare their settings and their network.",
+		Advice: "Stop it, or roll back its build. If the others have the same build, compare their settings and their network.",
 	}
 	if a.FailedInRow > fewEvents {
 		f.Detail = "Its last " + wording.Number(a.FailedInRow) + " calls have failed."
 	}
-	f.Detail += " Calls succeed elsewhere."
+	f.Detail += " Calls are succeeding in other processes."
 	if i := slices.IndexFunc(d.g.Holds, func(h rheo.Hold) bool { return h.Consumer == first.Name }); i >= 0 {
-		f.Detail += " The reason:"
+		f.Detail += " The error:"
 		f.Error = d.g.Holds[i].Reason
 	}
 	d.add(f)
@@ -76,11 +76,11 @@ func (d *diagnosis) checkOldProcesses() {
 		Cause: LimitIgnored, Severity: Warning,
 		Summary: "may exceed its limit of " + wording.Count(d.g.Config.MaxConcurrent, "concurrent call"),
 		Detail:  "The release of Rheo in " + d.nameProcesses(old...) + " ignores MaxConcurrent.",
-		Advice:  "Upgrade or stop each such process.",
+		Advice:  "Upgrade or stop these processes.",
 	})
 }
 
-const restartAdvice = "If the handler should not take so long, restart its process, and give its calls a timeout. To see all calls:"
+const restartAdvice = "If the handler should not take this long, restart its process and give its calls a timeout. To see all calls:"
 
 // checkCalls finds calls that take far longer than is usual in this group.
 func (d *diagnosis) checkCalls() {
@@ -89,7 +89,7 @@ func (d *diagnosis) checkCalls() {
 	}
 	f := Finding{Cause: OldEvent, Severity: Warning, Detail: d.describeOldestCall(), Advice: restartAdvice, Command: d.command("pending")}
 	oldest := d.calls.OldestCall
-	f.Summary = "has a call that has run for " + wording.Duration(oldest)
+	f.Summary = "has a call that has been running for " + wording.Duration(oldest)
 	switch {
 	case d.areHandlersStuck():
 		f.Cause = HandlersStuck
@@ -162,18 +162,18 @@ func (d *diagnosis) describeOldestCall() string {
 			event += fmt.Sprintf(" with the key %.60q", e.Key)
 		}
 	}
-	return fmt.Sprintf("The oldest call has run for %s, for %s, in %s.", wording.Duration(c.OldestCall), event, d.nameProcesses(owners[0]))
+	return fmt.Sprintf("The oldest call has been running for %s. It is handling %s in %s.", wording.Duration(c.OldestCall), event, d.nameProcesses(owners[0]))
 }
 
 // describeMissingEvidence returns "" if all processes have just reported their calls.
 func (d *diagnosis) describeMissingEvidence() string {
-	const consequence = ", so this relies on the counts of the store."
+	const consequence = ", so this relies on the store's counts."
 	if unknown := d.selectProcesses(lacksActivity); len(unknown) > 0 {
-		reason := "whose release of Rheo is older"
+		reason := "which runs an older release of Rheo"
 		if !unknown[0].StartedAt.IsZero() {
 			reason = "whose heartbeat is full"
 		}
-		return "There is no evidence of the calls in " + d.nameProcesses(unknown...) + ", " + reason + consequence
+		return "There are no handler statistics from " + d.nameProcesses(unknown...) + ", " + reason + consequence
 	}
 	if silent := d.selectProcesses(isSilent); len(silent) > 0 {
 		return "The last heartbeat of " + d.nameProcesses(silent...) + " is " + wording.Duration(silent[0].Idle) + " old."

@@ -74,7 +74,7 @@ func (d *diagnosis) checkPools() {
 	d.addLimit(d.countQueued(), Finding{
 		Cause: PoolFull, Severity: Info, Summary: "has a full connection pool",
 		Detail: fmt.Sprintf("In %s, queries are waiting for a pool of %s. %s", where, wording.Count(pool.Size, "connection"), d.describeWaiting()),
-		Advice: fmt.Sprintf("Raise %s to %d, if the database allows that many connections for each process. Otherwise make the transactions shorter.",
+		Advice: fmt.Sprintf("Raise %s to %d if the database allows that many connections per process. Otherwise, make the transactions shorter.",
 			pool.Setting, pool.NeededSize),
 	})
 }
@@ -106,7 +106,7 @@ func (d *diagnosis) checkSpeed() {
 	switch {
 	case d.isRising, d.Trend.grows():
 		f.Cause = FallingBehind
-		f.Summary = "falls behind"
+		f.Summary = "is falling behind"
 		purpose = "To catch up, "
 	case d.Trend.shrinks():
 		f.Summary = "is catching up"
@@ -225,15 +225,15 @@ func (d *diagnosis) describeOutlook() *Outlook {
 	o.Text = fmt.Sprintf("In the last %s, %s arrived and %s were finished", wording.Duration(t.Span), wording.Rate(o.Arriving), wording.Rate(o.Finishing))
 	switch {
 	case o.Grows:
-		o.Text += ", so the backlog grows by " + wording.Rate(o.Arriving-o.Finishing) + "."
+		o.Text += ", so the backlog is growing by " + wording.Rate(o.Arriving-o.Finishing) + "."
 	case t.shrinks():
 		left := max(t.timeFor(queued), time.Second)
 		o.DoneAt = d.Now.Add(left)
-		o.Text += ", so the backlog will be done in " + wording.Duration(left) + "."
+		o.Text += ", so the backlog should clear in " + wording.Duration(left) + "."
 	case t.Arrived+t.Finished < fewEvents && t.Finished > 0:
-		o.Text += ". These are too few events to tell when the backlog will be done."
+		o.Text += ". That is too few events to predict when the backlog will clear."
 	default:
-		o.Text += ", so the backlog does not shrink."
+		o.Text += ", so the backlog is not shrinking."
 	}
 	return o
 }

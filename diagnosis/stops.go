@@ -26,7 +26,7 @@ func (d *diagnosis) checkPosition() {
 	d.addObstacle(Finding{
 		Cause: BeyondEnd, Severity: Critical,
 		Summary: fmt.Sprintf("is at sequence %d of partition %d, which ends at %d", p.Frontier, p.Partition, p.Last),
-		Detail:  "It can skip new events up to there.",
+		Detail:  "It may skip new events until the log reaches that sequence.",
 		Advice:  "Move it to a time before the first event that it has skipped:", Command: seek,
 	})
 }
@@ -49,7 +49,7 @@ func (d *diagnosis) checkPause() {
 func (d *diagnosis) checkConsumers() {
 	f := Finding{
 		Cause: NoConsumer, Severity: Info, Summary: "has no consumer", Detail: d.describeWaiting(),
-		Advice: "Start its processes. If they run, check that they use this store, and look for the error of Run in their log.",
+		Advice: "Start its processes. If they are running, check that they use this store, and look in their logs for an error from Run.",
 	}
 	hasWork := d.work.due > 0 || d.work.late > 0
 	if hasWork {
@@ -64,10 +64,10 @@ func (d *diagnosis) checkConsumers() {
 	case d.hasConsumer(), d.isBetweenDrains() && !d.isDrainLate():
 		return
 	case d.isBetweenDrains():
-		f.Summary = "has missed a run of Drain"
-		f.Detail = fmt.Sprintf("The last run began %s ago, and the next was expected at %s. %s",
+		f.Summary = "has missed a Drain run"
+		f.Detail = fmt.Sprintf("The last run started %s ago, and the next was expected at %s. %s",
 			wording.Duration(d.Now.Sub(d.lastDrain().Began)), d.formatTime(d.findNextDrain()), f.Detail)
-		f.Advice = "Start its job. If that runs, look for the error of Drain in its log."
+		f.Advice = "Start its job. If the job is running, look in its log for an error from Drain."
 	case d.g.Idle >= normalAge:
 		f.Detail = "It has had none for " + wording.Duration(d.g.Idle) + ". " + f.Detail
 		if d.g.Idle >= forgottenAfter && d.g.Unfinished == 0 && d.Schedule.Next.IsZero() {
@@ -86,9 +86,9 @@ func (d *diagnosis) checkFetches() {
 		return
 	}
 	d.addObstacle(Finding{
-		Cause: NotFetching, Severity: Warning, Summary: "fetches no events",
-		Detail: "Its consumers run, but have none in flight. " + d.describeWaiting(),
-		Advice: "Look for errors of the store in their log. If they set ConsumerOptions.Partitions, run each partition somewhere.",
+		Cause: NotFetching, Severity: Warning, Summary: "is not fetching events",
+		Detail: "Its consumers are running, but have no events in flight. " + d.describeWaiting(),
+		Advice: "Check their logs for store errors. If they set ConsumerOptions.Partitions, make sure that every partition has a consumer.",
 	})
 }
 
@@ -97,8 +97,8 @@ func (d *diagnosis) checkSchedule() {
 		return
 	}
 	f := Finding{
-		Cause: ScheduleLate, Severity: Warning, Summary: "does not get its scheduled events", Detail: d.describeWaiting(),
-		Advice: "Its consumers should append them. Look for errors of the store in their log, such as a missing permission.",
+		Cause: ScheduleLate, Severity: Warning, Summary: "is not receiving its scheduled events", Detail: d.describeWaiting(),
+		Advice: "Its consumers should append them. Check their logs for store errors, such as a missing permission.",
 	}
 	if d.work.due == 0 {
 		d.addObstacle(f)
@@ -115,7 +115,7 @@ func (d *diagnosis) checkBlocked() {
 	p := &d.g.Partitions[i]
 	d.addObstacle(Finding{
 		Cause: Blocked, Severity: Critical, Summary: fmt.Sprintf("is blocked in partition %d", p.Partition),
-		Detail: "It gets no new events there: " + p.Blocked + ".",
-		Advice: "Restart a process that does not finish its events, or fix the handler. To see the events:", Command: d.command("pending"),
+		Detail: "It receives no new events from that partition: " + p.Blocked + ".",
+		Advice: "Restart the process that is not finishing its events, or fix the handler. To see the events:", Command: d.command("pending"),
 	})
 }

@@ -27,7 +27,7 @@ func (d *diagnosis) describeLastProgress() string {
 	case !d.hasEvidence || d.lastProgress.IsZero():
 		return ""
 	case d.doOthersGoOn():
-		return "Other events go on."
+		return "Other events are still succeeding."
 	}
 	return "The last known success was " + wording.Duration(d.Now.Sub(d.lastProgress)) + " ago."
 }
@@ -35,13 +35,13 @@ func (d *diagnosis) describeLastProgress() string {
 func (d *diagnosis) describeUnfinished() string {
 	waiting := d.g.Unfinished - d.g.InFlight
 	if waiting <= 0 {
-		return "No event waits."
+		return "No events are waiting."
 	}
-	text := wording.CountVerb(waiting, "event", "waits", "wait")
+	text := wording.CountVerb(waiting, "event", "is waiting", "are waiting")
 	if d.age < time.Second {
 		return text + "."
 	}
-	return text + ", and the oldest happened " + wording.Duration(d.age) + " ago."
+	return text + "; the oldest is " + wording.Duration(d.age) + " old."
 }
 
 // joinSentences skips empty ones.

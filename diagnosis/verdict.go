@@ -17,17 +17,17 @@ func (d *diagnosis) judgeWork() (Severity, string) {
 	case len(d.rejected) > 0:
 		return Critical, "Almost nothing is succeeding, and events are becoming dead letters."
 	case isStalled && !d.hasFewFailing():
-		return Critical, "Work is overdue, and next to none gets done."
+		return Critical, "Work is overdue, and almost none is getting done."
 	case d.isRising:
-		return Warning, "The backlog has kept growing for at least a quarter of an hour."
+		return Warning, "The backlog has been growing for at least 15 minutes."
 	case len(d.badProcesses) > 0:
-		return Warning, "The work gets done, but not in each process."
+		return Warning, "The group is making progress, but some of its processes are failing."
 	case isStalled || d.keepsFailing():
-		return Warning, "Some events do not get done."
+		return Warning, "Some events are not being completed."
 	case d.isOverdue() && !d.hasEvidence && !d.hasProgressWithin(quietTime):
-		return "", "It is not known whether the work gets done."
+		return "", "There is not enough information to tell whether the group is making progress."
 	case d.isOverdue():
-		return "", "Work is late, but goes on."
+		return "", "The group is behind, but making progress."
 	}
 	return "", "No work is overdue."
 }

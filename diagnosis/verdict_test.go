@@ -196,7 +196,7 @@ func TestVerdictOnCalls(t *testing.T) {
 	simulate(t, "a hanging call is named early, and pages after ten minutes", plain, func(s *service) {
 		s.add(50, "acme")
 		s.start(hang, nil)
-		s.expect(time.Minute, "", "handlers_stuck", "has run for 1 min", "acme", "worker-1", "abc123")
+		s.expect(time.Minute, "", "handlers_stuck", "has been running for 1 min", "acme", "worker-1", "abc123")
 		s.expect(8*time.Minute, "")
 		s.expect(2*time.Minute, diagnosis.Critical, "handlers_stuck")
 		s.expect(5*time.Minute, diagnosis.Critical) // the timeout has brought new calls
@@ -285,7 +285,7 @@ func TestVerdictOnFailures(t *testing.T) {
 			s.add(1000, "unpaid")
 		}
 		s.start(forAcme(fail, take(15*time.Second, nil)), nil)
-		s.expect(6*time.Minute, diagnosis.Warning, "keeps failing at 1 event")
+		s.expect(6*time.Minute, diagnosis.Warning, "keeps failing on 1 event")
 		s.feed("slow")
 		s.expect(25*time.Minute, diagnosis.Warning, `"falling_behind","severity":"warning"`)
 	})
@@ -296,7 +296,7 @@ func TestVerdictOnFailures(t *testing.T) {
 		s.expect(time.Minute, "", "limit_ignored", "worker-1")
 		stop()
 		s.start(fail, nil)
-		s.expect(8*time.Minute, diagnosis.Critical, "no evidence of the calls")
+		s.expect(8*time.Minute, diagnosis.Critical, "no handler statistics")
 	})
 }
 
@@ -313,7 +313,7 @@ func TestVerdictWithoutConsumers(t *testing.T) {
 		s.drain(succeed)
 		s.add(1, "")
 		s.expect(25*time.Hour, "")
-		s.expect(time.Hour, diagnosis.Critical, "has missed a run")
+		s.expect(time.Hour, diagnosis.Critical, "has missed a Drain run")
 	})
 	simulate(t, "one drain by hand does not hide a dead service", plain, func(s *service) {
 		s.feed("")

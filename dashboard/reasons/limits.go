@@ -9,7 +9,7 @@ import (
 
 // DescribeLimits sums up a result of [rheo.Group.Limits] that is not empty. The text follows the name of the group, as in:
 //
-//	waits for its rate of 10/s, and delays the keys "ann" (paused) and "bob" (throttled)
+//	has reached its rate limit of 10/s, and is delaying the keys "ann" (paused) and "bob" (throttled)
 func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
 	const mostKeys = 3
 	var parts, keys []string
@@ -18,7 +18,7 @@ func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
 		case limit.Key != "":
 			keys = append(keys, fmt.Sprintf("%.60q (%s)", limit.Key, NameLimit(limit, config)))
 		case limit.Kind == rheo.LimitRate:
-			parts = append(parts, "waits for its rate of "+config.Rate.String())
+			parts = append(parts, "has reached its rate limit of "+config.Rate.String())
 		default:
 			parts = append(parts, "is throttled by a handler")
 		}
@@ -29,9 +29,9 @@ func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
 	last := len(keys) - 1
 	switch {
 	case last == 0:
-		parts = append(parts, "delays the key "+keys[0])
+		parts = append(parts, "is delaying the key "+keys[0])
 	case last > 0:
-		parts = append(parts, "delays the keys "+strings.Join(keys[:last], ", ")+" and "+keys[last])
+		parts = append(parts, "is delaying the keys "+strings.Join(keys[:last], ", ")+" and "+keys[last])
 	}
 	return strings.Join(parts, ", and ")
 }

@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has stopped ({{ $labels.rheo_cause }})"
-          description: "Work is overdue, and no consumer fetches it. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          description: "Work is overdue, and no consumer is fetching it. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoHandlersStuck
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="handlers_stuck", rheo_severity="critical"})
@@ -16,8 +16,8 @@ groups:
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} finishes no events"
-          description: "Handlers have events, and do not return. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has stuck handlers"
+          description: "Its handlers have received events, but are not returning. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoEverythingHeld
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="all_failing", rheo_severity="critical"})
@@ -25,8 +25,8 @@ groups:
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} fails at all events"
-          description: "Often a service that the handler needs is down. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is failing on all events"
+          description: "Events are being retried or dead-lettered, often because of an outage or a bad deploy. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoEventsRetrying
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"retrying|some_failing", rheo_severity="critical"})
@@ -35,7 +35,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} keeps failing ({{ $labels.rheo_cause }})"
-          description: "More than 10 events fail or wait behind a failing event, and next to none gets done. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          description: "More than 10 events are failing or waiting behind a failing event, and almost none are succeeding. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoNoProgress
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"released|throttled|schedule_late|no_progress", rheo_severity="critical"})
@@ -43,16 +43,16 @@ groups:
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} gets no work done ({{ $labels.rheo_cause }})"
-          description: "Its consumers run, but work is overdue. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is making no progress ({{ $labels.rheo_cause }})"
+          description: "Its consumers are running, but work is overdue. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoPartitionsBlocked
         expr: max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"blocked|beyond_end", rheo_severity="critical"})
         for: 3m
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} gets no new events from a partition ({{ $labels.rheo_cause }})"
-          description: "Its position is wrong, or a process keeps too many events. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has a blocked partition ({{ $labels.rheo_cause }})"
+          description: "Its offset is beyond the end of the log, or a process is holding too many events. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoStoreFails
         expr: |
           sum by (rheo_reason) (rate(rheo_store_failures_total[3m])) > 0
@@ -60,14 +60,14 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Calls of Rheo to its store fail: {{ $labels.rheo_reason }}"
-          description: Check the database and the network. Consumers go on by themselves when it is back.
+          summary: "Rheo's store calls are failing: {{ $labels.rheo_reason }}"
+          description: Check the database and the network. Consumers resume automatically once the store is back.
       - alert: RheoProgressUnknown
         expr: absent(rheo_group_unfinished)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No process reports the progress of any group
+          summary: No process is reporting the progress of any group
           description: Most other alerts cannot fire. Check the process that calls RegisterGauges.
       - alert: RheoGroupUnreported
         expr: |
@@ -78,7 +78,7 @@ groups:
         for: 4m
         labels: {severity: critical}
         annotations:
-          summary: "No process reports {{ $labels.rheo_stream }}/{{ $labels.rheo_group }} any more"
+          summary: "No process is reporting {{ $labels.rheo_stream }}/{{ $labels.rheo_group }} any more"
           description: "Its service may be down. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoVerdictMissing
         expr: |
@@ -94,15 +94,15 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} fails at some keys or types ({{ $labels.rheo_cause }})"
-          description: "Their calls keep failing. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is failing on some keys or types ({{ $labels.rheo_cause }})"
+          description: "The handler keeps failing for these events. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoProcessFails
         expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"process_failing|limit_ignored", rheo_severity="warning"}[2m]))
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has a bad process ({{ $labels.rheo_cause }})"
-          description: "It fails while others work, or is too old for a setting. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          description: "One process is failing while the others succeed, or its release of Rheo is too old for a setting. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoGroupFallsBehind
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="falling_behind", rheo_severity="warning"})
@@ -110,8 +110,8 @@ groups:
         keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} falls behind"
-          description: "Its backlog has grown for a quarter of an hour. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is falling behind"
+          description: "Its backlog has been growing for 15 minutes. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoPoolFull
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="pool_full", rheo_severity="warning"})
@@ -119,8 +119,8 @@ groups:
         keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} falls behind, because its connection pool is full"
-          description: "Its handlers wait for connections. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is falling behind because its connection pool is full"
+          description: "Queries are waiting for connections. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoRateTooLow
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"rate_limited|concurrency_limited|throttled", rheo_severity="warning"})
@@ -128,14 +128,14 @@ groups:
         keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} falls behind because of a limit ({{ $labels.rheo_cause }})"
-          description: "More processes do not help. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is falling behind because of a limit ({{ $labels.rheo_cause }})"
+          description: "More processes will not help. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoPaused
         expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"paused|key_paused", rheo_severity="warning"}[2m]))
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has had a pause for an hour ({{ $labels.rheo_cause }})"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has been fully or partly paused for an hour ({{ $labels.rheo_cause }})"
           description: "Somebody may have forgotten to resume it. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoEventTooOld
         expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"retrying|old_event|released|schedule_late|no_progress", rheo_severity="warning"}[2m]))
@@ -143,17 +143,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has old unfinished events ({{ $labels.rheo_cause }})"
-          description: "Often a single event fails again and again. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          description: "This is often a single event that keeps failing. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoDeadLetters
         expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause="dead_letters", rheo_severity="warning"}[2m]))
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has given up on events"
-          description: "It has dead letters from the last 24 hours. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has new dead letters"
+          description: "It has given up on events within the last 24 hours. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoLeasesLost
         expr: sum by (rheo_stream, rheo_group) (increase(rheo_leases_lost_total[10m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.rheo_group }} keeps losing events of {{ $labels.rheo_stream }} to other consumers"
-          description: These events are handled twice. Often a process has too little CPU or memory.
+          summary: "{{ $labels.rheo_group }} keeps losing leases on {{ $labels.rheo_stream }}"
+          description: The affected events are handled twice. A common cause is a process that is short of CPU or memory.

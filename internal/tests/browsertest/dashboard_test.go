@@ -32,7 +32,7 @@ func checkDashboard(t *testing.T, store rheo.Store, on screen) {
 	for _, page := range []struct{ name, path, text string }{
 		{"dead-letters", "dead-letters", "512 dead letters, 2 reasons"},
 		{"stream", "stream?stream=orders&event=0-2", "shipment.packed"},
-		{"stream-held", "stream?stream=customers&key=cus_7", "newsletter keeps old events from being removed"},
+		{"stream-held", "stream?stream=customers&key=cus_7", "newsletter is preventing old events from being removed"},
 		{"group-paused", "group?stream=customers&group=newsletter", "we move to another mail provider"},
 		{"replay", "replay?stream=shipments&group=labels", "Replay 512 events"},
 		{"find", "find?q=ord_5001", "order.placed"},

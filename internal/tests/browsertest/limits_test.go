@@ -28,7 +28,7 @@ func TestKeysThatWait(t *testing.T) {
 
 	b := newTab(t, s.url, darkPhone)
 	b.open("group?stream=hooks&group=sender")
-	b.see("Why events wait", "paused: has not paid", "throttled", "rate 100/d")
+	b.see("Why events are waiting", "paused: has not paid", "throttled", "rate 100/d")
 	b.checkPage("limits")
 	b.click("Pause a key…")
 	b.see("Pause a key of sender?")

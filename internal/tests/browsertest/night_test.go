@@ -99,7 +99,7 @@ func TestCancelScheduled(t *testing.T) {
 	b := newTab(t, s.url, darkPhone)
 	b.open("stream?stream=orders")
 	b.click("8 scheduled events")
-	b.see("The next ones first")
+	b.see("Soonest first")
 	b.checkPage("scheduled")
 	b.click("Cancel…")
 	b.click("Cancel the event")

@@ -56,7 +56,7 @@ func TestPlayground(t *testing.T) {
 		b.saveScreenshot("playground-dead-letter")
 	}
 	b.click("Dashboard")
-	b.see("What is done, and what is not")
+	b.see("Progress by partition")
 }
 
 // freezePlayground makes the page keep the first snapshot s that meets the condition, so that a slow machine does not miss it.

@@ -80,7 +80,7 @@ func listStops() []Incident {
 		},
 		{
 			Name: "no process runs a partition", Cause: "not_fetching", Severity: "warning", Alert: "RheoGroupStopped", partitions: 2,
-			Says: "fetches no events", Advice: "run each partition", Follow: (*Service).restart,
+			Says: "is not fetching events", Advice: "every partition has a consumer", Follow: (*Service).restart,
 			stage: func(s *Service) {
 				s.appendEvents(0, 100, 50)
 				s.consume(rheo.ConsumerOptions{Partitions: []int{0}})
@@ -96,7 +96,7 @@ func listStops() []Incident {
 		},
 		{
 			Name: "one call hangs", Cause: "old_event", Severity: "info", Alert: "RheoEventTooOld",
-			Says: "has a call that has run for", Advice: "restart its process", Follow: (*Service).restart,
+			Says: "has a call that has been running for", Advice: "restart its process", Follow: (*Service).restart,
 			stage: func(s *Service) {
 				busy(func(ctx context.Context, d *rheo.Delivery) error {
 					if isFirst(d) {
@@ -122,7 +122,7 @@ func listStops() []Incident {
 			},
 		},
 		{
-			Name: "a service throttles a key", Cause: "throttled", Severity: "info", Says: "(throttled)", Advice: "If the service takes requests again",
+			Name: "a service throttles a key", Cause: "throttled", Severity: "info", Says: "(throttled)", Advice: "If the service is accepting requests again",
 			Follow: (*Service).fixHandler, stage: busy(failIf(isOfOneCustomer, rheo.Throttle(time.Hour))),
 		},
 		{
@@ -131,7 +131,7 @@ func listStops() []Incident {
 		},
 		{
 			Name: "a process keeps thousands of events", Cause: "blocked", Severity: "critical", Alert: "RheoPartitionsBlocked",
-			Says: "is blocked in partition 0", Advice: "Restart a process", Follow: (*Service).restart, stage: keepEveryOtherEvent,
+			Says: "is blocked in partition 0", Advice: "Restart the process", Follow: (*Service).restart, stage: keepEveryOtherEvent,
 		},
 	}
 }
@@ -185,7 +185,7 @@ func listFailures() []Incident {
 		},
 		{
 			Name: "one process fails", Cause: "process_failing", Severity: "warning", Alert: "RheoProcessFails",
-			Says: "worker-0", Advice: "roll its build back", Follow: func(s *Service) { s.stops[0]() },
+			Says: "worker-0", Advice: "roll back its build", Follow: func(s *Service) { s.stops[0]() },
 			stage: func(s *Service) {
 				s.consumeWith(failIf(all, errDown), rheo.ConsumerOptions{})
 				slow(5, 50, 1)(s)
@@ -193,7 +193,7 @@ func listFailures() []Incident {
 		},
 		{
 			Name: "each event is released", Cause: "released", Severity: "warning", Alert: "RheoNoProgress",
-			Says: "puts its events off", Advice: "what the handlers wait for", Follow: (*Service).fixHandler,
+			Says: "keeps postponing its events", Advice: "what the handlers are waiting for", Follow: (*Service).fixHandler,
 			stage: func(s *Service) {
 				s.fault = failIf(all, rheo.Release(20*time.Second))
 				s.appendEvents(0, 50, 50)
@@ -202,7 +202,7 @@ func listFailures() []Incident {
 		},
 		{
 			Name: "one event fails", Cause: "retrying", Severity: "warning", Alert: "RheoEventTooOld",
-			Says: "keeps failing at 1 event", Advice: "Fix the cause", Follow: (*Service).fixHandler, stage: busy(failIf(isFirst, errDown)),
+			Says: "keeps failing on 1 event", Advice: "Fix the cause", Follow: (*Service).fixHandler, stage: busy(failIf(isFirst, errDown)),
 		},
 		{
 			Name: "one event stops its partition", Cause: "retrying", Severity: "warning", Alert: "RheoEventsRetrying",
@@ -231,7 +231,7 @@ func listBacklogs() []Incident {
 	return []Incident{
 		{
 			Name: "15 arrive and 10 are handled", Cause: "falling_behind", Severity: "info", Alert: "RheoGroupFallsBehind",
-			Says: "were finished, so the backlog grows by", Advice: "start more processes", Follow: addProcess, stage: slow(15, 50, 2),
+			Says: "were finished, so the backlog is growing by", Advice: "start more processes", Follow: addProcess, stage: slow(15, 50, 2),
 		},
 		{
 			Name: "handlers wait for connections", Cause: "pool_full", Severity: "info", Alert: "RheoPoolFull",
@@ -240,23 +240,23 @@ func listBacklogs() []Incident {
 		},
 		{
 			Name: "long transactions fill the pool", Cause: "pool_full", Severity: "info", Alert: "RheoPoolFull",
-			Says: "wait for a pool of 2 connections", Advice: "make the transactions shorter", stage: onPool(2, slow(5, 50, 4)),
+			Says: "waiting for a pool of 2 connections", Advice: "make the transactions shorter", stage: onPool(2, slow(5, 50, 4)),
 			Follow: func(s *Service) { s.handlerTime.Store(int64(10 * time.Millisecond)) },
 		},
 		{
 			Name: "slow handlers do not reach the rate", Cause: "falling_behind", Severity: "info", Alert: "RheoGroupFallsBehind",
 			config: rheo.GroupConfig{Rate: perSecond(100)},
-			Says:   "the backlog grows", Advice: "start more processes", Follow: addProcess, stage: slow(15, 50, 2),
+			Says:   "the backlog is growing", Advice: "start more processes", Follow: addProcess, stage: slow(15, 50, 2),
 		},
 		{
 			Name: "one ordered key has all events", Cause: "falling_behind", Severity: "info", Alert: "RheoGroupFallsBehind",
 			config: rheo.GroupConfig{Ordering: rheo.OrderingKey},
-			Says:   "the backlog grows", Advice: "More processes do not help", stage: slow(5, 1, 4),
+			Says:   "the backlog is growing", Advice: "More processes will not help", stage: slow(5, 1, 4),
 			Follow: func(s *Service) { s.handlerTime.Store(int64(time.Millisecond)) },
 		},
 		{
 			Name: "more arrive than the rate allows", Cause: "rate_limited", Severity: "info", Alert: "RheoRateTooLow",
-			config: rheo.GroupConfig{Rate: perSecond(5)}, Says: "waits for its rate of 5/s", Advice: "raise the rate", stage: busy(nil),
+			config: rheo.GroupConfig{Rate: perSecond(5)}, Says: "has reached its rate limit of 5/s", Advice: "raise the rate", stage: busy(nil),
 		},
 		{
 			Name: "more arrive than MaxConcurrent allows", Cause: "concurrency_limited", Severity: "info", Alert: "RheoRateTooLow",
@@ -268,7 +268,7 @@ func listBacklogs() []Incident {
 		},
 		{
 			Name: "an ordered group works through a backlog", Cause: "backlog", Severity: "info", config: rheo.GroupConfig{Ordering: rheo.OrderingKey},
-			Says: "the backlog will be done in", Advice: "To be done sooner",
+			Says: "the backlog should clear in", Advice: "To finish sooner",
 			stage: func(s *Service) {
 				s.appendEvents(1_000_000, 2000, 50)
 				slow(5, 50, 2)(s)

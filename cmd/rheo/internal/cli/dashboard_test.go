@@ -27,7 +27,7 @@ func TestDashboard(t *testing.T) {
 				s.t.Error("the page has a button that changes something")
 			}
 			for path, want := range map[string]string{
-				"": "has no consumer", "stream?stream=n&event=0-1": "What groups have done with it", "group?stream=n&group=g": "1</b> not reached",
+				"": "has no consumer", "stream?stream=n&event=0-1": "Status in each group", "group?stream=n&group=g": "1</b> not reached",
 				"dead-letters": "No dead letters", "replay?stream=n&group=g": "Replay events to g",
 			} {
 				contains(s.t, getPage(s.t, url+path), want)

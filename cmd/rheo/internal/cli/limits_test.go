@@ -17,7 +17,7 @@ func TestRateFlags(t *testing.T) {
 		s.ok("consume", "n", "g", "--limit", "1")
 		contains(s.t, s.ok("group", "info", "n", "g"), "at most 1/h for the group and 1/d for each key", "(whole group)", "rate 1/h", "ann", "rate 1/d")
 		for _, command := range [][]string{{"lag"}, {"lag", "n", "g"}, {"group", "list", "n"}} {
-			contains(s.t, s.ok(command...), `n/g waits for its rate of 1/h, and delays the key "ann" (rate 1/d)`)
+			contains(s.t, s.ok(command...), `n/g has reached its rate limit of 1/h, and is delaying the key "ann" (rate 1/d)`)
 		}
 		for _, bad := range []string{"10", "0/s", "ten/s", "10/0s", ""} {
 			if r := s.run("group", "set", "n", "g", "--rate", bad); r.code == 0 || !strings.Contains(r.stderr, "10/s") {
