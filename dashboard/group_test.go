@@ -195,7 +195,7 @@ func TestChartsOutlastADeploy(t *testing.T) {
 		b.pass(10 * time.Minute)
 		b.dashboard = New(rheo.New(b.store.Store, nil), nil)
 		defer b.dashboard.Close()
-		page := b.see(billingPage, "Events a second: handled", "Handler time: average 20")
+		page := b.see(billingPage, "Events per second: handled", "Handler time: average 20")
 		if strings.Index(page, `id="charts"`) > strings.Index(page, `id="ledger"`) {
 			b.Error("the charts come after the details")
 		}
