@@ -78,6 +78,10 @@ type Activity struct {
 	// StoreLatency is the average duration of the consumer's recent store calls, including any wait for a connection.
 	// It is 0 if the process runs a release that does not measure it.
 	StoreLatency time.Duration `json:"store_latency,omitempty"`
+	// LastRejection is the last failure by [Reject], and LastRetry the last failure of any other kind. Both are zero if
+	// the process runs a release that does not tell them apart.
+	LastRejection time.Time `json:"last_rejection,omitzero"`
+	LastRetry     time.Time `json:"last_retry,omitzero"`
 }
 
 // FullPool describes a connection pool that is too small for the handlers of a process.

@@ -25,6 +25,9 @@ type Timeline struct {
 	// LastCall is when a handler last returned, and LastProgress when one last succeeded or returned [Continue].
 	LastCall     time.Time `json:"last_call,omitzero"`
 	LastProgress time.Time `json:"last_progress,omitzero"`
+	// LastRejection and LastRetry mean the same as in [Activity], over all processes.
+	LastRejection time.Time `json:"last_rejection,omitzero"`
+	LastRetry     time.Time `json:"last_retry,omitzero"`
 	// LongestWait is the longest delay that handlers have lately asked for, with [Release] or a throttle.
 	LongestWait time.Duration `json:"longest_wait,omitempty"`
 	// WaitsAgainSince is when such a delay has ended, if handlers have asked for another one and made no progress.
@@ -111,7 +114,7 @@ func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
 	}
 	described := Timeline{
 		LastRun: convert(t.LastRun), LastCall: convert(t.LastCall), LastProgress: convert(t.LastProgress),
-		LongestWait: t.LongestWait.Length(),
+		LastRejection: convert(t.LastRejection), LastRetry: convert(t.LastRetry), LongestWait: t.LongestWait.Length(),
 	}
 	if t.WaitsAgain() {
 		described.WaitsAgainSince = convert(t.FirstWait.Ends)

@@ -62,7 +62,7 @@ func TestPause(t *testing.T) {
 		post("pause", "for=soon", http.StatusBadRequest)
 		post("pause", "why=the+bank+is+down&for=1h", http.StatusSeeOther)
 		b.pass(30 * time.Minute)
-		if page := b.see("", "is paused until", "the bank is down (nadia)", "2 events wait", "Resume…"); strings.Contains(page, "no consumer") {
+		if page := b.see("", "is paused until", "the bank is down (nadia)", "2 events are waiting", "Resume…"); strings.Contains(page, "no consumer") {
 			b.Error("the overview blames the consumers of a paused group")
 		}
 		if page := b.send(http.MethodGet, billingPage).Body.String(); !strings.Contains(page, "rheo group resume orders billing<") {
@@ -86,9 +86,9 @@ func TestKeyBehindRetry(t *testing.T) {
 			return nil
 		})
 		b.pass(time.Minute)
-		b.see("", "is stuck behind 1 event", "3 later events wait for their key")
+		b.see("", "is stuck behind 1 event", "3 later events are waiting for their key")
 		b.see(billingPage, "1</b> waiting for a retry", "3</b> waiting for their key", "0</b> not reached",
-			"2 done, 3 events wait for an earlier one", "alice</a></td>", "; 3 behind it", "<code>card expired</code>")
+			"2 done, 3 events are waiting for an earlier one", "alice</a></td>", "; 3 behind it", "<code>card expired</code>")
 	})
 }
 
@@ -144,7 +144,7 @@ func TestHandlerTime(t *testing.T) {
 		}
 		b.startSlowConsumer(group, 42*time.Millisecond)
 		b.pass(5 * time.Minute)
-		b.see(billingPage, "the handler needs 42 ms", "Handler time: average 42 ms")
+		b.see(billingPage, "the handler takes 42 ms", "Handler time: average 42 ms")
 	})
 }
 

@@ -30,7 +30,7 @@ func TestEverythingIsHeld(t *testing.T) {
 			done <- rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error { return errors.New("no route") }, nil).Run(ctx)
 		}()
 		b.pass(20 * time.Second)
-		b.see("", "billing</a> has an open circuit breaker for all events", "events have kept failing since", "<code>no route</code>", "Fix the cause")
+		b.see("", "billing</a> has an open circuit breaker for all events", "events have been failing since", "<code>no route</code>", "Fix the cause")
 		page := b.see(billingPage, "billing has an open circuit breaker for all events", `<td>all events</td><td class="soft">Circuit breaker open since`, "Fix the cause")
 		if strings.Contains(page, "Give up on") {
 			b.Errorf("the page offers to give up the events of an outage:\n%s", page)

@@ -34,7 +34,7 @@ func TestIncidents(t *testing.T) {
 					if cause != incident.Cause || severity != incident.Severity {
 						b.Errorf("%q shows %s %s first", path, severity, cause)
 					}
-					if strings.Contains(page, "keeps up") != (incident.Cause == "") {
+					if strings.Contains(page, "is keeping up") != (incident.Cause == "") {
 						b.Errorf("%q is wrong about whether the group keeps up", path)
 					}
 					if strings.Contains(page, incidents.Error) {

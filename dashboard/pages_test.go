@@ -16,7 +16,7 @@ func TestPagesOfEmptyStore(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		b.see("", "No streams yet", "rheo stream create orders")
 		b.see("dead-letters", "No dead letters")
-		b.see("find", "Write a part of the name")
+		b.see("find", "Enter part of a stream")
 		b.see("find?q=x", "No stream, group or event")
 		for _, path := range []string{
 			"stream?stream=orders", "group?stream=orders&group=billing", "replay?stream=orders&group=billing", "nothing",

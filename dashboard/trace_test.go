@@ -43,6 +43,6 @@ func TestGroupListsIdleProcesses(t *testing.T) {
 		b.see(page, must(group.Info(ctx)).Processes[0].Name, ">17</td>")
 		stop()
 		b.pass(10 * time.Second)
-		b.see(page, "No process runs this group")
+		b.see(page, "No process is running this group")
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // PoolUsage describes a pool for which three callers have been waiting since fullSince, if that is set.
@@ -30,6 +31,7 @@ func (s *service) expectOnly(cause diagnosis.Cause, parts ...string) diagnosis.F
 
 func TestAdviceRestsOnMeasurements(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	limited := rheo.GroupConfig{MaxConcurrent: 2}
 	simulate(t, "the limit is used up", limited, func(s *service) {
 		s.add(500, "")

@@ -43,13 +43,17 @@ func (d *diagnosis) rejectionHorizon() time.Time {
 // mayRejectAll reports whether the verdict depends on the dead letters.
 func (d *diagnosis) mayRejectAll() bool {
 	areCallsKnown := d.hasEvidence || d.isRunByDrains()
-	hasCalled := timing.Later(d.Timeline.LastCall, d.calls.LastCall()).After(d.rejectionHorizon())
+	hasCalled := d.lastCall().After(d.rejectionHorizon())
 	if d.g.DeadLetters <= fewEvents || d.g.Paused != "" || !areCallsKnown || !hasCalled {
 		return false
 	}
-	done, failed := d.countRecentResults()
 	hasLongJob := d.calls.OldestCall >= stuckAge && d.hasProgressingCall()
-	return !hasLongJob && (d.Now.Sub(d.lastSuccess()) >= overdueAge || done > 0 && failed > nextToNone*done)
+	return !hasLongJob && (d.Now.Sub(d.lastSuccess()) >= overdueAge || d.hasRareSuccesses())
+}
+
+func (d *diagnosis) hasRareSuccesses() bool {
+	done, failed := d.countRecentResults()
+	return done > 0 && failed > nextToNone*done
 }
 
 // findMassRejection returns the dead letters which show that next to nothing has succeeded for five minutes, or nil.
@@ -57,8 +61,8 @@ func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 	if !d.mayRejectAll() {
 		return nil
 	}
-	done, failed := d.countRecentResults()
-	hasRareSuccesses := done > 0 && failed > nextToNone*done
+	done, _ := d.countRecentResults()
+	hasRareSuccesses := d.hasRareSuccesses()
 	since := d.lastSuccess()
 	if hasRareSuccesses {
 		since = d.rejectionHorizon()
@@ -83,27 +87,40 @@ func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 }
 
 // listRejectedSince leaves out the dead letters that an operator has made. The store marks only some of those, because
-// an event that has failed keeps its error. The others show by their timing: no handler was running, or the number of
-// waiting events dropped accordingly.
+// an event that has failed keeps its error. The others show by their timing: no handler was rejecting events, or the
+// number of waiting events dropped accordingly.
 func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 	perSample := make(map[int]int64)
 	for i := range d.DeadLetters {
 		perSample[d.findSampleAfter(d.DeadLetters[i].FailedAt)]++
 	}
-	lastSettled := timing.Later(d.Timeline.LastCall, d.calls.LastCall()).Add(2*time.Second + 2*d.calls.StoreLatency)
-	areHandlersIdle := d.Now.Sub(lastSettled) >= stuckAge
+	lastSettled := d.findLastRejection(since).Add(2*time.Second + 2*d.calls.StoreLatency)
+	haveRejectionsEnded := d.Now.Sub(lastSettled) >= stuckAge
 	return slices.DeleteFunc(slices.Clone(d.DeadLetters), func(l rheo.DeadLetter) bool {
 		switch {
 		case l.FailedAt.Before(since), l.Attempts == 0, l.Reason == reasonGivenUp:
 			return true
 		case l.Attempts == d.g.Config.MaxAttempts:
 			return false
-		case areHandlersIdle && l.FailedAt.After(lastSettled):
+		case haveRejectionsEnded && l.FailedAt.After(lastSettled):
 			return true
 		}
 		i := d.findSampleAfter(l.FailedAt)
 		return i > 0 && 2*(d.samples[i-1].Retrying-d.samples[i].Retrying) >= perSample[i] && !d.isRejectingNow()
 	})
+}
+
+// findLastRejection returns the latest time at which a handler may have rejected an event. A recent retry shows that
+// the processes report the two apart; otherwise any call may have been a rejection.
+func (d *diagnosis) findLastRejection(since time.Time) time.Time {
+	if timing.Later(d.Timeline.LastRetry, d.calls.LastRetry).Before(since.Add(-time.Second)) {
+		return d.lastCall()
+	}
+	return timing.Later(d.Timeline.LastRejection, d.calls.LastRejection)
+}
+
+func (d *diagnosis) lastCall() time.Time {
+	return timing.Later(d.Timeline.LastCall, d.calls.LastCall())
 }
 
 // isRejectingNow reports whether the handlers' recent failures are being dead-lettered instead of retried.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var reject = take(10*time.Millisecond, rheo.Reject(errors.New("no insurance number")))
@@ -31,6 +32,7 @@ func (s *service) giveUpAll() {
 
 func TestMassRejection(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	for name, c := range map[string]struct {
 		config  rheo.GroupConfig
 		keys    []string
@@ -84,6 +86,7 @@ func TestMassRejection(t *testing.T) {
 
 func TestDeadLettersThatDoNotPage(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	simulate(t, "among successes", plain, func(s *service) {
 		s.feed("")
 		s.start(everyNth(2, reject, succeed), nil)

@@ -16,11 +16,11 @@ func TestMergeHolds(t *testing.T) {
 	bob := rheo.Hold{Consumer: "web-1", Kind: rheo.HoldKey, Key: "bob", Since: late, More: 5}
 	refund := rheo.Hold{Consumer: "web-2", Kind: rheo.HoldType, Type: "refund", Since: late}
 	for want, holds := range map[string][]rheo.Hold{
-		`the key "ann"`:                       {ann, annEarlier, ann},
-		`the type "refund" and the key "ann"`: {ann, refund},
-		"2 keys and at least 5 more":          {ann, bob, annEarlier},
-		"all events":                          {ann, {Consumer: "web-3", Kind: rheo.HoldEverything}},
-		"earlier events":                      {{Kind: rheo.HoldEarlier}},
+		`the key "ann"`:                                 {ann, annEarlier, ann},
+		`the type "refund" and the key "ann"`:           {ann, refund},
+		`2 keys ("ann" and "bob") and at least 5 more`:  {ann, bob, annEarlier},
+		"all events":                                    {ann, {Consumer: "web-3", Kind: rheo.HoldEverything}},
+		"events that have kept failing since an outage": {{Kind: rheo.HoldEarlier}},
 	} {
 		if got := reasons.MergeHolds(holds).Subject(); got != want {
 			t.Errorf("got %s, want %s", got, want)

@@ -30,6 +30,9 @@ type Timeline struct {
 	LastRun      int64 `json:"run,omitempty"`
 	LastCall     int64 `json:"call,omitempty"`
 	LastProgress int64 `json:"progress,omitempty"`
+	// A release that does not know these two drops them when it adds a sample.
+	LastRejection int64 `json:"rejection,omitempty"`
+	LastRetry     int64 `json:"retry,omitempty"`
 	// FirstWait is the wait that ends first, of those since the last progress. LongestWait is the longest recent one.
 	FirstWait   Wait `json:"first_wait,omitzero"`
 	LongestWait Wait `json:"longest_wait,omitzero"`
@@ -128,6 +131,8 @@ func keepLast[T any](list []T, n int) []T { return list[max(0, len(list)-n):] }
 func (t *Timeline) AddActivity(r *activity.Report) {
 	t.LastCall = max(t.LastCall, r.LastCall().UnixMilli())
 	t.LastProgress = max(t.LastProgress, r.LastProgress.UnixMilli())
+	t.LastRejection = max(t.LastRejection, r.LastRejection.UnixMilli())
+	t.LastRetry = max(t.LastRetry, r.LastRetry.UnixMilli())
 	if released := r.LastRelease.UnixMilli(); released > t.LastWait.Began {
 		last := Wait{Began: released, Ends: released + r.LastWait.Milliseconds()}
 		t.FirstWait = t.chooseFirstWait(last)

@@ -23,6 +23,7 @@ type Report struct {
 	OldestCall                             time.Duration
 	OldestPartition, OldestSequence        int64
 	BusyPerSecond, StoreLatency            time.Duration
+	LastRejection, LastRetry               time.Time
 }
 
 // CountResults returns for how many events a handler has returned during Span.
@@ -59,6 +60,8 @@ func (r *Report) Add(other *Report) {
 	r.FailedInRow += other.FailedInRow
 	r.LastProgress = timing.Later(r.LastProgress, other.LastProgress)
 	r.LastFailure = timing.Later(r.LastFailure, other.LastFailure)
+	r.LastRejection = timing.Later(r.LastRejection, other.LastRejection)
+	r.LastRetry = timing.Later(r.LastRetry, other.LastRetry)
 	r.LongestWait = max(r.LongestWait, other.LongestWait)
 	r.Running += other.Running
 	r.Progressing += other.Progressing
@@ -82,7 +85,7 @@ func (r *Report) listFields() (counts []*int64, durations []*time.Duration, time
 		&r.Running, &r.Progressing, &r.Hanging, &r.OldestPartition, &r.OldestSequence,
 	}
 	durations = []*time.Duration{&r.Span, &r.HandlerTime, &r.LastWait, &r.LongestWait, &r.OldestCall, &r.BusyPerSecond, &r.StoreLatency}
-	times = []*time.Time{&r.LastProgress, &r.LastFailure, &r.LastRelease}
+	times = []*time.Time{&r.LastProgress, &r.LastFailure, &r.LastRelease, &r.LastRejection, &r.LastRetry}
 	return counts, durations, times
 }
 

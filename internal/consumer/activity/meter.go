@@ -87,6 +87,11 @@ func (m *Meter) countResult(counts *Report, d *lease.Decision, took time.Duratio
 		m.failed++
 		m.latest.FailedInRow++
 		m.latest.LastFailure = now
+		if d.Outcome == store.Reject {
+			m.latest.LastRejection = now
+		} else {
+			m.latest.LastRetry = now
+		}
 		m.longestFailure = max(m.longestFailure, took)
 	}
 }

@@ -61,7 +61,7 @@ func TestHoldsAreShown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	contains(t, s.ok("group", "info", "n", "g"), `has an open circuit breaker for the key "down"`, "kept failing since", "2  no route", "Fix the cause", "5 waiting for a time")
+	contains(t, s.ok("group", "info", "n", "g"), `has an open circuit breaker for the key "down"`, "been failing since", "2  no route", "Fix the cause", "5 waiting for a time")
 	contains(t, s.ok("group", "info", "n", "g", "--json"), `"consumer":"web-2"`, `"kind":"key"`)
 	contains(t, s.ok("lag"), `has an open circuit breaker for the key "down"`)
 	contains(t, strings.Join(strings.Fields(s.run("doctor").stdout), " "), `n/g has an open circuit breaker for the key "down"`, "no route", "retry-now n g")
