@@ -50,3 +50,14 @@ func (d *deletions) list() (deleted []store.GroupName) {
 	}
 	return deleted
 }
+
+func (d *deletions) listExisting() (existing []store.GroupName) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, at := range d.missedAt {
+		if at.IsZero() {
+			existing = append(existing, name)
+		}
+	}
+	return existing
+}

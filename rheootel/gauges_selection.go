@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel"
 
@@ -50,32 +52,63 @@ func (o *GaugeOptions) selectByClient(own *rheo.Client) []*selection {
 // describeGroups returns the groups for which the store answers. OpenTelemetry's error handler receives the errors.
 func (s *selection) describeGroups(ctx context.Context) []rheo.GroupInfo {
 	const few = 3 // for these, it is cheaper to leave out the other groups of their streams
-	if s.isAll || len(s.groups) > few {
-		infos, err := s.describeTogether(ctx)
-		if err == nil {
-			s.deletions.noteExisting(infos)
-			return infos
-		}
-		otel.Handle(err) // perhaps one group is damaged, and the others can have values
+	if !s.isAll && len(s.groups) <= few {
+		return s.describeEach(ctx)
 	}
-	all := make([]rheo.GroupInfo, len(s.groups))
-	errs := make([]error, len(s.groups))
-	storeparts.ShareDeadline(ctx, len(s.groups), func(ctx context.Context, i int) {
-		all[i], errs[i] = s.groups[i].Info(ctx)
+	// One slow or damaged group holds up the call for all. If that call fails or has used half of the time, ask for
+	// each group separately as well.
+	fallbackCtx, stopFallback := context.WithCancel(ctx)
+	defer stopFallback()
+	fallback := sync.OnceValue(func() []rheo.GroupInfo { return s.describeEach(fallbackCtx) })
+	deadline, _ := ctx.Deadline()
+	timer := time.AfterFunc(time.Until(deadline)/2, func() { fallback() })
+	infos, err := s.describeTogether(ctx)
+	hasStarted := !timer.Stop()
+	if err != nil {
+		otel.Handle(err)
+		if !hasStarted && errors.Is(err, rheo.ErrUnavailable) && s.isAll { // more calls would not reach the store either
+			return nil
+		}
+		return fallback()
+	}
+	if hasStarted {
+		stopFallback()
+		fallback() // waits for it to end
+	}
+	s.deletions.noteExisting(infos)
+	return infos
+}
+
+// describeEach asks for the groups one by one. With AllGroups, these are the groups of the last complete collection.
+func (s *selection) describeEach(ctx context.Context) []rheo.GroupInfo {
+	groups := s.groups
+	if known := s.deletions.listExisting(); s.isAll && len(known) > 0 {
+		groups = nil
+		for _, name := range known {
+			groups = append(groups, s.client.Stream(name.Stream).Group(name.Group))
+		}
+	}
+	all := make([]rheo.GroupInfo, len(groups))
+	errs := make([]error, len(groups))
+	storeparts.ShareDeadline(ctx, len(groups), func(ctx context.Context, i int) {
+		all[i], errs[i] = groups[i].Info(ctx)
 	})
 	var infos []rheo.GroupInfo
-	isComplete := !s.isAll
+	var failure error // the first one stands for all
 	for i, err := range errs {
-		if err == nil {
+		switch {
+		case err == nil:
 			infos = append(infos, all[i])
-			continue
-		}
-		if isComplete || ctx.Err() == nil { // after a timeout, one error stands for all
+		case errors.Is(err, rheo.ErrNotFound):
 			otel.Handle(err)
+		case failure == nil:
+			failure = err
 		}
-		isComplete = isComplete && errors.Is(err, rheo.ErrNotFound)
 	}
-	if isComplete {
+	if failure != nil && !errors.Is(failure, context.Canceled) {
+		otel.Handle(failure)
+	}
+	if failure == nil && !s.isAll {
 		s.deletions.noteExisting(infos)
 	}
 	return infos

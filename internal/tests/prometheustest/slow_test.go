@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,5 +98,42 @@ func TestPagesSurviveSlowGroups(t *testing.T) {
 		defer board.Close()
 		expectPage(t, board, "", "Some details of 3 groups", "could not be checked", "error of quick")
 		expectPage(t, board, "group?stream=orders&group=hanging-1", "health is unknown", "1 event is unfinished", "only shows their counts")
+	})
+}
+
+// uncountableStore hangs on every count that includes the group "hanging", once isSlow is set.
+type uncountableStore struct {
+	*memstore.Store
+	isSlow atomic.Bool
+}
+
+func (s *uncountableStore) Groups(ctx context.Context, stream string, names ...string) ([]rheo.GroupInfo, error) {
+	if s.isSlow.Load() && (len(names) == 0 || slices.Contains(names, "hanging")) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return s.Store.Groups(ctx, stream, names...)
+}
+
+func TestScrapeSurvivesSlowCount(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := &uncountableStore{Store: memstore.New(nil)}
+		stream, err := rheo.New(s, nil).EnsureStream(t.Context(), "orders", nil)
+		must(t, err)
+		for _, name := range []string{"hanging", "quick"} {
+			_, err := stream.EnsureGroup(t.Context(), name, nil)
+			must(t, err)
+		}
+		m := newMonitor(t, s)
+		m.scrape(t)
+		s.isSlow.Store(true)
+		m.scrape(t)
+		for group, want := range map[string]int{"hanging": 1, "quick": 2} {
+			series := fmt.Sprintf(`rheo_group_unfinished{rheo_group=%q,rheo_stream="orders"}`, group)
+			if got := len(m.series[series]); got != want {
+				t.Errorf("%d scrapes have %s, want %d", got, series, want)
+			}
+		}
 	})
 }
