@@ -3,6 +3,7 @@ package rheo
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo/store"
 )
@@ -26,13 +27,14 @@ func (g *Group) samplePending(ctx context.Context, r store.PendingRequest, reads
 	if err := g.checkCall(ctx); err != nil {
 		return nil, g.wrapError(action, err)
 	}
+	began := time.Now()
 	r.Stream = g.stream.name
 	r.Group = g.name
 	states, err := g.stream.client.store.Pending(ctx, r)
 	if err != nil {
 		return nil, g.wrapError(action, err)
 	}
-	sample, err := g.readSample(ctx, slices.Clone(states), reads)
+	sample, err := g.readSample(ctx, slices.Clone(states), reads, began)
 	events := make([]PendingEvent, len(states))
 	for i := range states {
 		s := &states[i]
@@ -47,7 +49,9 @@ func (g *Group) samplePending(ctx context.Context, r store.PendingRequest, reads
 
 // readSample starts with the event that has failed most often, so that a single poison message is always included.
 // After that, it reads where most events are waiting. It modifies unread.
-func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, reads int) (map[place]Event, error) {
+//
+// A slow store gets fewer reads: the sample ends once it has used a quarter of the time between began and the deadline.
+func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, reads int, began time.Time) (map[place]Event, error) {
 	sample := make(map[place]Event)
 	size := newExactPageSize(pendingPage)
 	start := findMostAttempts(unread)
@@ -64,6 +68,9 @@ func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, rea
 			e.Payload = nil
 			e.Metadata = nil
 			sample[place{e.Partition, e.Sequence}] = e
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Since(began) > deadline.Sub(began)/4 {
+			break
 		}
 		size.adaptToBytes(len(events), bytes)
 		unread = slices.Delete(unread, start, end)
