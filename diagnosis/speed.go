@@ -74,7 +74,7 @@ func (d *diagnosis) checkPools() {
 	d.addLimit(d.countQueued(), Finding{
 		Cause: PoolFull, Severity: Info, Summary: "has a full connection pool",
 		Detail: fmt.Sprintf("In %s, queries are waiting for a pool of %s. %s", where, wording.Count(pool.Size, "connection"), d.describeWaiting()),
-		Advice: fmt.Sprintf("Raise %s to %d if the database allows that many connections per process. Otherwise, make the transactions shorter.",
+		Advice: fmt.Sprintf("Raise %s to %d, or as far as the database allows. If that is not enough, make the transactions shorter.",
 			pool.Setting, pool.NeededSize),
 	})
 }
