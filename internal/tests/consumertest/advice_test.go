@@ -269,7 +269,7 @@ func TestAdviceToRaiseAbandonedAfter(t *testing.T) {
 		}
 		expectEqual(b.t, "handled at first", stayAway(time.Hour, "a"), []string{"a4", "a5"})
 		findings := diagnosis.Diagnose(&diagnosis.State{Group: b.info(), Now: time.Now()}).Findings
-		if !slices.ContainsFunc(findings, func(f diagnosis.Finding) bool { return strings.Contains(f.Advice, "raise AbandonedAfter") }) {
+		if !slices.ContainsFunc(findings, func(f diagnosis.Finding) bool { return strings.Contains(f.Advice, "raise the stream's AbandonedAfter") }) {
 			b.t.Errorf("findings: %+v", findings)
 		}
 		b.followAdvice("longer than AbandonedAfter", func() {
