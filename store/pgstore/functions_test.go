@@ -2,6 +2,8 @@ package pgstore
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -63,6 +65,17 @@ func TestMigrationsLeadToFunctions(t *testing.T) {
 		}
 		if len(replaced) != len(n.allFunctions()) {
 			t.Errorf("the database has %d functions, and sql/functions has %d files", len(replaced), len(n.allFunctions()))
+		}
+	}
+}
+
+// A program refuses a schema with a migration that it does not know, unless that also records its negated version.
+func TestLastReleaseAcceptsNewMigrations(t *testing.T) {
+	t.Parallel()
+	const released = 29
+	for _, m := range allMigrations()[released:] {
+		if !strings.Contains(m.install, fmt.Sprintf("INSERT INTO {migrations} (version) VALUES (%d);", -m.version)) {
+			t.Errorf("the last release cannot start after %s", m.name)
 		}
 	}
 }
