@@ -120,7 +120,7 @@ func (b *backend) storeType() string { return fmt.Sprintf("%T", b.direct.store) 
 
 // unsupported returns the error for a call that has no fallback.
 func (b *backend) unsupported(action string) error {
-	return fmt.Errorf("%w: the store %s cannot %s; if it wraps another store, give it a method Unwrap() rheo.Store",
+	return fmt.Errorf("%w: the store %s cannot %s; if it wraps another store, give it an Unwrap() rheo.Store method",
 		ErrUnsupported, b.storeType(), action)
 }
 

@@ -71,7 +71,7 @@ type importer struct {
 }
 
 func decodeLine(text []byte) (l line, err error) {
-	const notExported = "%w: this is no event that was exported"
+	const notExported = "%w: this is not an exported event"
 	if !utf8.Valid(text) {
 		return l, fmt.Errorf("%w: the line is not valid UTF-8", rheo.ErrInvalid)
 	}

@@ -38,7 +38,7 @@ func TestProfileShortPipelines(t *testing.T) {
 		}
 		lookAlike := mongostore.New(client.Database("other"), nil)
 		err = errors.Join(lookAlike.EnsureSchema(t.Context()), lookAlike.Close())
-		if !errors.Is(err, rheo.ErrRefused) || !strings.Contains(err.Error(), "lacks a feature") {
+		if !errors.Is(err, rheo.ErrRefused) || !strings.Contains(err.Error(), "lacks a MongoDB feature") {
 			t.Errorf("if %s lacks an operator, EnsureSchema returns %v", command, err)
 		}
 	}

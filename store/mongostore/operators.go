@@ -54,7 +54,7 @@ func (m *mongoStore) findMissingOperators(ctx context.Context) ([]storekit.BadSe
 	case !isServer || mongo.IsNetworkError(err):
 		return nil, m.readError(ctx, err)
 	case slices.ContainsFunc(unsupportedCodes, server.HasErrorCode):
-		return []storekit.BadSetting{{Text: "The server lacks a feature of MongoDB that Rheo needs under load: " + err.Error() +
+		return []storekit.BadSetting{{Text: "The server lacks a MongoDB feature that Rheo needs under load: " + err.Error() +
 			"; use MongoDB itself or Atlas"}}, nil
 	}
 	return nil, nil

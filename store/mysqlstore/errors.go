@@ -123,7 +123,7 @@ func serverError(err error, does intent) error {
 		return fmt.Errorf("%w: the database does not have Rheo's schema, or an old version of it; call EnsureSchema or run rheo migrate: %w",
 			rheo.ErrRefused, err)
 	case codeDatabaseDenied, codeTableDenied:
-		return fmt.Errorf("%w: the database user needs another permission: %w", rheo.ErrRefused, err)
+		return fmt.Errorf("%w: the database user lacks a required permission: %w", rheo.ErrRefused, err)
 	case codeLoginDenied, codeHostDenied, codeMustChangePassword, codePasswordExpired, codeAccountLocked, codeUserLocked, codeNeedsTLS:
 		return fmt.Errorf("%w: MySQL refuses the login; check the user and the password: %w", rheo.ErrRefused, err)
 	case codeDiskFull, codeTableFull, codeTooManyConnections, codeUserConnections, codeUserLimit, codeTooManyStatements, codeQueryTimeout,

@@ -65,7 +65,7 @@ func (p *pgStore) ensurePayloadIndex(ctx context.Context) error {
 }
 
 func (p *pgStore) buildPayloadIndex(ctx context.Context, conn *pgx.Conn) error {
-	p.logger().WarnContext(ctx, "building the payload index; appends go on, but this waits until older transactions have ended")
+	p.logger().WarnContext(ctx, "building the payload index; appends continue, but this waits until older transactions have ended")
 	_, err := conn.Exec(ctx, p.names.fillNames("DROP INDEX CONCURRENTLY IF EXISTS {events_payload}"))
 	if err == nil {
 		_, err = conn.Exec(ctx, p.sql("payload_index_concurrently"))

@@ -24,7 +24,7 @@ const killAfter = 600
 // killConsumer kills a process that consumes, and opens the store again.
 func (t *tour) killConsumer(ctx context.Context) error {
 	t.printTitle("A consumer is killed")
-	t.printText("A second process joins the alarms group. It leases events, so nobody else gets\n"+
+	t.printText("A second process joins the alarms group and leases events. Nobody else gets\n"+
 		"them until the lease expires. After %d events we stop it with kill -9, which\n"+
 		"gives it no chance to clean up.", killAfter)
 	t.printCommand("rheo consume quakes alarms &\nkill -9 $!", "")

@@ -245,7 +245,7 @@ func TestCreateAgain(t *testing.T) {
 		contains(s.t, s.ok("stream", "create", "n"), "stream n already exists, with 3 partitions")
 		contains(s.t, s.ok("stream", "create", "n", "--partitions", "3"), "already exists")
 		contains(s.t, s.ok("group", "create", "n", "g", "--max-attempts", "7"), "created group g of stream n: 0 events unfinished")
-		contains(s.t, s.ok("group", "create", "n", "g"), "group g of stream n exists already: 0 events unfinished")
+		contains(s.t, s.ok("group", "create", "n", "g"), "group g of stream n already exists: 0 events unfinished")
 		contains(s.t, s.ok("group", "create", "n", "g", "--max-retry-delay", "5m"), "changed group g of stream n")
 		contains(s.t, s.ok("group", "info", "n", "g"), "7 attempts", "retries after 1s to 5m")
 		s.refused(exitFailed, "MaxPerKey", "group", "create", "n", "g", "--ordering", "key", "--max-per-key", "2")

@@ -22,8 +22,8 @@ const defaultSample = 3 * time.Second
 // detailsTimeout is how long a command waits for the details of groups before it prints what it has.
 const detailsTimeout = 10 * time.Second
 
-const sampleHelp = `The rates of a backlog come from the last minutes, which consumers store. If
-they are missing, the command first measures for 3 seconds. With --json, it
+const sampleHelp = `Backlog rates come from the last few minutes of history that consumers record.
+If there is none, the command first measures for 3 seconds. With --json, it
 measures only if you give --sample.`
 
 // diagnosedGroup is also the JSON output for a group.
@@ -48,7 +48,7 @@ func (g *diagnosedGroup) formatAge(t time.Time) string {
 
 // addSample gives --sample to a command that calls [app.diagnoseGroups].
 func (a *app) addSample(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().Var(sampleFlag{a}, "sample", "measure the rates for this time; 0 does not measure (default 3s, if none are stored)")
+	cmd.Flags().Var(sampleFlag{a}, "sample", "measure the rates for this long; 0 skips measuring (default 3s, if none are stored)")
 	return cmd
 }
 

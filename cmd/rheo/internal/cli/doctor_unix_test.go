@@ -65,7 +65,7 @@ func TestDoctorRestoresEachPostgresIndex(t *testing.T) {
 	found.expect(database.Problem, "durability", "is unlogged")
 	found.expect(database.Problem, "durability", "synchronous_commit is off")
 	s.store += "&default_transaction_read_only=on"
-	s.runDoctor().expect(database.Problem, "store", "only read")
+	s.runDoctor().expect(database.Problem, "store", "connection is read-only")
 }
 
 func TestDoctorAndProveOnRedisSettings(t *testing.T) {

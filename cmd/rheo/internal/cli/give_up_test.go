@@ -36,7 +36,7 @@ func TestGiveUpInFlight(t *testing.T) {
 	release(2, 0)
 
 	s.refused(1, `"runs" is in flight; to stop its handler, add --in-flight`, "give-up", "exports", "worker", "--id", "runs", "--confirm")
-	s.refused(1, `"runs" is in flight already`, "retry-now", "exports", "worker", "--id", "runs")
+	s.refused(1, `"runs" is already in flight`, "retry-now", "exports", "worker", "--id", "runs")
 	s.refused(1, `"in-line" has no delay`, "retry-now", "exports", "worker", "--id", "in-line")
 	contains(t, s.ok("give-up", "exports", "worker", "--id", "put-off", "--confirm"), "gave up 1 event")
 	s.refused(1, `"put-off" is finished, is a dead letter`, "give-up", "exports", "worker", "--id", "put-off", "--confirm")

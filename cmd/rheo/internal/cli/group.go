@@ -20,28 +20,29 @@ func (a *app) newGroupCommand() *cobra.Command {
 }
 
 const groupCreateHelp = `Creates a group: a reader of the stream that remembers which events it has
-finished. Groups do not affect each other. If the group exists already, the
+finished. Groups do not affect each other. If the group already exists, the
 command changes its settings, as "rheo group set" does.
 
 ` + groupSettingsHelp + "\n\n" + positionHelp
 
-const groupSetHelp = `Changes the settings of a group that exists. Those that you leave out stay as
-they are, but --type, --key and --where together replace the whole filter.
-Handlers then get what it selects, even if their program asks for less.
-Running consumers follow within two minutes. A new --ordering is used for the
-events that they fetch from now on; key and partition remove the limit of
---max-per-key.
+const groupSetHelp = `Changes the settings of an existing group. Settings that you omit stay as they
+are, but --type, --key and --where together replace the whole filter. Handlers
+then get what it selects, even if their program asks for less. Running consumers
+pick up the change within two minutes. A new --ordering is used for the events
+that they fetch from now on; key and partition remove the --max-per-key limit.
 
 ` + groupSettingsHelp + "\n\n" + revisionHelp
 
-const groupSettingsHelp = `With --type, --key and --where, the group gets only events that meet all of
-them. Others cost it next to nothing. "rheo query --help" explains conditions.
+const groupSettingsHelp = `With --type, --key and --where, the group gets only events that match all of
+them. Skipping the others costs next to nothing. "rheo query --help" explains
+conditions.
 
-If a handler fails, the event is delivered again after the retry delay, which
+If a handler fails, the event is redelivered after the retry delay, which
 doubles each time. After --max-attempts it becomes a dead letter.
 
 --rate and --rate-per-key count retries, too. Under a rate or --max-concurrent,
-keys take turns. A change holds within seconds, and "none" removes a limit.`
+keys take turns. A change takes effect within seconds, and "none" removes a
+limit.`
 
 func (a *app) newGroupCreateCommand() *cobra.Command {
 	var config rheo.GroupConfig
@@ -54,7 +55,7 @@ func (a *app) newGroupCreateCommand() *cobra.Command {
 			})
 		})
 	cmd.Long = groupCreateHelp
-	cmd.Flags().Var(positionFlag{&config.Start}, "start", "where the group begins (default beginning)")
+	cmd.Flags().Var(positionFlag{&config.Start}, "start", "where the group starts (default beginning)")
 	addGroupSettings(cmd, &config, &ordering)
 	return cmd
 }
@@ -82,20 +83,20 @@ func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *st
 		mostAtOnce   = 10_000
 	)
 	addChoice(cmd, ordering, "ordering", []string{string(rheo.OrderingKey), string(rheo.OrderingPartition), string(rheo.OrderingNone)},
-		"handle the events of each key or each partition one after the other (default none)")
+		"handle the events of each key or each partition in order, one at a time (default none)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxPerKey, 1, mostAtOnce}, func() { config.MaxPerKey = -1 }}, "max-per-key",
-		"handle at most so many events of a key at the same time, in any order (default no limit)")
+		"handle at most this many events per key at the same time, in any order (default no limit)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxConcurrent, 1, mostAtOnce}, func() { config.MaxConcurrent = -1 }}, "max-concurrent",
-		"run at most so many handlers at the same time in all processes together (default no limit)")
-	cmd.Flags().Var(rateFlag{&config.Rate}, "rate", "handle at most so many events in all processes together, such as 10/s (default no limit)")
-	cmd.Flags().Var(rateFlag{&config.RatePerKey}, "rate-per-key", "handle at most so many events of each key, such as 100/m (default no limit)")
+		"run at most this many handlers at the same time across all processes (default no limit)")
+	cmd.Flags().Var(rateFlag{&config.Rate}, "rate", "rate limit across all processes, such as 10/s (default no limit)")
+	cmd.Flags().Var(rateFlag{&config.RatePerKey}, "rate-per-key", "rate limit per key, such as 100/m (default no limit)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxAttempts, 1, mostAttempts}, func() { config.MaxAttempts = -1 }}, "max-attempts",
-		"make an event a dead letter after so many attempts (default 25)")
+		"dead-letter an event after this many attempts (default 25)")
 	cmd.Flags().StringArrayVar(&config.Filter.Types, "type", nil, "deliver only events of this `TYPE`; can be repeated")
 	cmd.Flags().StringArrayVar(&config.Filter.Keys, "key", nil, "deliver only events with this `KEY`; can be repeated")
 	cmd.Flags().Var(whereFlag{&config.Filter.Where}, "where", "deliver only events that meet this condition")
-	addDelay(cmd, &config.MinRetryDelay, "min-retry-delay", "the time until the second attempt (default 1s)")
-	addDelay(cmd, &config.MaxRetryDelay, "max-retry-delay", "the longest time until the next attempt (default 1h)")
+	addDelay(cmd, &config.MinRetryDelay, "min-retry-delay", "the delay before the first retry (default 1s)")
+	addDelay(cmd, &config.MaxRetryDelay, "max-retry-delay", "the maximum delay between retries (default 1h)")
 }
 
 func (a *app) ensureGroup(ctx context.Context, stream *rheo.Stream, name string, config *rheo.GroupConfig, ifMissing whenMissing) error {
@@ -126,9 +127,9 @@ func (a *app) ensureGroup(ctx context.Context, stream *rheo.Stream, name string,
 		text = "changed group %s of stream %s: %s unfinished"
 		defer a.noteRevision(info.Config.Revision)
 	case ifMissing == refuseMissing:
-		text = "group %s of stream %s has these settings already: %s unfinished"
+		text = "group %s of stream %s already has these settings: %s unfinished"
 	case existed:
-		text = "group %s of stream %s exists already: %s unfinished"
+		text = "group %s of stream %s already exists: %s unfinished"
 	}
 	return a.printResult(info, text, name, stream.Name(), countOf(info.Unfinished, "event"))
 }
@@ -169,12 +170,13 @@ func (a *app) newGroupListCommand() *cobra.Command {
 	})
 }
 
-const groupInfoHelp = `Describes a group: whether its work gets done, what is wrong and what to do, its
-settings, and what its events wait for. Each unfinished event is one of these:
+const groupInfoHelp = `Describes a group: whether it is keeping up, what is wrong and what to do, its
+settings, and what its events are waiting for. Each unfinished event is in one
+of these states:
 
-  not reached            no fetch has come to it yet
-  ready                  it waits only for a consumer, as a retry that is due
-  in flight              a consumer has it now
+  not reached            no consumer has fetched this far yet
+  ready                  it only needs a consumer, such as a retry that is due
+  in flight              a consumer has leased it
   waiting for a time     its retry is not due, or a handler has deferred it
   waiting for their key  behind another event of its key or ordered partition,
                          or because the key is paused or at its limit
@@ -251,12 +253,12 @@ func (a *app) describeGroup(g *diagnosedGroup) error {
 }
 
 const seekHelp = `Moves a group to a position. Events after it are delivered, even if the group
-has finished them before. Events before it are not. So "end" skips all
+has finished them before. Events before it are not, so "end" skips all
 unfinished events, and "beginning" starts over.
 
-Consumers that work on events of the group lose them. Dead letters after the
-position are removed, because their events are delivered again. To deliver only
-some events again, use "rheo replay".
+Consumers lose their leases on the group's in-flight events. Dead letters after
+the position are removed, because their events are delivered again. To redeliver
+only some events, use "rheo replay".
 
 ` + positionHelp
 
@@ -318,7 +320,7 @@ func (a *app) newGroupDeleteCommand() *cobra.Command {
 				return a.printResult(map[string]any{"stream": args[0], "deleted": args[1]}, "deleted group %s of stream %s", args[1], args[0])
 			})
 		})
-	cmd.Long = "Deletes a group. The events of the stream stay, and other groups do not notice.\nConsumers of the group end with an error, and their restart may create it again.\nSo first deploy a version without the group."
+	cmd.Long = "Deletes a group. The stream's events and its other groups are not affected.\nThe group's consumers stop with an error and may recreate it when they restart,\nso first deploy a version that does not use the group."
 	addConfirm(cmd, &confirmed)
 	return a.refuseEmptyFlags(cmd)
 }

@@ -95,7 +95,7 @@ func (a *app) printActivity(processes []rheo.ProcessInfo) error {
 		t.add(p.Name, formatNumber(calls.Succeeded), formatNumber(calls.Failed),
 			formatCallTime(calls.HandlerTime), formatCallTime(calls.OldestCall))
 	}
-	if err := a.printText("\ntheir calls of the last two to three minutes:"); err != nil {
+	if err := a.printText("\ntheir calls in the last two to three minutes:"); err != nil {
 		return err
 	}
 	return a.printTable(t)

@@ -10,23 +10,23 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-const lagHelp = `Shows how much the groups still have to do: all groups, those of one stream, or
-each partition of one group.
+const lagHelp = `Shows the backlog of all groups, those of one stream, or each partition of one
+group.
 
   UNFINISHED  how many events are left
-  IN FLIGHT   how many of them consumers work on now
+  IN FLIGHT   how many of them are leased by consumers
   WAITING     how many of them wait for a time, such as a retry, or for their
               key; see "rheo pending". The others wait only for a consumer.
-  OLDEST      how long ago the oldest of them happened
+  OLDEST      the age of the oldest unfinished event
   LAG         how far the oldest is from the end of its partition. One event
               that fails keeps it high, even if all later ones are finished.
 
-Below the table, it says what is wrong and what to do, the worst first.
+Below the table, it lists problems and what to do about them, worst first.
 
 ` + sampleHelp
 
 func (a *app) newLagCommand() *cobra.Command {
-	cmd := a.newCommand("lag [STREAM [GROUP]]", "Show how much the groups still have to do", cobra.MaximumNArgs(2),
+	cmd := a.newCommand("lag [STREAM [GROUP]]", "Show each group's backlog", cobra.MaximumNArgs(2),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
 				if len(args) == 2 {

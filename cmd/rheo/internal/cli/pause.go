@@ -23,7 +23,7 @@ func (a *app) newGroupPauseCommand() *cobra.Command {
 	var reason string
 	var keys []string
 	var length time.Duration
-	cmd := a.newCommand("pause STREAM GROUP [flags]", "Stop the delivery of events to a group, or of one key", cobra.ExactArgs(2),
+	cmd := a.newCommand("pause STREAM GROUP [flags]", "Pause delivery to a group, or for one key", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			var until time.Time
 			if length > 0 {
@@ -39,18 +39,18 @@ func (a *app) newGroupPauseCommand() *cobra.Command {
 	cmd.Long = pauseHelp
 	cmd.Example = `  rheo group pause orders billing --reason 'the bank is down' --for 2h
   rheo group pause orders billing --key acme --reason 'has not paid'`
-	cmd.Flags().StringVar(&reason, "reason", "no reason given", "a `TEXT` for people who look at the group")
+	cmd.Flags().StringVar(&reason, "reason", "no reason given", "`TEXT` that tells others the reason for the pause")
 	cmd.Flags().Var(durationFlag{&length, time.Second, maxAge}, "for", "end the pause after this time (default never)")
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "pause only this `KEY`; you can repeat it")
 	return a.refuseEmptyFlags(cmd)
 }
 
-const resumeHelp = `Ends the pause of a group, and a wait of the whole group that a handler has
-asked for. Paused keys stay paused. With --key, it does the same for that key.`
+const resumeHelp = `Resumes a paused group, and lifts any throttle that a handler has put on the
+whole group. Paused keys stay paused. With --key, it does the same for that key.`
 
 func (a *app) newGroupResumeCommand() *cobra.Command {
 	var keys []string
-	cmd := a.newCommand("resume STREAM GROUP [flags]", "End the pause of a group, or of one key", cobra.ExactArgs(2),
+	cmd := a.newCommand("resume STREAM GROUP [flags]", "Resume delivery to a group, or for one key", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			if len(keys) == 0 {
 				return a.changePause(ctx, args, func(g *rheo.Group) error { return g.Resume(ctx) })

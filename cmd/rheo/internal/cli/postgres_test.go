@@ -150,7 +150,7 @@ func TestPostgresRole(t *testing.T) {
 	u.User = url.UserPassword(role, "s3cret")
 	s.store = u.String()
 	for _, args := range everyCommand {
-		s.refused(exitFailed, "another permission", args...)
+		s.refused(exitFailed, "lacks a required permission", args...)
 	}
 	s.psql("GRANT SELECT ON ALL TABLES IN SCHEMA public TO " + role)
 	s.ok("query", "n")

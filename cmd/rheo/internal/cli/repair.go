@@ -115,21 +115,21 @@ func (r *repair) explainMissing(ctx context.Context, group *rheo.Group, id strin
 		stored, err := findByID(ctx, group.Stream(), id)
 		if err == nil && len(stored) > 0 {
 			return fmt.Errorf("nothing has changed, because the event %q is finished, is a dead letter, has not been delivered yet, "+
-				"or does not fit the other flags", id)
+				"or does not match the other flags", id)
 		}
 	}
 	return fmt.Errorf("there is no such %s with the ID %q; nothing has changed", r.thing, id)
 }
 
-const redriveHelp = `Delivers dead letters to the group again, starting with attempt 1. Without
-flags, these are all dead letters of the group. To see first which these are,
+const redriveHelp = `Redelivers dead letters to the group, starting with attempt 1. Without
+flags, it selects all of the group's dead letters. To preview the selection,
 use the same flags with "rheo dead-letters".
 
 ` + filterHelp
 
 func (a *app) newRedriveCommand() *cobra.Command {
 	var filter deadLetterFilter
-	cmd := a.newRepairCommand("redrive", "Deliver dead letters to the group again", &repair{
+	cmd := a.newRepairCommand("redrive", "Redeliver dead letters to the group", &repair{
 		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven",
 		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
@@ -144,8 +144,8 @@ func (a *app) newRedriveCommand() *cobra.Command {
 }
 
 const discardHelp = `Removes dead letters. Their events stay in the stream, and count as finished by
-the group. Without flags, these are all dead letters of the group. To see first
-which these are, use the same flags with "rheo dead-letters".
+the group. Without flags, it selects all of the group's dead letters. To preview
+the selection, use the same flags with "rheo dead-letters".
 
 ` + filterHelp
 
@@ -185,12 +185,11 @@ func lettersOf(events []rheo.Event) []rheo.DeadLetter {
 	return letters
 }
 
-const retryNowHelp = `Ends the backoff of failed events, and the wait of those that an open circuit
-breaker has deferred, so that the next consumer tries them at once. Their
-attempts stay counted. Use it when the cause is fixed. Without flags, it
-concerns all such events of the group.
+const retryNowHelp = `Makes events due immediately if they are waiting for a retry or were deferred by
+an open circuit breaker. Their attempt counts are not reset. Use it when the
+cause is fixed. Without flags, it applies to all such events of the group.
 
-With --key alone, it also ends a wait that a handler has asked for that key.`
+With --key alone, it also lifts any throttle that a handler has put on that key.`
 
 func (a *app) newRetryNowCommand() *cobra.Command {
 	var filter pendingFilter
@@ -249,7 +248,7 @@ func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter
 	}
 	return f.findPending(ctx, group, func(e *rheo.PendingEvent) (isWanted bool, whyNot string) {
 		if e.Consumer != "" {
-			return false, "is in flight already"
+			return false, "is already in flight"
 		}
 		return !waitsForTurn(e), "has no delay, and waits only for its turn"
 	})

@@ -9,9 +9,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-const replayHelp = `Delivers the events that you select to the group again, starting with attempt 1.
+const replayHelp = `Redelivers the selected events to the group, starting with attempt 1.
 It does not matter whether they were finished, failed or dead letters. Other
-groups do not notice. To see first which events these are, use the same flags
+groups are not affected. To preview the selection, use the same flags
 with "rheo query".
 
 ` + filterHelp
@@ -22,7 +22,7 @@ func (a *app) newReplayCommand() *cobra.Command {
 		return "--since or --where; to start over from the beginning:\n  " +
 			a.formatCommand("group seek", quoteWord(args[0]), quoteWord(args[1]), "beginning", "--confirm")
 	}
-	cmd := a.newFilterCommand("replay STREAM GROUP FILTER...", "Deliver events to a group again", cobra.ExactArgs(2), &filter, advice,
+	cmd := a.newFilterCommand("replay STREAM GROUP FILTER...", "Redeliver events to a group", cobra.ExactArgs(2), &filter, advice,
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
 				if err := refuseUnknownPaths(ctx, c.Stream(args[0]), filter); err != nil {

@@ -47,7 +47,7 @@ func (a *app) newScheduledCommand() *cobra.Command {
 	cmd.Long = scheduledHelp
 	cmd.Example = `  rheo scheduled users --key customer-7
   rheo scheduled users --limit 10 --watch`
-	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "show at most so many")
+	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "show at most this many")
 	cmd.Flags().BoolVar(&appendsDue, "append-due", false, "append the events that are due, for a stream without consumers")
 	addFilter(cmd, &filter)
 	return cmd

@@ -38,7 +38,7 @@ func TestNoKeyIsBlamedWithoutOrder(t *testing.T) {
 	s.ok("append", "n", "--key", "k")
 	s.run("consume", "n", "g", "--limit", "2", "--exec", "exit 1")
 	info := s.ok("group", "info", "n", "g")
-	contains(t, info, "events that wait for a retry")
+	contains(t, info, "events waiting for a retry")
 	if strings.Contains(info, "same key") {
 		t.Error(info)
 	}

@@ -28,7 +28,7 @@ func TestSet(t *testing.T) {
 		contains(s.t, s.run("group", "set", "orders", "billing", "--max-attempts", "3").stderr, "dead letters sooner")
 		contains(s.t, s.ok("group", "info", "orders", "billing"), "- MaxAttempts from 25 to 3")
 		contains(s.t, s.ok("group", "set", "orders", "billing", "--ordering", "key"), "changed group billing")
-		contains(s.t, s.ok("group", "set", "orders", "billing", "--ordering", "key"), "has these settings already")
+		contains(s.t, s.ok("group", "set", "orders", "billing", "--ordering", "key"), "already has these settings")
 		var info groupWithLimits
 		s.json(&info, "group", "info", "orders", "billing")
 		if c := info.LastChange; c == nil || c.Process == "" || c.Settings[0] != (rheo.SettingChange{Name: "Ordering", Old: "none", New: "key"}) {

@@ -206,7 +206,7 @@ func TestErrorsDoNotRepeatHugeInput(t *testing.T) {
 			{"append n HUGE", "", "open"},
 			{"append n --id id", `{HUGE:1}`, "nothing was appended"},
 			{"append n --number n", "k,n\na,HUGE\n", "nothing was appended"},
-			{"import n -", `{"timestamp":HUGE}`, "no event that was exported"},
+			{"import n -", `{"timestamp":HUGE}`, "not an exported event"},
 		} {
 			args := strings.Fields(c.command)
 			for i := range args {

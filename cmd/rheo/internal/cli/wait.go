@@ -17,15 +17,15 @@ import (
 )
 
 const waitHelp = `Waits until the group has finished every event before the position. The default
-is the end of the stream at this moment. So a deploy script can wait until a new
+is the current end of the stream, so a deploy script can wait until a new
 group has caught up. Dead letters count as finished; the result says how many
 there are. With --fail-on-dead-letters, one before the position makes the exit
 code 1. With --id, it waits only for that event, and fails if the event becomes
 a dead letter.
 
 Progress goes to stderr every 5 seconds, with what is wrong and when the backlog
-will be done. If --timeout is over, the exit code is 1, and the message says
-what the group still waits for.
+will be done. If --timeout expires, the exit code is 1, and the message says
+what the group is still waiting for.
 
 ` + positionHelp
 

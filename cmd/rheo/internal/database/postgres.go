@@ -70,7 +70,7 @@ func (p *postgres) checkServer(ctx context.Context, found *Findings) error {
 	}
 	checkVersion(found, "PostgreSQL", version, 14, 0)
 	if readOnly {
-		found.Addf(Problem, "The connection can only read.").
+		found.Addf(Problem, "The connection is read-only.").
 			Advise("Connect to the primary server, with a role that does not have default_transaction_read_only.", "")
 	}
 	found.Otherwisef("PostgreSQL %s", version)
