@@ -12,11 +12,11 @@ import (
 )
 
 const pauseHelp = `Stops the delivery of events to a group, in all processes. Consumers keep
-running, and finish the events that they have already. New events wait in the
-stream until the time is over, or until you run "rheo group resume".
+running, and finish the events that they already have. New events wait in the
+stream until the pause expires or until you run "rheo group resume".
 
-With --key, only the events with that key wait, and the others go on. With the
-ordering partition, the events behind them wait, too. Keys are matched
+With --key, only the events with that key wait, and the others continue. With
+partition ordering, the events behind them wait, too. Keys are matched
 literally: there are no wildcards or prefixes.`
 
 func (a *app) newGroupPauseCommand() *cobra.Command {
