@@ -3,7 +3,7 @@
 //
 //	go run ./sqlx
 //
-// It uses SQLite and needs no server. docs/guides/transactions.md shows the same on PostgreSQL.
+// It uses SQLite and needs no server. docs/guides/transactions.md shows the same with pgx on PostgreSQL.
 package main
 
 import (

@@ -210,7 +210,7 @@ func (m *mongoStore) indexError(ctx context.Context, index Index, err error) err
 	switch {
 	case server.HasErrorCode(codeDuplicateKey):
 		return fmt.Errorf("%w: two documents in %q have the same stream, partition and first sequence, because the unique index was missing; "+
-			"docs/guides/mongo.md says how to find them: %w", rheo.ErrRefused, index.Collection, err)
+			"docs/reference/mongo.md says how to find them: %w", rheo.ErrRefused, index.Collection, err)
 	case server.HasErrorCode(codeIndexOptionsConflict), server.HasErrorCode(codeIndexKeysConflict):
 		return fmt.Errorf("%w: %q has a different index with the name %q or on the same fields; drop it and call EnsureSchema again: %w",
 			rheo.ErrRefused, index.Collection, index.Name, err)

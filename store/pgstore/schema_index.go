@@ -71,7 +71,7 @@ func (p *pgStore) buildPayloadIndex(ctx context.Context, conn *pgx.Conn) error {
 		_, err = conn.Exec(ctx, p.sql("payload_index_concurrently"))
 	}
 	if hasCode(err, codeFeatureNotSupported) {
-		return fmt.Errorf("%w: cannot build the payload index without stopping appends; create it yourself, as docs/guides/postgres.md says: %w",
+		return fmt.Errorf("%w: cannot build the payload index without stopping appends; create it yourself, as docs/reference/postgres.md says: %w",
 			rheo.ErrRefused, err)
 	}
 	return err
