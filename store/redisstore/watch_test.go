@@ -24,13 +24,19 @@ func awaitHint(t *testing.T, after string, hints <-chan struct{}) {
 
 func TestHintsFromAnotherProcess(t *testing.T) {
 	t.Parallel()
-	for name, connect := range map[string]func() redis.UniversalClient{
-		"single server": func() redis.UniversalClient { return newClient(t, testservers.OwnRedis(t).URL()) },
-		"cluster":       func() redis.UniversalClient { return newClusterClient(t, testservers.OwnRedisCluster(t, 0)) },
+	for name, connect := range map[string]func(testing.TB) redis.UniversalClient{
+		"single server": func(tb testing.TB) redis.UniversalClient {
+			tb.Helper()
+			return newClient(tb, testservers.OwnRedis(tb).URL())
+		},
+		"cluster": func(tb testing.TB) redis.UniversalClient {
+			tb.Helper()
+			return newClusterClient(tb, testservers.OwnRedisCluster(tb, 0))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			client := connect()
+			client := connect(t)
 			s := openSubject(t, client, redisstore.Options{})
 			other := openSubject(t, client, redisstore.Options{Prefix: s.prefix})
 			s.createStream(t, "orders", 4)
