@@ -132,22 +132,3 @@ func TestReadyOfDeferredBacklogs(t *testing.T) {
 		}
 	}
 }
-
-// Processes of 8ec93c85 call fetch_events.
-func TestFetchOfTheLastRelease(t *testing.T) {
-	t.Parallel()
-	e := newEffects(t, pgstore.Rows, 10)
-	const call = `SELECT (r.now, r.config IS NULL, r.new_hash = hash, r.has_staged, r.skipped, r.left_over, r.last_sequences)::text
-		FROM rheo_groups g, jsonb_hash_extended(g.config, 0) hash, rheo_fetch_events(%s,
-			'{"claim": 1, "consumer": "old", "now": 7, "max_events": 4, "for_suspect": false, "ordering": ""}', 1000, 'wake', 'served') r`
-	for arguments, want := range map[string]string{
-		"g.id, '{0}', hash": "(7,t,t,f,0,6,{10})",
-		"g.id, '{0}', 0":    "(7,f,t,f,0,0,)",
-		"-1, '{0}', hash":   "(,t,,f,0,0,)",
-	} {
-		got := queryValue[string](t, e.pool, fmt.Sprintf(call, arguments))
-		if got != want {
-			t.Errorf("with %s, it returns %s, want %s", arguments, got, want)
-		}
-	}
-}

@@ -267,29 +267,6 @@ func TestHandlePgxTxAtEachLevel(t *testing.T) {
 	})
 }
 
-// A process of an older version writes no survivors, and does not count it as taking leases away when it finishes notes.
-func TestSnapshotsBesideAnOlderVersion(t *testing.T) {
-	t.Parallel()
-	ctx := t.Context()
-	e := newEffects(t, pgstore.Ledgers, 3)
-	deliveries := e.mustFetch(t, "orders", "g", 3)
-	takeAnother := func() {
-		e.must(errorOf(e.Stream("orders").Group("g").Replay(ctx, rheo.Filter{IDs: []string{deliveries[2].ID}})))
-	}
-	takeAnother() // now the other two leases are survivors
-	tx, err := e.handle(ctx, pgx.RepeatableRead, deliveries[0])
-	e.must(err)
-	runSQL(t, e.url, "UPDATE rheo_ledgers SET taken = taken + 1")
-	checkLost(t, tx.Commit(ctx))
-
-	second := e.beginEffect(pgx.RepeatableRead, deliveries[1].Sequence)
-	first, err := e.handle(ctx, pgx.RepeatableRead, deliveries[1])
-	e.must(err)
-	commit(t, first)
-	runSQL(t, e.url, "DELETE FROM rheo_acked")
-	checkError(t, "a second transaction", e.ackTx(ctx, second, deliveries[1]), rheo.ErrStaleLease)
-}
-
 // The usual work of a consumer must not count as taking leases away.
 func TestFinishTxTakesNoLeases(t *testing.T) {
 	t.Parallel()

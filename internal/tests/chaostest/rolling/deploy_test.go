@@ -2,7 +2,6 @@ package rolling
 
 import (
 	"database/sql"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -18,13 +17,9 @@ import (
 )
 
 var (
-	storesFlag   = flag.String("stores", "", "run the deploy on these stores: postgres,mysql,redis")
-	releasesFlag = flag.String("releases", "", "begin with these commits; default: the last release, and the last without rows")
-	showLogs     = flag.Bool("logs", false, "show the logs of the processes also if the test passes")
+	storesFlag = flag.String("stores", "", "run the deploy on these stores: postgres,mysql,redis")
+	showLogs   = flag.Bool("logs", false, "show the logs of the processes also if the test passes")
 )
-
-// placeVariable makes the test program a shop. Its value is a place as JSON.
-const placeVariable = "RHEO_TEST_SHOP"
 
 const (
 	longestTx  = 2 * time.Second
@@ -32,24 +27,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	text := os.Getenv(placeVariable)
-	if text == "" {
-		goleak.VerifyTestMain(testservers.Main(m))
-		return
+	if os.Getenv(placeVariable) != "" {
+		os.Exit(shopMain())
 	}
-	var at place
-	err := json.Unmarshal([]byte(text), &at)
-	switch {
-	case err != nil:
-	case os.Getenv(callVariable) != "":
-		err = runNeighbor(at, os.Getenv(callVariable))
-	default:
-		err = runShop(at)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "the shop ends:", err)
-		os.Exit(1)
-	}
+	goleak.VerifyTestMain(testservers.Main(m))
 }
 
 func TestRollingDeploy(t *testing.T) {
@@ -58,15 +39,13 @@ func TestRollingDeploy(t *testing.T) {
 	}
 	newProgram, err := os.Executable()
 	noError(t, err)
-	for _, release := range listReleases(t) {
-		programs := map[string]string{"old": buildRelease(t, release), "new": newProgram}
-		for store := range strings.SplitSeq(*storesFlag, ",") {
-			t.Run(release+"/"+store, func(t *testing.T) {
-				d := &deploy{T: t, release: release, programs: programs, place: startServers(t, store)}
-				d.createTables()
-				d.run()
-			})
-		}
+	programs := map[string]string{"old": buildLastRelease(t), "new": newProgram}
+	for store := range strings.SplitSeq(*storesFlag, ",") {
+		t.Run(store, func(t *testing.T) {
+			d := &deploy{T: t, programs: programs, place: startServers(t, store)}
+			d.createTables()
+			d.run()
+		})
 	}
 }
 
@@ -92,7 +71,6 @@ func startServers(t *testing.T, store string) place {
 // deploy is one run of the test.
 type deploy struct {
 	*testing.T
-	release  string
 	programs map[string]string // by version
 	place    place
 	db       *sql.DB
@@ -154,8 +132,7 @@ func (d *deploy) run() {
 	}
 }
 
-// switchForthAndBack begins with new processes on all replicas. One of them is rolled back. If its release knows rows, it
-// works during the switches, and otherwise only between them.
+// switchForthAndBack rolls one replica back, so that both versions are working during the switches.
 func (d *deploy) switchForthAndBack() {
 	steps := []func(){
 		func() { d.restart(2, "old") },
@@ -163,16 +140,6 @@ func (d *deploy) switchForthAndBack() {
 		func() { d.restart(1, "new") },
 		func() { d.switchGroups("rows") },
 		func() { d.restart(2, "new") },
-	}
-	if d.release == ledgersRelease || d.place.Driver == "mysql" && d.release == mysqlLedgersRelease {
-		steps = []func(){
-			func() { d.switchGroups("rows") },
-			func() { d.restart(1, "new") },
-			func() { d.switchGroups("ledgers") },
-			func() { d.restart(2, "old") },
-			func() { d.restart(2, "new") },
-			func() { d.switchGroups("rows") },
-		}
 	}
 	for _, step := range steps {
 		step()

@@ -16,26 +16,11 @@ import (
 
 const root = "../../../.."
 
-// ledgersRelease is the last release that knows no rows on PostgreSQL.
-const ledgersRelease = "29a07a42"
-
-// mysqlLedgersRelease is the last release that knows no rows on MySQL.
-const mysqlLedgersRelease = "8ec93c85"
-
-// listReleases returns the commits with which a deploy begins.
-func listReleases(t *testing.T) []string {
+// buildLastRelease compiles the shop with the code of the last release, and returns the program's path.
+func buildLastRelease(t *testing.T) string {
 	t.Helper()
-	if *releasesFlag != "" {
-		return strings.Split(*releasesFlag, ",")
-	}
-	last, err := os.ReadFile(filepath.Join(root, ".ci", "released-api", "commit.txt"))
+	commit, err := os.ReadFile(filepath.Join(root, ".ci", "released-api", "commit.txt"))
 	noError(t, err)
-	return []string{ledgersRelease, string(last[:len(ledgersRelease)])}
-}
-
-// buildRelease compiles this test program with the code of a release, and returns its path.
-func buildRelease(t *testing.T, commit string) string {
-	t.Helper()
 	run := func(dir, program string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), program, args...)
 		cmd.Dir = dir
@@ -46,17 +31,14 @@ func buildRelease(t *testing.T, commit string) string {
 	}
 	release := t.TempDir()
 	archive := filepath.Join(release, "release.tar")
-	run(root, "git", "archive", "--output", archive, commit)
+	run(root, "git", "archive", "--output", archive, strings.TrimSpace(string(commit)))
 	run(release, "tar", "-xf", archive)
 
 	dir := filepath.Join(release, "internal", "tests", "chaostest", "rolling")
-	if commit == ledgersRelease {
-		dir = filepath.Join(release, "internal", "chaostest", "rolling")
-	}
 	noError(t, os.RemoveAll(dir))
 	noError(t, os.CopyFS(dir, os.DirFS(".")))
 	program := filepath.Join(release, "shop")
-	run(dir, "go", "test", "-c", "-vet=off", "-tags", "released", "-o", program)
+	run(dir, "go", "test", "-c", "-vet=off", "-tags", "released", "-o", program, "shop_test.go", "settings_released_test.go")
 	return program
 }
 

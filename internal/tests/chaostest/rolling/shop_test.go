@@ -92,6 +92,23 @@ type shop struct {
 	transactions stopwatch
 }
 
+// placeVariable makes the test program a shop. Its value is a place as JSON.
+const placeVariable = "RHEO_TEST_SHOP"
+
+// shopMain runs the shop and returns its exit code.
+func shopMain() int {
+	var at place
+	err := json.Unmarshal([]byte(os.Getenv(placeVariable)), &at)
+	if err == nil {
+		err = runShop(at)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "the shop failed:", err)
+		return 1
+	}
+	return 0
+}
+
 // runShop takes orders until its input has a line, and handles events until its input ends. It returns at the first error.
 func runShop(p place) error {
 	ctx, stop := context.WithCancel(context.Background())
