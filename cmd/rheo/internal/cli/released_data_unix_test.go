@@ -285,7 +285,11 @@ func checkReleasedData(t *testing.T, d dumpedStore, dir string) {
 			e.Sequence = int64(e.Timestamp.Second()) // the new stream has its own sequences
 			checkOrder(t, &e)
 		}
-		expect(t, "imported events", ids, "o-4", "o-5", "o-6", "o-7", "o-8", "o-10", "o-11", "o-12")
+		want := []string{"o-2", "o-4", "o-5", "o-6", "o-7", "o-8", "o-10", "o-11", "o-12"}
+		if slices.Contains([]string{"7a41985", "ecb0676", "29a07a42", "8ec93c85"}, filepath.Base(filepath.Dir(dir))) {
+			want = want[1:] // these releases did not export the dead letters that retention had kept
+		}
+		expect(t, "imported events", ids, want...)
 	}
 }
 
