@@ -169,15 +169,6 @@ func (d *database) fetch(ctx context.Context, stream, group string, limit int, l
 	return deliveries, err
 }
 
-// fetchOrSuspect takes a suspect if nothing else is due. A test with short leases needs it, because each lease may expire twice.
-func (d *database) fetchOrSuspect(ctx context.Context, group string, limit int, lease time.Duration) ([]*rheo.Delivery, error) {
-	deliveries, err := d.fetch(ctx, "orders", group, limit, lease)
-	if err == nil && len(deliveries) == 0 {
-		deliveries, _, err = d.store.Fetch(ctx, store.FetchRequest{Stream: "orders", Group: group, Consumer: "test", Alone: true, LeaseDuration: lease})
-	}
-	return deliveries, err
-}
-
 // mustFetch fails the test unless it gets exactly n events.
 func (d *database) mustFetch(tb testing.TB, stream, group string, n int) []*rheo.Delivery {
 	tb.Helper()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -242,10 +243,14 @@ func (s *buggyStore) isFirst(settlement *store.Settlement) bool {
 // A campaign finds each of these bugs.
 func TestPlantedBugs(t *testing.T) {
 	t.Parallel()
+	tier.Long(t)
 	for name, b := range bugs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := runCampaign(t, cmp.Or(b.store, fileStore), 1, cmp.Or(b.events, 400), name, 5*time.Minute)
+			c := newCampaign(t, newSite(t, cmp.Or(b.store, fileStore)), cmp.Or(b.events, 400), 5*time.Minute)
+			c.Seed = 1
+			c.Bug = name
+			err := c.runPlan(t)
 			if err == nil || !strings.Contains(err.Error(), b.found) {
 				t.Errorf("the campaign has found %s, want %q", shorten(err), b.found)
 			}

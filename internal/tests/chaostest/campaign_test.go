@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,41 +22,58 @@ const streamName = "orders"
 // campaign runs the processes, and makes the steps of the plan happen.
 type campaign struct {
 	assignment
-	plan        *plan
-	losePrimary func() // happens when half of the events are handled, unless it is nil
-	mu          sync.Mutex
-	running     []*exec.Cmd // by the number of the process; nil if it does not run
+	plan    *plan
+	site    site
+	mu      sync.Mutex
+	running []*exec.Cmd // by the number of the process; nil if it does not run
 	// Between these times, in microseconds, the ordering of search has changed. The journals have them.
 	reorderingAt, reorderedAt int64
+	// confirmed has the positions that appends have returned, by event ID.
+	confirmed map[string]place
 }
 
-// runCampaign returns what is wrong in the end.
-func runCampaign(t *testing.T, kind string, seed uint64, events int, bug string, limit time.Duration) error {
+func newCampaign(t *testing.T, at site, events int, limit time.Duration) *campaign {
 	t.Helper()
-	processes := *processesFlag
-	if kind == fileStore {
-		processes = 1 // the store allows no more
+	c := &campaign{site: at, confirmed: make(map[string]place), assignment: assignment{
+		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: chooseSeed(), Events: events, Processes: scale(3, *processesFlag),
+		Delay: *delayFlag, Deadline: time.Now().Add(limit),
+	}}
+	if at.kind == fileStore {
+		c.Processes = 1 // the store allows no more
 	}
-	at := newSite(t, kind)
-	c := &campaign{
-		assignment: assignment{
-			Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: processes, Bug: bug,
-			Deadline: time.Now().Add(limit),
-		},
-		running: make([]*exec.Cmd, processes),
-	}
+	t.Cleanup(func() { t.Logf("to repeat the plan, set RHEO_TEST_SEED=%d", c.Seed) })
+	return c
+}
+
+// runPlan plays the campaign with poison events, and returns what is wrong in the end.
+func (c *campaign) runPlan(t *testing.T) error {
+	t.Helper()
 	c.plan = c.makePlan()
-	if err := c.createGroups(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if at.spread != nil {
-		at.spread()
-		c.losePrimary = at.losePrimary
-	}
-	if err := c.runProcesses(t.Context()); err != nil {
-		return fmt.Errorf("%w\n%s", err, c.readLogs())
+	noError(t, c.createGroups(t.Context()))
+	if err := c.runProcesses(t.Context(), c.plan.steps, func() int { return countHandled(c.Dir) }); err != nil {
+		return err
 	}
 	return c.judge(t)
+}
+
+// withClient opens the store while no process is running.
+func (c *campaign) withClient(t *testing.T, use func(*rheo.Client)) {
+	t.Helper()
+	s, closeStore, err := openStore(t.Context(), c.Store, c.Place)
+	noError(t, err)
+	defer func() { noError(t, closeStore()) }()
+	noError(t, ensureSchema(t.Context(), s))
+	use(rheo.New(s, nil))
+}
+
+// spreadSteps returns n steps at even intervals, whose kinds take turns.
+func (c *campaign) spreadSteps(n int, pauseLasts time.Duration, kinds ...string) []step {
+	random := rand.New(rand.NewPCG(c.Seed, 0))
+	steps := make([]step, n)
+	for i := range steps {
+		steps[i] = step{after: c.Events * (i + 1) / (n + 2), kind: kinds[i%len(kinds)], process: random.IntN(c.Processes), lasts: pauseLasts}
+	}
+	return steps
 }
 
 // createGroups creates the stream and its groups, and the schema if the store has one.
@@ -65,10 +83,8 @@ func (c *campaign) createGroups(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, closeStore()) }()
-	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-		if err := database.EnsureSchema(ctx); err != nil {
-			return err
-		}
+	if err := ensureSchema(ctx, s); err != nil {
+		return err
 	}
 	stream, err := rheo.New(s, nil).EnsureStream(ctx, streamName, &rheo.StreamConfig{Partitions: 4})
 	for _, name := range c.plan.groups {
@@ -79,15 +95,19 @@ func (c *campaign) createGroups(ctx context.Context) (err error) {
 	return err
 }
 
-// runProcesses returns when the groups have finished all events.
-func (c *campaign) runProcesses(ctx context.Context) error {
+// runProcesses returns when the groups have finished all events. It takes each step once countDone has reached it.
+func (c *campaign) runProcesses(ctx context.Context, steps []step, countDone func() int) error {
+	if c.site.spread != nil {
+		c.site.spread()
+	}
+	c.running = make([]*exec.Cmd, c.Processes)
 	ctx, stop := context.WithDeadline(ctx, c.Deadline)
 	defer stop()
 	ended := make(chan error, c.Processes)
 	for number := range c.Processes {
 		go func() { ended <- c.superviseProcess(ctx, number) }()
 	}
-	left, steps := c.Processes, c.plan.steps
+	left := c.Processes
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	var failure error
@@ -100,19 +120,23 @@ func (c *campaign) runProcesses(ctx context.Context) error {
 				stop()
 			}
 		case <-tick.C:
-			for handled := countHandled(c.Dir); len(steps) > 0 && steps[0].after <= handled; steps = steps[1:] {
+			done := countDone()
+			for ; len(steps) > 0 && steps[0].after <= done; steps = steps[1:] {
 				c.takeStep(steps[0])
 			}
-			if c.losePrimary != nil && countHandled(c.Dir) > c.Events/2 {
-				c.losePrimary()
-				c.losePrimary = nil
+			if c.site.losePrimary != nil && done > c.Events/2 {
+				c.site.losePrimary()
+				c.site.losePrimary = nil
 			}
 		}
 	}
-	if failure == nil && len(steps) > 0 {
+	if failure != nil {
+		return fmt.Errorf("%w\n%s", failure, c.readLogs())
+	}
+	if len(steps) > 0 && steps[len(steps)-1].after > countDone() {
 		return fmt.Errorf("%d steps of the plan have not happened", len(steps))
 	}
-	return failure
+	return nil
 }
 
 // superviseProcess starts a process again each time it ends, as a platform does, until all events are finished.

@@ -3,16 +3,20 @@ package chaostest_test
 import (
 	"cmp"
 	"flag"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"reflect"
 	"slices"
+	"strconv"
+	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestMain runs the tests, or the process of a campaign.
@@ -23,35 +27,87 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(testservers.Main(m))
 }
 
-// The defaults are a small campaign that is always the same. Make chaos runs larger ones.
+// These flags are for make chaos. Without -store, the campaigns run on every durable store at the size of their tier.
 var (
 	storeFlag     = flag.String("store", fileStore, "file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards")
 	failoverFlag  = flag.Bool("failover", false, "also fail over to a replica that is behind, if the store has replicas")
 	eventsFlag    = flag.Int("events", 2000, "number of events")
 	processesFlag = flag.Int("processes", mostProcesses, "number of processes")
 	delayFlag     = flag.Duration("delay", 0, "how long bytes take to a single server, and back")
-	seedFlag      = flag.Uint64("seed", 1, "makes the plan; 0 chooses one")
+	seedFlag      = flag.Uint64("seed", 0, "makes the plan; 0 takes RHEO_TEST_SEED, or else a random one")
 )
 
-func TestChaos(t *testing.T) { //nolint:tparallel // each campaign needs the whole machine and its own servers
-	t.Parallel()
-	t.Run("poison", playPoison)
-	if *failoverFlag && slices.Contains([]string{postgresStore, mysqlStore, redisStore, mongoStore}, *storeFlag) {
-		t.Run("failover", func(t *testing.T) { playFailover(t, *storeFlag) })
-	}
-	t.Run("effects", playEffects)
-	t.Run("features", playFeatures)
+func isStoreChosen() (isChosen bool) {
+	flag.Visit(func(f *flag.Flag) { isChosen = isChosen || f.Name == "store" })
+	return isChosen
 }
 
-func playPoison(t *testing.T) {
-	limit := 10*time.Minute + time.Duration(*eventsFlag)*2*time.Millisecond
-	seed := cmp.Or(*seedFlag, 1+rand.Uint64N(1_000_000))
-	t.Logf("STORE=%s %v", *storeFlag, newPlan(seed, *eventsFlag))
-	start := time.Now()
-	if err := runCampaign(t, *storeFlag, seed, *eventsFlag, "", limit); err != nil {
-		t.Errorf("to repeat the plan, run: make chaos STORE=%s SEED=%d EVENTS=%d\n%s", *storeFlag, seed, *eventsFlag, shorten(err))
+// scale is like tier.Size, but also returns full for make chaos.
+func scale[T any](small, full T) T {
+	if isStoreChosen() {
+		return full
 	}
-	t.Logf("took %v", time.Since(start).Round(time.Second))
+	return tier.Size(small, full)
+}
+
+func chooseSeed() uint64 {
+	given, _ := strconv.ParseUint(os.Getenv("RHEO_TEST_SEED"), 10, 64) // 0 if it is not set
+	return cmp.Or(*seedFlag, given, 1+rand.Uint64N(1_000_000))
+}
+
+// runOnStores runs a parallel subtest for each store, or only one for the store that the flag names.
+func runOnStores(t *testing.T, names []string, play func(t *testing.T, name string)) {
+	t.Helper()
+	if isStoreChosen() {
+		names = []string{*storeFlag}
+	}
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			play(t, name)
+		})
+	}
+}
+
+// runSideBySide is for subtests that spend most of their time waiting, and so should not count against -parallel.
+func runSideBySide(t *testing.T, names []string, play func(t *testing.T, name string)) {
+	t.Helper()
+	var running sync.WaitGroup
+	for _, name := range names {
+		running.Go(func() { t.Run(name, func(t *testing.T) { play(t, name) }) })
+	}
+	running.Wait()
+}
+
+func TestChaos(t *testing.T) {
+	t.Parallel()
+	tier.Ordinary(t)
+	runOnStores(t, slices.Concat(durableStores, slices.Sorted(maps.Keys(sqliteVariants))), playCampaigns)
+}
+
+func playCampaigns(t *testing.T, name string) {
+	t.Helper()
+	t.Run("fencing", func(t *testing.T) { playFencing(t, name) })
+	if sqliteVariants[name] != "" {
+		return
+	}
+	t.Run("poison", func(t *testing.T) { playPoison(t, name) })
+	t.Run("effects", func(t *testing.T) { playEffects(t, name) })
+	if scale(name == fileStore, true) {
+		t.Run("features", func(t *testing.T) { playFeatures(t, name) })
+	}
+	if (*failoverFlag || tier.IsLong()) && slices.Contains(serverStores, name) {
+		t.Run("failover", func(t *testing.T) { playFailover(t, name) })
+	}
+}
+
+func playPoison(t *testing.T, name string) {
+	t.Helper()
+	events := scale(1000, *eventsFlag)
+	c := newCampaign(t, newSite(t, name), events, 10*time.Minute+time.Duration(events)*2*time.Millisecond)
+	if err := c.runPlan(t); err != nil {
+		t.Errorf("%v\n%s", c.plan, shorten(err))
+	}
 }
 
 func TestSamePlan(t *testing.T) {

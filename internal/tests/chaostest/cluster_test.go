@@ -11,19 +11,39 @@ import (
 // site is where a campaign takes place.
 type site struct {
 	kind, place string // see openStore
-	// Only a cluster has these. Spread distributes the stream over the shards, and losePrimary kills the primary of one.
-	spread, losePrimary func()
+	// spread distributes the stream over the shards of a cluster. Optional.
+	spread func()
+	// losePrimary kills the primary of a shard, or kills and restarts a single server. Optional.
+	losePrimary func()
 }
 
 func newSite(t *testing.T, name string) site {
 	t.Helper()
 	switch name {
-	case "redis-cluster":
+	case redisCluster:
 		return newRedisCluster(t)
 	case "mongo-shards":
 		return newMongoShards(t)
 	}
+	if options, ok := sqliteVariants[name]; ok {
+		return site{kind: sqliteStore, place: newPlace(t, sqliteStore) + "?" + options}
+	}
 	return site{kind: name, place: behindDelay(t, newPlace(t, name))}
+}
+
+// newCrashingSite is like newSite, but an SQL server crashes halfway through the campaign.
+func newCrashingSite(t *testing.T, name string) site {
+	t.Helper()
+	switch name {
+	case postgresStore:
+		server := testservers.OwnPostgres(t)
+		return site{kind: name, place: behindDelay(t, server.URL("postgres")), losePrimary: func() { server.Kill(t); server.Restart(t) }}
+	case mysqlStore:
+		server := testservers.OwnMySQL(t)
+		place := server.DSN(server.CreateDatabase(t)) + "?wait_timeout=3" // ends the transactions of a frozen process
+		return site{kind: name, place: behindDelay(t, place), losePrimary: func() { server.Kill(t); server.Restart(t) }}
+	}
+	return newSite(t, name)
 }
 
 func newRedisCluster(t *testing.T) site {

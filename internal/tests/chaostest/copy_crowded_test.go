@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/rheocopy"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
@@ -21,6 +22,7 @@ import (
 // The copy goes from waiting rows to the lanes of Redis, and back.
 func TestCopyOfCrowdedGroup(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	const dead, waiting, fresh = 200, 1100, 300 // more wait than a copy reads at once
 	ctx := t.Context()
 	noError := func(err error) {

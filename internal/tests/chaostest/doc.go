@@ -5,7 +5,7 @@
 // A second group has a customer who floods it, and one who fails until the last event of the others is handled. It must have no dead
 // letter. It begins with MaxPerKey, and changes to the order of keys in the middle.
 //
-// Run it with
+// A plain go test plays short campaigns on every durable store. For a large one, run
 //
 //	make chaos STORE=postgres EVENTS=100000 SEED=1
 //
@@ -30,5 +30,9 @@
 // down to its limit while events wait, and each event must be handled in the order of its key.
 // No more handlers may run at once than its MaxConcurrent allows.
 //
-// The tests also run small campaigns on stores with bugs, to show that a campaign finds them.
+// A fifth campaign calls the store directly with short leases, to check that it refuses stale ones and keeps what it has confirmed.
+//
+// TestBystanders keeps a disturbance in place, such as a stuck transaction, and requires that everybody else makes progress.
+//
+// The long tier also runs small campaigns on stores with bugs, to show that a campaign finds them.
 package chaostest

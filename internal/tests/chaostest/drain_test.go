@@ -2,24 +2,19 @@ package chaostest_test
 
 import (
 	"context"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // Between two drains of one process, a gateway drops all its connections: first with a reset, and then in silence.
 func TestDrainGetsOverDeadConnections(t *testing.T) {
 	t.Parallel()
-	var stores sync.WaitGroup
-	for _, kind := range []string{postgresStore, mysqlStore, redisStore, mongoStore} { // they mostly wait
-		stores.Go(func() {
-			t.Run(kind, func(t *testing.T) { drainThroughGateway(t, kind) })
-		})
-	}
-	stores.Wait()
+	tier.Ordinary(t)
+	runSideBySide(t, serverStores, drainThroughGateway)
 }
 
 func drainThroughGateway(t *testing.T, kind string) {

@@ -8,10 +8,8 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,7 +18,8 @@ import (
 
 // In this campaign, each handler writes an effect in a transaction, while its process may be killed or frozen at any moment. A third of
 // the events fail until all others have their effect, so many wait in rows all the time. In the end, each event must have exactly one
-// effect in each group. In the group with OrderingKey, the effects of a key must be in order.
+// effect in each group. In the group with OrderingKey, the effects of a key must be in order. On the SQL stores,
+// each transaction also publishes a receipt, and a server crashes halfway through.
 
 const putOffType = "put off" // the type of the events that wait
 
@@ -32,33 +31,41 @@ func (a *assignment) effectLease() time.Duration {
 // effectGroups has the ordering of each group.
 var effectGroups = map[string]rheo.Ordering{billing: rheo.OrderingKey, search: rheo.OrderingNone}
 
-func playEffects(t *testing.T) {
-	events := max(*eventsFlag/5, 600) // each has commits of its own; with fewer, not enough would wait
-	seed := cmp.Or(*seedFlag, 1+rand.Uint64N(1_000_000))
-	at := newSite(t, *storeFlag)
-	c := &campaign{assignment: assignment{
-		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: *processesFlag, HasEffects: true, Delay: *delayFlag,
-		Deadline: time.Now().Add(5*time.Minute + time.Duration(events)*(50*time.Millisecond+30**delayFlag)), // on MySQL, effects commit one by one
-	}}
-	if at.kind == fileStore {
-		c.Processes = 1 // the store allows no more
-	}
-	c.running = make([]*exec.Cmd, c.Processes)
-	noError(t, c.prepareEffects(t.Context()))
-	if at.spread != nil {
-		at.spread()
-		c.losePrimary = at.losePrimary
-	}
-	db, err := c.openEffects(t.Context())
-	noError(t, err)
-	defer func() { noError(t, db.close()) }()
-	if err := c.disturbEffects(t.Context(), db); err != nil {
-		t.Fatalf("STORE=%s SEED=%d: %v\n%s", *storeFlag, seed, err, c.readLogs())
-	}
-	effects, err := db.readAll(t.Context())
+const receipts = "receipts" // the name of a stream
+
+// publishesReceipts is false on MongoDB, where the AppendTx of a killed process blocks its partition for a minute.
+func (c *connection) publishesReceipts() bool { return c.hasTransactions() && c.kind != mongoStore }
+
+func playEffects(t *testing.T, name string) {
+	t.Helper()
+	ctx := t.Context()
+	events := scale(300, max(*eventsFlag/5, 600)) // each has commits of its own; with fewer, not enough would wait
+	c := newCampaign(t, newCrashingSite(t, name), events, 5*time.Minute+time.Duration(events)*(50*time.Millisecond+30**delayFlag))
+	c.HasEffects = true
+	c.withClient(t, func(client *rheo.Client) { c.prepareEffects(t, client) })
+	db := mustConnect(t, c.address())
+	noError(t, db.createEffects(ctx))
+	steps := c.spreadSteps(4+events/500, 3*c.effectLease(), pauseStep, killStep, pauseStep, deployStep)
+	noError(t, c.runProcesses(ctx, steps, func() int {
+		pause(ctx, 30*time.Millisecond)    // counting is expensive
+		effects, _ := db.countEffects(ctx) // 0 while the database is down or locked
+		done := int(effects) / len(effectGroups)
+		if done >= events*2/3 {
+			_ = os.Remove(outageFile(c.Dir)) // it is gone after the first time
+		}
+		return done
+	}))
+	db = mustConnect(t, c.address()) // a crash has broken the old connections
+	effects, err := db.readEffects(ctx)
 	noError(t, err)
 	if err := checkEffects(effects, events); err != nil {
-		t.Errorf("STORE=%s SEED=%d\n%s", *storeFlag, seed, shorten(err))
+		t.Error(shorten(err))
+	}
+	if db.publishesReceipts() {
+		info, err := rheo.New(db.store, nil).Stream(receipts).Info(ctx)
+		if err != nil || info.Events != int64(len(effects)) {
+			t.Errorf("%d effects have %d receipts: %v", len(effects), info.Events, err)
+		}
 	}
 	t.Logf("%d processes, %d events, %d effects", len(findJournals(c.Dir)), events, len(effects))
 }
@@ -71,102 +78,41 @@ func eventWithEffect(number int) rheo.Event {
 	return rheo.Event{ID: strconv.Itoa(number), Key: fmt.Sprint("customer-", number/10%50), Type: healthy}
 }
 
-// prepareEffects creates the table of the effects, the groups and the events, and begins the outage that makes events wait.
-func (c *campaign) prepareEffects(ctx context.Context) (err error) {
-	db, err := c.openEffects(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, db.close()) }()
-	if err := db.create(ctx); err != nil {
-		return err
-	}
-	s, closeStore, err := openStore(ctx, c.Store, c.Place)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, closeStore()) }()
-	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-		if err := database.EnsureSchema(ctx); err != nil {
-			return err
-		}
-	}
-	stream, err := rheo.New(s, nil).EnsureStream(ctx, streamName, &rheo.StreamConfig{Partitions: min(c.Events/300, 4)})
-	if err != nil {
-		return err
-	}
+// prepareEffects creates the groups and the events, and begins the outage that makes events wait.
+func (c *campaign) prepareEffects(t *testing.T, client *rheo.Client) {
+	t.Helper()
+	ctx := t.Context()
+	noError(t, errorOf(client.EnsureStream(ctx, receipts, &rheo.StreamConfig{Partitions: 4})))
+	stream, err := client.EnsureStream(ctx, streamName, &rheo.StreamConfig{Partitions: min(c.Events/300, 4)})
+	noError(t, err)
 	for name, ordering := range effectGroups {
 		config := rheo.GroupConfig{Ordering: ordering, MaxAttempts: -1, MinRetryDelay: 10 * time.Millisecond, MaxRetryDelay: time.Second}
-		if _, err := stream.EnsureGroup(ctx, name, &config); err != nil {
-			return err
-		}
+		noError(t, errorOf(stream.EnsureGroup(ctx, name, &config)))
 	}
 	events := make([]rheo.Event, c.Events)
 	for number := range events {
 		events[number] = eventWithEffect(number)
 	}
 	for batch := range slices.Chunk(events, 1000) {
-		if _, err := stream.Append(ctx, batch...); err != nil {
-			return err
-		}
+		noError(t, errorOf(stream.Append(ctx, batch...)))
 	}
-	return os.WriteFile(outageFile(c.Dir), nil, 0o600)
-}
-
-// disturbEffects runs the processes until they have finished all events. Meanwhile it kills, stops and freezes them.
-func (c *campaign) disturbEffects(ctx context.Context, db effectDatabase) error {
-	ctx, stop := context.WithDeadline(ctx, c.Deadline)
-	defer stop()
-	errs := make([]error, c.Processes)
-	var processes, waiter sync.WaitGroup
-	for number := range c.Processes {
-		processes.Go(func() {
-			if errs[number] = c.superviseProcess(ctx, number); errs[number] != nil {
-				stop()
-			}
-		})
-	}
-	waiter.Go(func() {
-		processes.Wait()
-		stop()
-	})
-
-	all := c.Events * len(effectGroups)
-	healthyEffects := c.Events * 2 / 3 * len(effectGroups)
-	steps := 3 + c.Events/500
-	random := rand.New(rand.NewPCG(c.Seed, 0))
-	for taken := 0; ctx.Err() == nil; <-time.After(100 * time.Millisecond) {
-		done, err := db.count(ctx)
-		if err != nil {
-			continue // a frozen process may have locked the database
-		}
-		if done >= healthyEffects {
-			_ = os.Remove(outageFile(c.Dir)) // it is gone after the first time
-		}
-		if taken < steps && done > all*(taken+1)/(steps+1) {
-			kind := []string{pauseStep, killStep, pauseStep, deployStep}[taken%4]
-			c.takeStep(step{kind: kind, process: random.IntN(c.Processes), lasts: 3 * c.effectLease()})
-			taken++
-		}
-		if c.losePrimary != nil && done > all/2 {
-			c.losePrimary()
-			c.losePrimary = nil
-		}
-	}
-	waiter.Wait()
-	return errors.Join(errs...)
+	noError(t, os.WriteFile(outageFile(c.Dir), nil, 0o600))
 }
 
 // runWithEffects is a process of the campaign. It runs until ctx ends or all events are finished.
-func (a *assignment) runWithEffects(ctx context.Context, s rheo.Store) (isFinished bool, err error) {
-	db, err := a.openEffects(ctx)
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, db.close()) }()
-	s, handler := db.newHandler(s, a.decideEffect)
-	client := rheo.New(s, &rheo.Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+func (a *assignment) runWithEffects(ctx context.Context, db *connection) (isFinished bool, err error) {
+	client := rheo.New(db.store, &rheo.Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	p := &process{assignment: *a, stream: client.Stream(streamName)}
+	handler := db.handleInTx(func(ctx context.Context, tx transaction, d *rheo.Delivery) error {
+		row, err := a.decideEffect(d)
+		if err == nil {
+			err = tx.write(ctx, row)
+		}
+		if err == nil && db.publishesReceipts() {
+			err = client.Stream(receipts).AppendTx(ctx, tx.joined, rheo.Event{})
+		}
+		return err
+	})
 
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan error, len(effectGroups))

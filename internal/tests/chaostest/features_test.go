@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -52,25 +51,17 @@ func (a *assignment) featureLimit() int64 { return int64(max(a.Events/10, 3*feat
 // releaseFile exists from just before the pause ends. The failing key then works, too.
 func releaseFile(dir string) string { return filepath.Join(dir, "released") }
 
-func playFeatures(t *testing.T) {
+func playFeatures(t *testing.T, name string) {
+	t.Helper()
 	events := max(*eventsFlag/5, 2000) / featureBatch * featureBatch
-	at := newSite(t, *storeFlag)
-	c := &campaign{assignment: assignment{
-		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: cmp.Or(*seedFlag, 1+rand.Uint64N(1_000_000)), Events: events,
-		Processes: *processesFlag, HasFeatures: true, Delay: *delayFlag,
-		Deadline: time.Now().Add(5*time.Minute + time.Duration(events)*(10*time.Millisecond+3**delayFlag)),
-	}}
-	if at.kind == fileStore {
-		c.Processes = 1 // the store allows no more
-	}
-	c.running = make([]*exec.Cmd, c.Processes)
-	c.withFeatureGroup(t, func(g *rheo.Group) { noError(t, c.prepareFeatures(t.Context(), g)) })
-	if at.spread != nil {
-		at.spread()
-	}
-	if err := c.disturbFeatures(t.Context()); err != nil {
-		t.Fatalf("STORE=%s SEED=%d: %v\n%s", *storeFlag, c.Seed, err, c.readLogs())
-	}
+	c := newCampaign(t, newSite(t, name), events, 5*time.Minute+time.Duration(events)*(10*time.Millisecond+3**delayFlag))
+	c.HasFeatures = true
+	c.site.losePrimary = nil
+	c.withClient(t, func(client *rheo.Client) {
+		noError(t, c.prepareFeatures(t.Context(), client.Stream(streamName).Group(billing)))
+	})
+	steps := c.spreadSteps(3+events/2000, 2*c.effectLease(), killStep, deployStep, pauseStep)
+	noError(t, c.runProcesses(t.Context(), steps, func() int { return countHandled(c.Dir) * 2 * len(groups) })) // two entries per event
 	var entries []entry
 	var calls []callSpan
 	for _, file := range findJournals(c.Dir) {
@@ -81,29 +72,19 @@ func playFeatures(t *testing.T) {
 	}
 	atOnce := countMostAtOnce(calls)
 	if atOnce > maxConcurrent {
-		t.Errorf("STORE=%s SEED=%d: %d handlers ran at once, and MaxConcurrent is %d", *storeFlag, c.Seed, atOnce, maxConcurrent)
+		t.Errorf("%d handlers ran at once, and MaxConcurrent is %d", atOnce, maxConcurrent)
 	}
 	released, err := os.ReadFile(releaseFile(c.Dir))
 	noError(t, err)
 	releasedAt, err := strconv.ParseInt(string(released), 10, 64)
 	noError(t, err)
 	if err := judgeFeatures(entries, events, releasedAt); err != nil {
-		t.Errorf("STORE=%s SEED=%d\n%s", *storeFlag, c.Seed, shorten(err))
+		t.Error(shorten(err))
 	}
-	c.withFeatureGroup(t, func(g *rheo.Group) { noError(t, c.checkFeatureEnd(t.Context(), g)) })
+	c.withClient(t, func(client *rheo.Client) {
+		noError(t, c.checkFeatureEnd(t.Context(), client.Stream(streamName).Group(billing)))
+	})
 	t.Logf("%d processes, %d events, %d journal entries, %d handlers at once", len(findJournals(c.Dir)), events, len(entries), atOnce)
-}
-
-// withFeatureGroup opens the store while no process runs.
-func (c *campaign) withFeatureGroup(t *testing.T, use func(*rheo.Group)) {
-	t.Helper()
-	s, closeStore, err := openStore(t.Context(), c.Store, c.Place)
-	noError(t, err)
-	defer func() { noError(t, closeStore()) }()
-	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-		noError(t, database.EnsureSchema(t.Context()))
-	}
-	use(rheo.New(s, nil).Stream(streamName).Group(billing))
 }
 
 func (c *campaign) prepareFeatures(ctx context.Context, g *rheo.Group) error {
@@ -121,38 +102,6 @@ func (c *campaign) prepareFeatures(ctx context.Context, g *rheo.Group) error {
 		return err
 	}
 	return g.PauseKey(ctx, pausedKey, "has not paid", time.Time{})
-}
-
-// disturbFeatures runs the processes until they have finished all events.
-func (c *campaign) disturbFeatures(ctx context.Context) error {
-	ctx, stop := context.WithDeadline(ctx, c.Deadline)
-	defer stop()
-	errs := make([]error, c.Processes)
-	var processes, disturber sync.WaitGroup
-	for number := range c.Processes {
-		processes.Go(func() {
-			errs[number] = c.superviseProcess(ctx, number)
-			if errs[number] != nil {
-				stop()
-			}
-		})
-	}
-	disturber.Go(func() {
-		steps := 3 + c.Events/2000
-		random := rand.New(rand.NewPCG(c.Seed, 0))
-		for taken := 0; taken < steps && ctx.Err() == nil; <-time.After(20 * time.Millisecond) {
-			handled := countHandled(c.Dir) * 2 * len(groups) // here an event has two entries, in one group
-			if handled > c.Events*(taken+1)/(steps+1) {
-				kind := []string{killStep, deployStep, pauseStep}[taken%3]
-				c.takeStep(step{kind: kind, process: random.IntN(c.Processes), lasts: 2 * c.effectLease()})
-				taken++
-			}
-		}
-	})
-	processes.Wait()
-	stop()
-	disturber.Wait()
-	return errors.Join(errs...)
 }
 
 // runWithFeatures is a process of the campaign. It runs until ctx ends or all events are finished.

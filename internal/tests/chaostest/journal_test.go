@@ -43,6 +43,7 @@ const (
 	reordered               // the store has done it
 	began                   // a handler has begun the step Attempt of the event with the number Sequence
 	awaited                 // Wait has returned nil for the event with the number Sequence
+	appended                // the store has confirmed the position of the event with the number Attempt
 )
 
 var outcomes = []store.Outcome{store.Acknowledge, store.Retry, store.Reject, store.Release}
@@ -58,8 +59,12 @@ func newEntry(what uint8, group string, l *store.Lease) entry {
 
 // createJournal creates the journal of a process. Lives counts the processes that have had the same number before.
 func createJournal(dir string, process, lives int) (*journal, error) {
-	file, err := os.Create(filepath.Join(dir, fmt.Sprintf("%d-%d.journal", process, lives)))
+	file, err := os.Create(journalFile(dir, process, lives))
 	return &journal{file}, err
+}
+
+func journalFile(dir string, process, lives int) string {
+	return filepath.Join(dir, fmt.Sprintf("%d-%d.journal", process, lives))
 }
 
 // write may be called by several goroutines. Entries of one call stay together.

@@ -117,6 +117,8 @@ func (c *campaign) readHistories(journals []string) (map[place][]*delivery, erro
 				c.reorderingAt = min(cmp.Or(c.reorderingAt, e.At), e.At)
 			case reordered:
 				c.reorderedAt = min(cmp.Or(c.reorderedAt, e.At), e.At)
+			case appended:
+				c.confirmed[fmt.Sprint(e.Attempt)] = at.place
 			case leased:
 				deliveries[at] = &delivery{journal: number, from: e.From, until: e.Until, heldFrom: e.At, heldUntil: e.Until, attempt: int(e.Attempt)}
 				histories[at.place] = append(histories[at.place], deliveries[at])
@@ -218,6 +220,10 @@ func (c *campaign) checkHistory(history []*delivery, isDead bool) error {
 		switch {
 		case before != nil && before.stored[codeOf(store.Acknowledge)]:
 			return errors.New("it was delivered again after it was acknowledged")
+		case before != nil && before.stored[codeOf(store.Reject)]:
+			return errors.New("it was delivered again after it was rejected")
+		case isDead && d.stored[codeOf(store.Acknowledge)]:
+			return errors.New("it was acknowledged, and is a dead letter")
 		case before != nil && c.overlaps(before, d):
 			return errors.New("it was delivered again before its lease was over")
 		case d.attempt < 1+stored || d.attempt > 1+asked:

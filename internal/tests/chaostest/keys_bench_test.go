@@ -71,9 +71,7 @@ func openStream(b *testing.B, kind, place string, config rheo.StreamConfig) (str
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = closeStore() })
-	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-		err = database.EnsureSchema(b.Context())
-	}
+	err = ensureSchema(b.Context(), s)
 	if err == nil {
 		stream, err = rheo.New(s, nil).EnsureStream(b.Context(), streamName, &config)
 	}

@@ -36,6 +36,7 @@ type assignment struct {
 	KeepsIDs          bool   // in that campaign, the stream has no limit
 	HasEffects        bool   // the process runs only runWithEffects
 	HasFeatures       bool   // the process runs only runWithFeatures
+	TestsFencing      bool   // the process runs only runFencing
 	RatedGroup        string // if it is set, the process runs only runLoggingCalls
 	Deadline          time.Time
 }
@@ -54,6 +55,10 @@ type process struct {
 	plan    *plan
 	journal *journal
 	stream  *rheo.Stream
+}
+
+func (a *assignment) address() address {
+	return address{kind: a.Store, place: a.Place, usesPq: a.Process%2 == 1, inbox: filepath.Join(a.Dir, "effects.db")}
 }
 
 // start starts a process, which ends with ctx.
@@ -98,11 +103,12 @@ func fail(err error) int {
 
 // run handles events until ctx ends or all are finished.
 func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
-	s, closeStore, err := openStore(ctx, a.Store, a.Place)
+	db, err := connect(ctx, a.address())
 	if err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, closeStore()) }()
+	defer func() { err = errors.Join(err, db.close()) }()
+	s := db.store
 	j, err := createJournal(a.Dir, a.Process, a.Lives)
 	if err != nil {
 		return false, err
@@ -117,7 +123,10 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 		return a.runWithFeatures(ctx, s, j)
 	}
 	if a.HasEffects {
-		return a.runWithEffects(ctx, s)
+		return a.runWithEffects(ctx, db)
+	}
+	if a.TestsFencing {
+		return a.runFencing(ctx, s, j)
 	}
 	p := &process{assignment: *a, plan: a.makePlan(), journal: j}
 	if a.Bug != "" {

@@ -47,9 +47,7 @@ func withRatedStream(b *testing.B, place string, partitions int, use func(*rheo.
 	failOn(b, err)
 	defer func() { failOn(b, closeStore()) }()
 	client := rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
-	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-		failOn(b, database.EnsureSchema(b.Context()))
-	}
+	failOn(b, ensureSchema(b.Context(), s))
 	stream, err := client.EnsureStream(b.Context(), streamName, &rheo.StreamConfig{Partitions: partitions})
 	failOn(b, err)
 	use(stream)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -25,10 +26,16 @@ import (
 
 func TestChaosSchedule(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
+	runOnStores(t, tier.Size([]string{fileStore}, durableStores), playSchedule)
+}
+
+func playSchedule(t *testing.T, name string) {
+	t.Helper()
 	events := *eventsFlag / 5 // each has commits of its own
 	for _, keepsIDs := range []bool{false, true} {
-		if err := runScheduleCampaign(t, *storeFlag, events, keepsIDs, 10*time.Minute+time.Duration(events)*20*time.Millisecond); err != nil {
-			t.Errorf("STORE=%s, the stream keeps its IDs: %t: %v", *storeFlag, keepsIDs, err)
+		if err := runScheduleCampaign(t, name, events, keepsIDs, 10*time.Minute+time.Duration(events)*20*time.Millisecond); err != nil {
+			t.Errorf("the stream keeps its IDs: %t: %v", keepsIDs, err)
 		}
 	}
 }
@@ -215,7 +222,7 @@ func (a assignment) killRepeatedly(ctx context.Context, number, events int) (kil
 				return a.Lives, fmt.Errorf("process %d has ended by itself: %w", number, err)
 			case <-time.After(rand.N(20 * time.Millisecond)):
 			}
-			text, _ := os.ReadFile(filepath.Join(a.Dir, fmt.Sprintf("%d-%d.journal", number, a.Lives))) // it may not exist yet
+			text, _ := os.ReadFile(journalFile(a.Dir, number, a.Lives)) // it may not exist yet
 			scheduled = bytes.Count(text, []byte(`"`+noteScheduled+`"`))
 		}
 		if a.Processes > 1 && rand.N(4) == 0 {

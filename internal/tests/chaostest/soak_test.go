@@ -24,6 +24,7 @@ import (
 	mongooptions "go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // The defaults only show that a soak works. Make soak runs longer ones.
@@ -50,6 +51,7 @@ const (
 // key is paused, one fails forever, and one is throttled.
 func TestSoak(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	for kind := range strings.SplitSeq(*storeFlag, ",") {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -58,10 +60,8 @@ func TestSoak(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-				if err := database.EnsureSchema(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+			if err := ensureSchema(t.Context(), s); err != nil {
+				t.Fatal(err)
 			}
 			if kind == mongoStore {
 				noError(t, scaleMongo(t.Context(), place))

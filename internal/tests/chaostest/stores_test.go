@@ -1,20 +1,25 @@
 package chaostest_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
 	_ "github.com/mattn/go-sqlite3"
 	"github.com/redis/go-redis/v9"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	mongooptions "go.mongodb.org/mongo-driver/v2/mongo/options"
+	_ "modernc.org/sqlite"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
@@ -35,7 +40,20 @@ const (
 	postgresStore = "postgres"
 	mysqlStore    = "mysql"
 	redisStore    = "redis"
+	redisCluster  = "redis-cluster"
 )
+
+var (
+	serverStores  = []string{postgresStore, mysqlStore, redisStore, mongoStore}
+	durableStores = []string{postgresStore, mysqlStore, redisStore, mongoStore, sqliteStore, fileStore}
+)
+
+// sqliteVariants has the connection options for SQLite's other driver and journal mode.
+var sqliteVariants = map[string]string{
+	"sqlite-journal":         "_journal_mode=DELETE",
+	"sqlite-modernc":         "_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)",
+	"sqlite-modernc-journal": "_pragma=busy_timeout(5000)&_pragma=journal_mode(DELETE)",
+}
 
 // newPlace returns where the store of a campaign is: a directory, a file or a URL. It starts a server if the store needs one.
 func newPlace(tb testing.TB, kind string) string {
@@ -59,50 +77,122 @@ func newPlace(tb testing.TB, kind string) string {
 	return ""
 }
 
-// openStore also returns a function that closes the store and its connections.
-func openStore(ctx context.Context, kind, place string) (s rheo.Store, closeAll func() error, err error) {
-	return openPolling(ctx, kind, place, 0)
+// address says how to reach a store. Only kind and place are required.
+type address struct {
+	kind, place string // see newPlace
+	prefix      string
+	poll        time.Duration
+	usesPq      bool   // on PostgreSQL, database/sql uses lib/pq instead of pgx
+	inbox       string // the SQLite file for the application's data, if the store has no transactions
 }
 
-// openPolling is like openStore, with another PollInterval than the default.
-func openPolling(ctx context.Context, kind, place string, poll time.Duration) (s rheo.Store, closeAll func() error, err error) {
-	switch kind {
+// connection is a store together with the drivers that the application shares with it.
+type connection struct {
+	kind  string
+	store rheo.Store
+	db    *sql.DB
+	pool  *pgxpool.Pool
+	mongo *mongo.Database
+	redis redis.UniversalClient
+}
+
+func connect(ctx context.Context, a address) (c *connection, err error) {
+	c = &connection{kind: a.kind}
+	switch a.kind {
 	case fileStore:
-		files := filestore.New(place, &filestore.Options{OpenTimeout: 10 * time.Second})
-		return files, files.Close, nil
+		c.store = filestore.New(a.place, &filestore.Options{OpenTimeout: 10 * time.Second})
 	case mongoStore:
-		client, err := mongo.Connect(mongooptions.Client().ApplyURI(place).SetDialer(delayingDialer{}))
+		client, err := mongo.Connect(mongooptions.Client().ApplyURI(a.place).SetDialer(delayingDialer{}))
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		m := mongostore.New(client.Database("rheo"), &mongostore.Options{PollInterval: poll})
-		return m, func() error { return errors.Join(m.Close(), client.Disconnect(context.WithoutCancel(ctx))) }, nil
+		c.mongo = client.Database("rheo")
+		c.store = mongostore.New(c.mongo, &mongostore.Options{Prefix: a.prefix, PollInterval: a.poll})
 	case sqliteStore:
-		db, err := sql.Open("sqlite3", "file:"+place+"?_journal_mode=WAL&_synchronous=NORMAL")
-		lite := sqlitestore.New(db, &sqlitestore.Options{PollInterval: poll})
-		return lite, func() error { return errors.Join(lite.Close(), db.Close()) }, err
+		c.db, err = openSQLite(a.place)
+		c.store = sqlitestore.New(c.db, &sqlitestore.Options{Prefix: a.prefix, PollInterval: a.poll})
 	case postgresStore:
-		pool, err := pgxpool.New(ctx, place)
-		postgres := pgstore.New(pool, &pgstore.Options{PollInterval: poll})
-		return postgres, func() error { defer pool.Close(); return postgres.Close() }, err
+		c.pool, err = pgxpool.New(ctx, a.place)
+		if err != nil {
+			return nil, err
+		}
+		c.store = pgstore.New(c.pool, &pgstore.Options{Prefix: a.prefix, PollInterval: a.poll})
+		driver := "pgx"
+		if a.usesPq {
+			driver = "postgres"
+		}
+		c.db, err = sql.Open(driver, a.place)
 	case mysqlStore:
-		db, err := sql.Open("mysql", place)
-		if err != nil {
-			return nil, nil, err
-		}
-		db.SetMaxIdleConns(16)
-		db.SetConnMaxIdleTime(10 * time.Second)
-		m := mysqlstore.New(db, &mysqlstore.Options{PollInterval: poll})
-		return m, func() error { return errors.Join(m.Close(), db.Close()) }, nil
+		c.db, err = sql.Open("mysql", a.place)
+		c.store = mysqlstore.New(c.db, &mysqlstore.Options{Prefix: a.prefix, PollInterval: a.poll})
 	case redisStore:
-		client, err := newRedisClient(place)
-		if err != nil {
-			return nil, nil, err
-		}
-		r := redisstore.New(client, &redisstore.Options{PollInterval: poll})
-		return r, func() error { return errors.Join(r.Close(), client.Close()) }, nil
+		c.redis, err = newRedisClient(a.place)
+		c.store = redisstore.New(c.redis, &redisstore.Options{Prefix: a.prefix, PollInterval: a.poll})
+	default:
+		err = fmt.Errorf("there is no store %q", a.kind)
 	}
-	return nil, nil, fmt.Errorf("there is no store %q", kind)
+	if err == nil && a.inbox != "" && !c.hasTransactions() {
+		c.db, err = openSQLite(a.inbox)
+	}
+	if c.db != nil {
+		c.db.SetMaxIdleConns(16)
+	}
+	if err == nil && a.kind == mysqlStore {
+		c.db.SetConnMaxIdleTime(10 * time.Second)
+	}
+	return c, err
+}
+
+// close returns only the store's error, because a driver also reports the connections that a test has broken.
+func (c *connection) close() error {
+	err := c.store.(io.Closer).Close()
+	if c.db != nil {
+		_ = c.db.Close()
+	}
+	switch c.kind {
+	case postgresStore:
+		c.pool.Close()
+	case mongoStore:
+		_ = c.mongo.Client().Disconnect(context.Background())
+	case redisStore:
+		_ = c.redis.Close()
+	}
+	return err
+}
+
+// mustConnect returns a connection that is closed when the test ends.
+func mustConnect(t *testing.T, a address) *connection {
+	t.Helper()
+	c, err := connect(context.WithoutCancel(t.Context()), a)
+	noError(t, err)
+	t.Cleanup(func() { _ = c.close() }) // its server may be dead
+	return c
+}
+
+// openStore also returns a function that closes the store and its connections.
+func openStore(ctx context.Context, kind, place string) (s rheo.Store, closeAll func() error, err error) {
+	c, err := connect(ctx, address{kind: kind, place: place})
+	if err != nil {
+		return nil, nil, err
+	}
+	return c.store, c.close, nil
+}
+
+func ensureSchema(ctx context.Context, s rheo.Store) error {
+	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
+		return database.EnsureSchema(ctx)
+	}
+	return nil
+}
+
+// openSQLite takes a path, which may be followed by a question mark and one of sqliteVariants.
+func openSQLite(place string) (*sql.DB, error) {
+	path, options, _ := strings.Cut(place, "?")
+	driver := "sqlite3"
+	if strings.Contains(options, "_pragma") {
+		driver = "sqlite"
+	}
+	return sql.Open(driver, "file:"+path+"?_txlock=immediate&"+cmp.Or(options, "_journal_mode=WAL&_synchronous=NORMAL"))
 }
 
 // newRedisClient takes a URL, or the addresses of a cluster with commas between them.

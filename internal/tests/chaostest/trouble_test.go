@@ -15,12 +15,10 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var measureFlag = flag.Duration("trouble", 0, "let each trouble last so long, use the default options, and print the seconds back to work")
-
-// troubledStores has the stores with something that can fail.
-var troubledStores = []string{postgresStore, mysqlStore, redisStore, mongoStore, sqliteStore, fileStore}
 
 func startPrimary(t *testing.T, kind string) *primary {
 	t.Helper()
@@ -41,21 +39,17 @@ func startPrimary(t *testing.T, kind string) *primary {
 // reason, and work must go on afterwards.
 func TestTroublePasses(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	var seconds sync.Map // the names of store and situation → time.Duration
-	var stores sync.WaitGroup
-	for _, kind := range troubledStores { // they mostly wait, so they must not count against -parallel
-		stores.Go(func() {
-			t.Run(kind, func(t *testing.T) {
-				server := startPrimary(t, kind)
-				for _, s := range situations {
-					if _, has := server.troubles[s]; has || s == silentPeer && server.address != "" || s == nameMoves && server.demote != nil {
-						t.Run(s.name, func(t *testing.T) { seconds.Store(kind+s.name, playSituation(t, kind, server, s)) })
-					}
-				}
-			})
-		})
-	}
-	stores.Wait()
+	runSideBySide(t, durableStores, func(t *testing.T, kind string) {
+		t.Helper()
+		server := startPrimary(t, kind)
+		for _, s := range situations {
+			if _, has := server.troubles[s]; has || s == silentPeer && server.address != "" || s == nameMoves && server.demote != nil {
+				t.Run(s.name, func(t *testing.T) { seconds.Store(kind+s.name, playSituation(t, kind, server, s)) })
+			}
+		}
+	})
 	if *measureFlag > 0 {
 		printSeconds(&seconds)
 	}
@@ -63,10 +57,10 @@ func TestTroublePasses(t *testing.T) {
 
 func printSeconds(seconds *sync.Map) {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "seconds back to work\t"+strings.Join(troubledStores, "\t"))
+	fmt.Fprintln(table, "seconds back to work\t"+strings.Join(durableStores, "\t"))
 	for _, s := range situations {
 		fmt.Fprint(table, s.name)
-		for _, kind := range troubledStores {
+		for _, kind := range durableStores {
 			if d, ok := seconds.Load(kind + s.name); ok {
 				fmt.Fprintf(table, "\t%.1f", d.(time.Duration).Seconds())
 			} else {
@@ -158,12 +152,8 @@ type service struct {
 // openClient returns a client of a store that is closed with the test.
 func openClient(t *testing.T, kind, place string, poll time.Duration, log *lockedText) *rheo.Client {
 	t.Helper()
-	s, closeStore, err := openPolling(context.WithoutCancel(t.Context()), kind, place, poll)
-	noError(t, err)
-	t.Cleanup(func() { _ = closeStore() }) // its connections may be dead
-	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-		noError(t, database.EnsureSchema(t.Context()))
-	}
+	s := mustConnect(t, address{kind: kind, place: place, poll: poll}).store
+	noError(t, ensureSchema(t.Context(), s))
 	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 }
 
@@ -235,10 +225,22 @@ func waitUntil(t *testing.T, what string, isDone func() bool) {
 	}
 }
 
-// pollUntil gives up after a time that no machine needs.
+// patience is how long a test waits for something that always happens, so only a failing test uses it up.
+const patience = 90 * time.Second
+
+// pause returns false if ctx is cancelled first.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
 func pollUntil(isDone func() bool) bool {
 	for start := time.Now(); !isDone(); <-time.After(20 * time.Millisecond) {
-		if time.Since(start) > 40*time.Second {
+		if time.Since(start) > patience {
 			return false
 		}
 	}

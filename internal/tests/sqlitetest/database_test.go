@@ -167,14 +167,6 @@ func (r *reader) newFetch(limit int, lease time.Duration) store.FetchRequest {
 	}
 }
 
-// fetchOrSuspect fetches events, and prepares the request for the next call: after suspects were reported, it asks for them one by
-// one.
-func (r *reader) fetchOrSuspect(ctx context.Context, request *store.FetchRequest) ([]*rheo.Delivery, error) {
-	deliveries, report, err := r.store.Fetch(ctx, *request)
-	request.Alone = report.SuspectDue || request.Alone && len(deliveries) > 0
-	return deliveries, err
-}
-
 // settle returns an error for each delivery.
 func (r *reader) settle(ctx context.Context, outcome store.Outcome, deliveries ...*rheo.Delivery) ([]error, error) {
 	return settleIn(ctx, r.store, outcome, deliveries...)

@@ -24,7 +24,6 @@ const (
 
 // roles has what another process can do.
 var roles = map[string]func(context.Context, *process) error{
-	"victim":       runVictim,
 	"contender":    runContender,
 	"inbox victim": runInboxVictim,
 }

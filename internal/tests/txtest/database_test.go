@@ -116,3 +116,9 @@ func consume(t *testing.T, group *rheo.Group, handler rheo.Handler) {
 	stop()
 	must(t, <-ended)
 }
+
+type schemaStore interface {
+	rheo.Store
+	EnsureSchema(ctx context.Context) error
+	Close() error
+}

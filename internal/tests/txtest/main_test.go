@@ -1,9 +1,6 @@
 package txtest_test
 
 import (
-	"context"
-	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -14,13 +11,6 @@ import (
 
 // TestMain runs the tests, or a consumer if another test has started this process.
 func TestMain(m *testing.M) {
-	if name := os.Getenv(workerVariable); name != "" {
-		if err := runWorker(context.Background(), name, os.Getenv(urlVariable)); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
-	}
 	ofGORM := goleak.IgnoreAnyFunction("gorm.io/gorm/internal/lru.NewLRU[...].func1") // it never ends
 	goleak.VerifyTestMain(testservers.Main(m), ofGORM)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -21,6 +22,7 @@ import (
 // until nothing is left. Then the contract fixes which events are leased, waiting and dead, and with which attempt.
 func TestRowsAgreeWithMemory(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	selected := rheo.Filter{Types: []string{"a", "b"}}
 	for name, config := range map[string]rheo.GroupConfig{
 		"no order":                {},
@@ -36,7 +38,7 @@ func TestRowsAgreeWithMemory(t *testing.T) {
 				if seed == 1 {
 					steps = append(steps, p.switchLayout)
 				}
-				for range 120 {
+				for range tier.Size(60, 120) {
 					steps[p.random.IntN(len(steps))]()
 					p.compare()
 				}

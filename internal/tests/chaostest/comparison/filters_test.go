@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -16,6 +17,7 @@ import (
 // The server passes what a filter does not select, so a difference from Go would lose events without a sign.
 func TestServerJudgesFiltersLikeGo(t *testing.T) {
 	t.Parallel()
+	tier.Ordinary(t)
 	ctx := t.Context()
 	random := rand.New(rand.NewPCG(5, 5))
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
