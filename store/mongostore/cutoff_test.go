@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/mongostore"
@@ -49,4 +50,22 @@ func TestCutOff(t *testing.T) {
 		return total, nil
 	}
 	cutoff.Run(t, config)
+}
+
+func TestCallsRecoverFromFaults(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, mongostore.Options{})
+	cutoff.RunFaults(t, cutoff.FaultConfig{
+		Faults:   []cutoff.Fault{cutoff.RequestLost, cutoff.ReplyLost, cutoff.Killed},
+		Recovers: true,
+		Open: func(t *testing.T, cutter *cutoff.Cutter, clock *cutoff.Clock) rheo.Store {
+			t.Helper()
+			client := connectTo(t, testservers.Mongo(t), func(o *options.ClientOptions) {
+				o.SetDialer(dialer(cutter.Dial)).SetServerMonitoringMode(options.ServerMonitoringModePoll)
+			})
+			s := mongostore.New(client.Database(p.database.Name()), &mongostore.Options{Prefix: p.options.Prefix, Clock: clock})
+			t.Cleanup(func() { _ = s.Close() })
+			return s
+		},
+	})
 }

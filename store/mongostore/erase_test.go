@@ -1,6 +1,7 @@
 package mongostore_test
 
 import (
+	"fmt"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -13,8 +14,17 @@ import (
 func TestLeftPagesLoseTheirErrorTexts(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
-	rejectAll, _ := prepareSettleMany(t, s, "orders")
-	if err := rejectAll(t.Context()); err != nil {
+	s.create(t, "orders", 1, "g")
+	ids := make([]string, 600) // more dead letters than fit into a ledger's document
+	for i := range ids {
+		ids[i] = fmt.Sprintf("e%03d", i)
+	}
+	s.append(t, "orders", eventsFor(0, ids...)...)
+	var rejections []store.Settlement
+	for i, d := range s.fetch(t, "orders") {
+		rejections = append(rejections, store.Settlement{Lease: d.Lease, Outcome: store.Reject, Reason: fmt.Sprint("reason ", i)})
+	}
+	if err := s.trySettle(t.Context(), "orders", rejections...); err != nil {
 		t.Fatal(err)
 	}
 	leavePage := func(sequence int64) {

@@ -1,7 +1,6 @@
 package mongostore_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -16,45 +15,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
-
-// TestLostReplies runs each operation several times. Each time the connection is cut after another one of its commands, before
-// the reply. The operation must succeed all the same, and nothing may be lost or happen twice.
-func TestLostReplies(t *testing.T) {
-	t.Parallel()
-	loseEachCommand(t, loseReply)
-}
-
-// TestLostRequests does the same, but the connection is cut before the command reaches the server.
-func TestLostRequests(t *testing.T) {
-	t.Parallel()
-	loseEachCommand(t, loseRequest)
-}
-
-func loseEachCommand(t *testing.T, f fate) {
-	t.Helper()
-	for _, operation := range allOperations() {
-		t.Run(operation.name, func(t *testing.T) {
-			t.Parallel()
-			s := newProcess(t, mongostore.Options{})
-			for nth := 1; ; nth++ {
-				run, check := operation.prepare(t, s, fmt.Sprint("stream ", nth))
-				reached := s.proxy.loseCommand(nth, f, pass, func() {})
-				err := run(t.Context())
-				s.proxy.setFate(nil)
-				if err != nil {
-					t.Errorf("command %d was lost: %v", nth, err)
-				}
-				if !reached() {
-					if nth == 1 {
-						t.Error("the operation had no command")
-					}
-					return
-				}
-				check()
-			}
-		})
-	}
-}
 
 // loseCommand gives a fate to the nth command from now on, and another one to all later commands. It calls then at the nth
 // command. The function reached reports whether there was such a command.
@@ -78,41 +38,6 @@ func (p *proxy) loseCommand(nth int, f, later fate, then func()) (reached func()
 		mu.Lock()
 		defer mu.Unlock()
 		return seen >= nth
-	}
-}
-
-// TestKilledProcess runs each operation several times. Each time the process is killed at another one of its commands, before the
-// command reaches the server or after. Then another process must be able to append and to consume everything.
-func TestKilledProcess(t *testing.T) {
-	t.Parallel()
-	for _, operation := range allOperations() {
-		for _, f := range []fate{loseRequest, loseReply} {
-			t.Run(fmt.Sprint(operation.name, map[fate]string{loseRequest: ", before", loseReply: ", after"}[f]), func(t *testing.T) {
-				t.Parallel()
-				killAtEachCommand(t, operation, f)
-			})
-		}
-	}
-}
-
-func killAtEachCommand(t *testing.T, operation operation, f fate) {
-	t.Helper()
-	alive := newProcess(t, mongostore.Options{})
-	for nth := 1; ; nth++ {
-		killed := alive.newNeighbor(t)
-		stream := fmt.Sprint("stream ", nth)
-		run, _ := operation.prepare(t, killed, stream)
-		ctx, kill := context.WithCancel(t.Context())
-		reached := killed.proxy.loseCommand(nth, f, loseRequest, kill)
-		err := run(ctx)
-		kill()
-		if !reached() {
-			if err != nil {
-				t.Error(err)
-			}
-			return
-		}
-		alive.expectWorks(t, stream)
 	}
 }
 

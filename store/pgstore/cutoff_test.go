@@ -2,11 +2,15 @@ package pgstore_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -27,4 +31,40 @@ func TestCutOff(t *testing.T) {
 		return n, err
 	}
 	cutoff.Run(t, config)
+}
+
+func TestErrorsTellTheTruth(t *testing.T) {
+	t.Parallel()
+	url := newDatabase(t, pgstore.Options{}).url
+	cutoff.RunFaults(t, cutoff.FaultConfig{
+		Faults: []cutoff.Fault{cutoff.DownAtRequest, cutoff.DownBeforeReply},
+		Open: func(t *testing.T, cutter *cutoff.Cutter, clock *cutoff.Clock) rheo.Store {
+			t.Helper()
+			return openDatabase(t, url, pgstore.Options{Clock: clock, WithoutNotify: true}, func(c *pgxpool.Config) {
+				useNoPreparedStatements(c)
+				c.ConnConfig.DialFunc = cutter.Dial
+			}).store
+		},
+	})
+}
+
+func TestEnsureSchemaTellsTheTruth(t *testing.T) {
+	t.Parallel()
+	tier.Ordinary(t)
+	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeExec, nil)
+	direct := newPool(t, d.directURL, nil)
+	const countTables = "SELECT count(*) FROM pg_class WHERE relkind = 'r'"
+	for cut, isReached := int64(0), true; isReached; cut++ {
+		waitUntil(t, "the pool has reconnected", func() bool { return d.pool.Ping(t.Context()) == nil })
+		before := queryValue[int](t, direct, countTables)
+		trips := proxy.Trips()
+		proxy.CutAt(1+cut/2, cut%2 == 1)
+		err := newStore(t, d.pool, pgstore.Options{Prefix: newPrefix(), WithoutNotify: true}).EnsureSchema(t.Context())
+		isReached = proxy.Trips()-trips > cut/2
+		proxy.Refuse(false)
+		hasChanged := queryValue[int](t, direct, countTables) != before
+		if hasChanged != (err == nil) && !errors.Is(err, rheo.ErrAmbiguous) || err != nil && !isReached {
+			t.Errorf("cut %d: created tables: %t, returned %v", cut, hasChanged, err)
+		}
+	}
 }

@@ -17,6 +17,8 @@ type call struct {
 	name        string
 	beginsEmpty bool // there is no stream before the call
 	isLarge     bool // see Config.WithLargeCalls
+	// hasFewWaiting leaves most waiting events out of the setup, which makes it cheaper.
+	hasFewWaiting bool
 	// changesSettings says that the other process must use the group before it looks at it, because a look refreshes its caches.
 	changesSettings bool
 	// isLong says that the call has hundreds of commands on a server. There only -cutoff.all tries each of them.

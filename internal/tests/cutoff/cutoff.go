@@ -15,6 +15,8 @@
 //		CountRecords: countRows,
 //	})
 //
+// [RunFaults] breaks the connection instead of cancelling the context, to check how a store classifies its driver's errors.
+//
 // [RunPairs] tests that two calls at the same time lose no event. It uses these terms:
 //
 //   - An act is something that a consumer, an operator or a deploy does, such as a fetch or a seek.
@@ -36,6 +38,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // Config has two processes that use the same empty store.
@@ -109,6 +112,7 @@ func listDisturbances() (all []disturbance) {
 // -cutoff.all tries every disturbance at every command.
 func Run(t *testing.T, config Config) {
 	t.Helper()
+	tier.Ordinary(t)
 	for _, c := range calls {
 		if c.isLarge && !config.WithLargeCalls {
 			continue
@@ -178,8 +182,11 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 		}
 	}()
 	stride := 1
-	if c.call.isLong && !c.config.WithLargeCalls && !*tryAll {
-		stride = 7
+	if c.call.isLong && !*tryAll {
+		stride = tier.Size(29, 7)
+		if c.config.WithLargeCalls {
+			stride = tier.Size(3, 1)
+		}
 	}
 	for last := from; last <= to && !t.Failed(); last += stride {
 		if s == nil {

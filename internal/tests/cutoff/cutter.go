@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -19,6 +20,7 @@ type Cutter struct {
 	plan *plan // nil between calls
 
 	breakpoint atomic.Pointer[breakpoint] // nil unless a call is to stop
+	outage     atomic.Pointer[outage]     // nil unless the network is to fail
 }
 
 // plan says what happens during one call.
@@ -107,6 +109,9 @@ func (c *Cutter) AfterCommand() error {
 
 // Dial opens a connection on which each round trip is a command.
 func (c *Cutter) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if c.isDown() {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+	}
 	conn, err := new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -117,18 +122,26 @@ func (c *Cutter) Dial(ctx context.Context, network, address string) (net.Conn, e
 type cutConn struct {
 	net.Conn
 	cutter *Cutter
-	waits  atomic.Bool // for the first bytes of an answer
+	waits  atomic.Bool            // for the first bytes of an answer
+	outage atomic.Pointer[outage] // set once this connection has met the fault
 }
 
 func (c *cutConn) Write(b []byte) (int, error) {
 	if !c.waits.Swap(true) {
 		c.cutter.BeforeCommand()
+		if c.beginRequest() {
+			_ = c.Close() // the driver notices when it reads
+			return len(b), nil
+		}
 	}
 	return c.Conn.Write(b)
 }
 
 func (c *cutConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
+	if o := c.outage.Load(); o != nil {
+		return c.breakReply(o, n)
+	}
 	if n == 0 || !c.waits.Swap(false) {
 		return n, err
 	}

@@ -30,6 +30,9 @@ type setup struct {
 	caller, other process
 	// held has the leases that the call may settle, and heldByOther those of the other process.
 	held, heldByOther []*rheo.Delivery
+	// fetched has the deliveries that the call returned, and results describes all that it returned.
+	fetched []*rheo.Delivery
+	results []string
 	// source is what the call copies, and export what it imports. Other calls have neither.
 	source *setup
 	export bytes.Buffer
@@ -107,7 +110,11 @@ func (s *setup) create() {
 func (s *setup) fill() {
 	s.t.Helper()
 	var events []rheo.Event
-	for partition, waiting := range []int{manyWaiting, 1} {
+	counts := []int{manyWaiting, 1}
+	if s.call.hasFewWaiting {
+		counts[0] = 1
+	}
+	for partition, waiting := range counts {
 		for i, first := range firstEvents {
 			events = append(events, s.newEvent(partition, fmt.Sprint("first-", i), first.state, first.key))
 		}
