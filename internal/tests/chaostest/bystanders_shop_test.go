@@ -120,8 +120,7 @@ func (s *shop) ensureAll(ctx context.Context, conn *connection, name string) (*r
 	if err != nil {
 		return nil, err
 	}
-	onlyHealthy := &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{healthy}}}
-	return stream, errors.Join(errorOf(stream.EnsureGroup(ctx, search, onlyHealthy)), errorOf(stream.EnsureGroup(ctx, billing, &s.billing)))
+	return stream, errors.Join(errorOf(stream.EnsureGroup(ctx, search, &onlyHealthy)), errorOf(stream.EnsureGroup(ctx, billing, &s.billing)))
 }
 
 func (s *shop) openFeed(conn *connection, name string) *feed {

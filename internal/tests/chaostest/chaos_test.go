@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9/logging"
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
@@ -24,7 +25,10 @@ func TestMain(m *testing.M) {
 	if text := os.Getenv(processVariable); text != "" {
 		os.Exit(runAssignment(text))
 	}
-	goleak.VerifyTestMain(testservers.Main(m))
+	logging.Disable()
+	// The Redis driver keeps dialing a dead server for up to a second after its client was closed.
+	dialing := goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial")
+	goleak.VerifyTestMain(testservers.Main(m), dialing)
 }
 
 // These flags are for make chaos. Without -store, the campaigns run on every durable store at the size of their tier.

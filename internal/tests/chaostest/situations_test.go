@@ -46,7 +46,7 @@ type trouble struct {
 
 const (
 	anyTimeout = "deadline|timeout|timed out|context ended"
-	anyNetwork = "cannot reach|outcome unknown"
+	anyNetwork = "cannot reach|MySQL did not answer|outcome unknown"
 )
 
 func postgresTroubles(t *testing.T, server *testservers.Cluster) map[*situation]trouble {

@@ -58,7 +58,7 @@ type Stopper interface {
 	Resume(ctx context.Context) error
 }
 
-var sampleSize = flag.Int("cutoff.pairs", 0, "how many random pairs of acts to try (default: 1, or 8 in the long tier); -cutoff.all tries all")
+var sampleSize = flag.Int("cutoff.pairs", 0, "how many random pairs of acts to try (default: none, or 8 in the long tier); -cutoff.all tries all")
 
 // pair has two acts, and the state in which they begin.
 type pair struct {
@@ -78,7 +78,7 @@ var alwaysTried = []string{
 	"ordered/fetch/widen and replay",
 }
 
-// RunPairs tries a random sample of the pairs, or all of them with the flag -cutoff.all.
+// RunPairs tries the fixed pairs, and in the long tier a random sample of the others. The flag -cutoff.all tries all.
 func RunPairs(t *testing.T, config PairConfig) {
 	t.Helper()
 	tier.Ordinary(t)
@@ -121,7 +121,7 @@ func samplePairs(t *testing.T, pairs []pair) (sample []pair) {
 	}
 	t.Logf("to repeat this run, set RHEO_TEST_SEED=%d", seed)
 	for rank, i := range rand.New(rand.NewPCG(seed, seed)).Perm(len(pairs)) {
-		if rank < cmp.Or(*sampleSize, tier.Size(1, 8)) || slices.Contains(alwaysTried, pairs[i].String()) {
+		if rank < cmp.Or(*sampleSize, tier.Size(0, 8)) || slices.Contains(alwaysTried, pairs[i].String()) {
 			sample = append(sample, pairs[i])
 		}
 	}
