@@ -1,6 +1,7 @@
 package mongostore_test
 
 import (
+	"bytes"
 	"context"
 	"math"
 	"net"
@@ -60,6 +61,9 @@ func TestCallsRecoverFromFaults(t *testing.T) {
 		Recovers: true,
 		Open: func(t *testing.T, cutter *cutoff.Cutter, clock *cutoff.Clock) rheo.Store {
 			t.Helper()
+			cutter.IsExempt = func(request []byte) bool { // handshakes and heartbeats
+				return bytes.Contains(request, []byte("hello")) || bytes.Contains(request, []byte("isMaster"))
+			}
 			client := connectTo(t, testservers.Mongo(t), func(o *options.ClientOptions) {
 				o.SetDialer(dialer(cutter.Dial)).SetServerMonitoringMode(options.ServerMonitoringModePoll)
 			})

@@ -135,8 +135,9 @@ func (a *assignment) runWithEffects(ctx context.Context, db *connection) (isFini
 // may wait in a row when its transaction commits.
 func (a *assignment) decideEffect(d *rheo.Delivery) (effect, error) {
 	if d.Type == putOffType && exists(outageFile(a.Dir)) {
-		spacing := time.Millisecond + 2*a.Delay // the retries alone must not be more work than the store can do
-		return effect{}, rheo.RetryAfter(a.effectLease()+time.Duration(a.Events)*spacing, errors.New("the tax service is down"))
+		// The delay grows with each attempt, so that the retries alone cannot keep a slow store busy.
+		delay := a.effectLease() + time.Duration(a.Events)*(time.Millisecond+2*a.Delay)
+		return effect{}, rheo.RetryAfter(time.Duration(d.Attempt)*delay, errors.New("the tax service is down"))
 	}
 	if rand.N(20) == 0 {
 		return effect{}, rheo.RetryAfter(rand.N(500*time.Millisecond), errors.New("bad luck"))

@@ -16,6 +16,9 @@ import (
 // Cutter counts the commands of a process, and cuts a call off after one of them. Connect to a server with Dial. For a store without
 // a server, call BeforeCommand and AfterCommand around each commit. The zero value is ready.
 type Cutter struct {
+	// IsExempt reports whether a request is the driver's own, which [RunFaults] then leaves alone. Optional.
+	IsExempt func(request []byte) bool
+
 	mu   sync.Mutex
 	plan *plan // nil between calls
 
@@ -129,7 +132,7 @@ type cutConn struct {
 func (c *cutConn) Write(b []byte) (int, error) {
 	if !c.waits.Swap(true) {
 		c.cutter.BeforeCommand()
-		if c.beginRequest() {
+		if c.beginRequest(b) {
 			_ = c.Close() // the driver notices when it reads
 			return len(b), nil
 		}

@@ -39,9 +39,9 @@ func (c *Cutter) isDown() bool {
 }
 
 // beginRequest counts a command, and reports whether its request is lost.
-func (c *cutConn) beginRequest() (isLost bool) {
+func (c *cutConn) beginRequest(request []byte) (isLost bool) {
 	o := c.cutter.outage.Load()
-	if o == nil {
+	if o == nil || c.cutter.IsExempt != nil && c.cutter.IsExempt(request) {
 		return false
 	}
 	left := o.left.Add(-1)

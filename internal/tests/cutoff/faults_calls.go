@@ -85,7 +85,10 @@ func fetchWith(request store.FetchRequest) runner {
 	return func(ctx context.Context, s *setup, by process) error {
 		deadBefore := s.countDead()
 		deliveries, report, err := by.store.Fetch(ctx, s.newFetch(request))
-		if dead := s.countDead() - deadBefore; err == nil && dead != len(report.Dead) {
+		// After a brief fault, a fetch may succeed in one partition without knowing what it did in the other.
+		o := s.config.Cutter.outage.Load()
+		mustReport := err == nil && (o == nil || !o.fault.isBrief())
+		if dead := s.countDead() - deadBefore; mustReport && dead != len(report.Dead) {
 			s.t.Errorf("the fetch made %d dead letters, but reported %v", dead, report.Dead)
 		}
 		s.fetched = deliveries
