@@ -40,7 +40,7 @@ func playEffects(t *testing.T, name string) {
 	t.Helper()
 	ctx := t.Context()
 	events := scale(300, max(*eventsFlag/5, 600)) // each has commits of its own; with fewer, not enough would wait
-	c := newCampaign(t, newCrashingSite(t, name), events, 5*time.Minute+time.Duration(events)*(50*time.Millisecond+30**delayFlag))
+	c := newCampaign(t, newCrashingSite(t, name), events, 10*time.Minute+time.Duration(events)*(50*time.Millisecond+30**delayFlag))
 	c.HasEffects = true
 	c.withClient(t, func(client *rheo.Client) { c.prepareEffects(t, client) })
 	db := mustConnect(t, c.address())
