@@ -16,46 +16,50 @@ import (
 
 // ProcessInfo describes a process that runs a consumer or a receiver of a group.
 type ProcessInfo struct {
-	// Name is its [Options].ProcessName, and Version is the version of Rheo in its program.
+	// Name is the process's [Options].ProcessName, and Version is the version of Rheo that it was built with.
 	Name    string `json:"name,omitempty"`
 	Version string `json:"version,omitempty"`
-	// Build is its [Options].Build. StartedAt is when it has created its client, by the store's clock. It is zero if
-	// its release of Rheo reports neither that nor an Activity.
+	// Build is the process's [Options].Build. StartedAt is when it created its client, according to the store's
+	// clock, or zero if its version of Rheo is too old to report a start time and Activity.
 	Build     string    `json:"build,omitempty"`
 	StartedAt time.Time `json:"started_at,omitzero"`
-	// Activity is that of its handlers at LastSeen. It is nil if it is not known: a heartbeat has room for about 350
-	// groups at work, and those in trouble come first.
+	// Activity describes the process's handlers as of LastSeen, or is nil if unknown. A heartbeat has room for
+	// about 350 active groups, and gives priority to those with problems.
 	Activity *Activity `json:"activity,omitempty"`
-	// CallLimit is how long a call may run before it counts as hanging: 10m, or a longer HandlerTimeout that is set.
+	// CallLimit is how long a handler may run before it is considered to be hanging: 10m, or HandlerTimeout if that
+	// was explicitly set to a longer time.
 	CallLimit time.Duration `json:"call_limit,omitempty"`
-	// CallInterval is the time between two events under its [ConsumerOptions].RateLimit, or 0.
+	// CallInterval is the time between events under the process's [ConsumerOptions].RateLimit, or 0 if it has none.
 	CallInterval time.Duration `json:"call_interval,omitempty"`
-	// Concurrency is the number of its handlers for the group. It is 0 if the process has only a [Receiver].
+	// Concurrency is the number of handlers that the process can run for the group. It is 0 if the process has only
+	// a [Receiver].
 	Concurrency int `json:"concurrency,omitempty"`
-	// FullPool is set if its transactional handlers spend at least a fifth of their time waiting for connections, or if
-	// callers of any kind, including your own queries, keep waiting for the pool of a SQL store.
+	// FullPool is set if the process's transactional handlers spend at least 20% of their time waiting for a
+	// connection, or if callers of any kind, including your own queries, keep waiting for a SQL store's pool.
 	FullPool FullPool `json:"full_pool,omitzero"`
-	// LastSeen is the time of its last heartbeat by the store's clock, and Idle is the time since then. A process sends one every 15s, and is
-	// listed until 45s after the last one.
+	// LastSeen is the time of the last heartbeat according to the store's clock, and Idle is the time since then. A
+	// process sends a heartbeat every 15s, and remains listed for 45s after its last one.
 	LastSeen time.Time     `json:"last_seen"`
 	Idle     time.Duration `json:"idle"`
-	// IsEarlierRelease is true if the entry stands for one or more processes whose release of Rheo sends no heartbeats. It has only LastSeen
-	// and Idle, and is listed until two minutes after the last report. Beside newer processes it can be missing for up to a minute.
+	// IsEarlierRelease is true if this entry represents one or more processes whose version of Rheo does not send
+	// heartbeats. Only LastSeen and Idle are set, and the entry remains listed for two minutes after the last
+	// report. It can be missing for up to a minute when newer processes are also running.
 	IsEarlierRelease bool `json:"earlier_release,omitempty"`
 }
 
-// Activity says what the handlers of one process do for a group. It counts events, also in a batch. For a [Receiver], a
-// call lasts from Receive to Settle. Times are by the store's clock. After ten idle minutes, all fields are zero.
+// Activity summarizes the recent handler calls of one process for a group. It counts individual events, even in a
+// batch. For a [Receiver], a call lasts from Receive to Settle. Times use the store's clock, and all fields are
+// reset to zero after ten idle minutes.
 type Activity struct {
-	// Span is the time that the next five fields cover: two to three minutes, or less after a start.
+	// Span is the period covered by the next five fields: two to three minutes, or less just after startup.
 	Span      time.Duration `json:"span,omitempty"`
 	Succeeded int64         `json:"succeeded"`
 	Continued int64         `json:"continued,omitempty"` // steps of [Continue]
 	Failed    int64         `json:"failed"`              // includes [Reject]
 	Released  int64         `json:"released,omitempty"`  // by [Release] or a throttle
-	// HandlerTime is the average time of these calls.
+	// HandlerTime is the average duration of these calls.
 	HandlerTime time.Duration `json:"handler_time,omitempty"`
-	// FailedInRow counts the failures since LastProgress, which is the last success or step.
+	// FailedInRow counts the failures since LastProgress, the time of the last success or [Continue].
 	FailedInRow  int64     `json:"failed_in_row,omitempty"`
 	LastProgress time.Time `json:"last_progress,omitzero"`
 	LastFailure  time.Time `json:"last_failure,omitzero"`
@@ -63,8 +67,9 @@ type Activity struct {
 	// LastWait is the delay of the last release, and LongestWait the longest one during Span.
 	LastWait    time.Duration `json:"last_wait,omitempty"`
 	LongestWait time.Duration `json:"longest_wait,omitempty"`
-	// Running counts the events whose call has not returned. Hanging counts those beyond [ProcessInfo].CallLimit.
-	// Progressing counts the others, unless calls like theirs keep failing or hanging.
+	// Running counts the events whose handler has not returned yet. Of those, Hanging counts the ones that have
+	// exceeded [ProcessInfo].CallLimit, and Progressing counts the rest, except where similar calls keep failing or
+	// hanging.
 	Running     int64 `json:"running,omitempty"`
 	Progressing int64 `json:"progressing,omitempty"`
 	Hanging     int64 `json:"hanging,omitempty"`
@@ -86,10 +91,11 @@ type Activity struct {
 
 // FullPool describes a connection pool that is too small for the handlers of a process.
 type FullPool struct {
-	// Size is the limit of the pool. With NeededSize, no handler of any group in the process would have waited.
+	// Size is the pool's connection limit. NeededSize is the size at which no handler in the process, in any group,
+	// would have had to wait.
 	Size       int `json:"size"`
 	NeededSize int `json:"needed_size"`
-	// Setting names what changes the size, such as pool_max_conns or SetMaxOpenConns.
+	// Setting names the option that controls the size, such as pool_max_conns or SetMaxOpenConns.
 	Setting string `json:"setting"`
 }
 

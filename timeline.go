@@ -13,14 +13,14 @@ import (
 
 // A GroupInfo says how far a group is now. This file reads how it has got there, which timeline_save.go writes.
 
-// Timeline is the recent past of a group, as its consumers have stored it. Its times are by the clock of this process.
+// Timeline is a group's recent history, as recorded by its consumers. Times are converted to this process's clock.
 type Timeline struct {
-	// Samples has about the last hour in which the group was at work, the oldest first. There is one sample a minute,
-	// and none while the group is idle or has no consumer.
+	// Samples covers roughly the last hour in which the group was active, oldest first. There is one sample per
+	// minute, and none while the group is idle or has no consumer.
 	Samples []Sample `json:"samples,omitempty"`
-	// Drains has the last eight runs of [Consumer.Drain], the oldest first, and at most one a minute.
+	// Drains lists the last eight runs of [Consumer.Drain], oldest first, and at most one per minute.
 	Drains []DrainRun `json:"drains,omitempty"`
-	// LastRun is when a consumer or receiver was last at work outside a drain.
+	// LastRun is when a consumer or receiver was last active outside a drain.
 	LastRun time.Time `json:"last_run,omitzero"`
 	// LastCall is when a handler last returned, and LastProgress when one last succeeded or returned [Continue].
 	LastCall     time.Time `json:"last_call,omitzero"`
@@ -28,24 +28,26 @@ type Timeline struct {
 	// LastRejection and LastRetry mean the same as in [Activity], over all processes.
 	LastRejection time.Time `json:"last_rejection,omitzero"`
 	LastRetry     time.Time `json:"last_retry,omitzero"`
-	// LongestWait is the longest delay that handlers have lately asked for, with [Release] or a throttle.
+	// LongestWait is the longest delay that handlers have recently requested with [Release] or a throttle.
 	LongestWait time.Duration `json:"longest_wait,omitempty"`
-	// WaitsAgainSince is when such a delay has ended, if handlers have asked for another one and made no progress.
+	// WaitsAgainSince is set if handlers requested another delay without making progress. It is when the earlier
+	// delay ended.
 	WaitsAgainSince time.Time `json:"waits_again_since,omitzero"`
 }
 
-// Sample says how far a group was at one time. Between two samples, the growth of Appended is the events that have
-// arrived, and that of Appended minus Unfinished the events that were finished. A replay can make the latter negative.
+// Sample is a snapshot of a group's progress. Between two samples, the increase in Appended is the number of events
+// that arrived, and the increase in (Appended - Unfinished) is the number that were finished. A replay can make the
+// latter negative.
 type Sample struct {
 	At time.Time `json:"at"`
-	// Appended is the number of events that the stream has ever had.
+	// Appended is the total number of events ever appended to the stream.
 	Appended int64 `json:"appended"`
 	// These mean the same as in [GroupInfo].
 	Unfinished int64 `json:"unfinished"`
 	InFlight   int64 `json:"in_flight"`
 	Retrying   int64 `json:"retrying"`
 	IsPaused   bool  `json:"paused,omitempty"`
-	// HandlerTime is that of [Activity], over all processes.
+	// HandlerTime is [Activity].HandlerTime averaged over all processes.
 	HandlerTime time.Duration `json:"handler_time,omitempty"`
 }
 
@@ -53,19 +55,21 @@ type Sample struct {
 type DrainRun struct {
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended"`
-	// WasRunning is true if the run goes on, or was killed. Ended and the counts are then those of its last sample.
+	// WasRunning is true if the run is still in progress or was killed. Ended and the counts then come from its
+	// last sample.
 	WasRunning bool `json:"was_running,omitempty"`
-	// Done counts successes and steps of [Continue]. Failed includes calls that the end of the run has cut off.
+	// Done counts successes and [Continue] steps. Failed includes calls that were interrupted by the end of the run.
 	Done   int64 `json:"done"`
 	Failed int64 `json:"failed"`
 	// Left is the number of events that were unfinished at the end.
 	Left int64 `json:"left"`
-	// Arrived counts the events that were appended during the run. It may leave these to the next run.
+	// Arrived counts the events appended during the run, which may be left for the next run.
 	Arrived int64 `json:"arrived"`
 }
 
-// Timelines returns the timeline of each of the groups, which you have just got from the client. It needs one round
-// trip for 2,000 groups. The timelines have no samples if the store keeps none, or your role may not read them.
+// Timelines returns the timeline of each group. Pass it freshly read [GroupInfo] values. It takes one round trip
+// per 2,000 groups. The timelines contain no samples if the store does not record any, or if your database role may
+// not read them.
 func (c *Client) Timelines(ctx context.Context, groups ...GroupInfo) ([]Timeline, error) {
 	timelines, err := c.readTimelines(ctx, groups)
 	if err != nil {
@@ -134,7 +138,7 @@ func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
 	return described
 }
 
-// Sample returns the group as a sample with this time. Append it to a [Timeline] to bring that up to the present.
+// Sample converts info to a sample taken at the given time. Append it to a [Timeline] to bring the timeline up to date.
 func (info *GroupInfo) Sample(at time.Time) Sample {
 	s := Sample{
 		At: at, Unfinished: info.Unfinished, InFlight: info.InFlight, Retrying: info.Retrying,

@@ -1,11 +1,11 @@
-// Package diagnosis says what is wrong with a group, and what to do about it. The command line, the dashboard and the metrics of package
-// rheootel all show its findings, so they agree. Use it for a status page or an alert of your own.
+// Package diagnosis explains what is wrong with a group and what to do about it. The rheo command, the dashboard
+// and the rheootel metrics are all based on its findings. Use it to build your own status page or alerts.
 //
-// The verdict comes first, and says only whether the work gets done. The findings then explain it. An obstacle is a
-// cause that holds up most of the work, so the first one gets the severity of the verdict.
+// A [Report] consists of a verdict, which says whether the work is getting done, and findings, which explain why.
+// If several causes are holding up most of the work, the first of them takes on the verdict's severity.
 //
-// [Diagnose] is a pure function of a [State]. A [Reader] gets that state from the store. A [History] adds what you
-// have read before, which matters where consumers store no timeline:
+// [Diagnose] is a pure function of a [State], which a [Reader] loads from the store. A [History] remembers your
+// earlier readings, so that you get trends even if the consumers do not record a timeline:
 //
 //	var history diagnosis.History // keep it between calls
 //	groups, err := client.Groups(ctx)
@@ -16,7 +16,7 @@
 //		report := diagnosis.Diagnose(&states[i])
 //	}
 //
-// A [Cause] keeps its name in later releases. The texts and the thresholds may change.
+// [Cause] values are stable across releases, but messages and thresholds may change.
 package diagnosis
 
 import (
@@ -28,29 +28,33 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/activity"
 )
 
-// State is what is known about a group at one time. Only Group and Now are needed. The other fields make the findings more precise.
+// State is a snapshot of what is known about a group. Only Group and Now are required; the other fields make the
+// findings more precise.
 type State struct {
 	Group rheo.GroupInfo
 	Now   time.Time
 	Trend Trend
-	// Timeline is the result of [rheo.Client.Timelines], and Schedule describes the scheduled events of the stream.
-	// A Reader does not count them.
+	// Timeline is the result of [rheo.Client.Timelines], and Schedule describes the stream's scheduled events. A
+	// [Reader] does not fill in their exact count.
 	Timeline rheo.Timeline
 	Schedule rheo.ScheduleInfo
-	// Limits is the result of [rheo.Group.Limits], or nil if it was not read. MoreLimits is true if other keys may wait.
+	// Limits is the result of [rheo.Group.Limits], or nil if it was not read. MoreLimits is true if further keys
+	// may be limited.
 	Limits     []rheo.Limit
 	MoreLimits bool
-	// NotReached is a sample of the events that no fetch has come to. OldestCall is the event of the oldest running call.
+	// NotReached is a sample of the events that the group has not read yet. OldestCall is the event whose handler
+	// has been running longest.
 	NotReached []rheo.Event
 	OldestCall *rheo.Event
-	// Pending is a sample of [rheo.Group.Pending], or nil if it was not read. MorePending is true if there are other pending events.
+	// Pending is a sample of [rheo.Group.Pending], or nil if it was not read. MorePending is true if there are more
+	// pending events.
 	Pending     []rheo.PendingEvent
 	MorePending bool
-	// DeadLetters has the dead letters of the last 24 hours, the newest first, or is nil if they were not read. MoreDeadLetters is true if
-	// it has only some of them.
+	// DeadLetters lists the dead letters from the last 24 hours, newest first, or is nil if they were not read.
+	// MoreDeadLetters is true if the list is incomplete.
 	DeadLetters     []rheo.DeadLetter
 	MoreDeadLetters bool
-	// FormatTime formats the times in the texts. Default: as in 2026-05-17 09:30:00Z.
+	// FormatTime formats the times that appear in messages. Default: a format like 2026-05-17 09:30:00Z.
 	FormatTime func(time.Time) string
 
 	seen         []rheo.Sample       // what a History has noted
@@ -60,20 +64,23 @@ type State struct {
 
 // Report is the diagnosis of a group.
 type Report struct {
-	// Verdict is [Critical] if almost nothing succeeds while work is overdue or events are becoming dead letters. It is
-	// [Warning] if the backlog keeps growing, some events or processes keep failing, or too much is Missing to tell.
-	// Otherwise it is empty. VerdictText says it in a sentence. The first finding is at least as severe.
+	// Verdict is [Critical] if almost nothing succeeds while work is overdue or events are becoming dead letters.
+	// It is [Warning] if the backlog keeps growing, if some events or processes keep failing, or if too much data
+	// is Missing to tell. Otherwise it is empty. VerdictText states it in a sentence, and the first finding is
+	// always at least as severe.
 	Verdict     Severity `json:"verdict,omitempty"`
 	VerdictText string   `json:"verdict_text"`
 	// Missing names what the [Reader] could not read: "timeline", "scheduled events", "limits", "unfinished events" or
 	// "dead letters". The report then has an [Incomplete] finding, which is a warning if the verdict is unknown.
 	Missing []string `json:"missing,omitempty"`
-	// MayGiveUp is true if a tool may suggest giving up failed events. It is false if they may be those of an outage.
+	// MayGiveUp is true if it is reasonable to suggest giving up on the failed events. It is false if they may have
+	// failed because of an outage.
 	MayGiveUp bool `json:"may_give_up,omitempty"`
-	// Findings has the worst finding first. It is empty for a healthy group.
+	// Findings is sorted with the most severe first. It is empty for a healthy group.
 	Findings []Finding `json:"findings,omitempty"`
-	// KeepsUp is true only if there is evidence for it: no event waits for a consumer, the oldest one has just arrived, or the trend shows
-	// no growth. If it is false although there is no finding, it is too early to tell.
+	// KeepsUp is true only if there is evidence that the group is keeping up: no event is waiting for a consumer,
+	// the oldest one has only just arrived, or the backlog is not growing. If it is false and there are no
+	// findings, it is too early to tell.
 	KeepsUp bool `json:"keeps_up"`
 	// Outlook is nil unless the group has a backlog and a trend.
 	Outlook *Outlook `json:"outlook,omitempty"`
@@ -83,18 +90,19 @@ type Report struct {
 type Finding struct {
 	Cause    Cause    `json:"cause"`
 	Severity Severity `json:"severity"`
-	// Summary follows the name of the group, as in: has no consumer.
+	// Summary is a phrase to display after the group's name, such as "has no consumer".
 	Summary string `json:"summary"`
-	// Detail has whole sentences. If there is an Error, they introduce it.
+	// Detail explains the finding in full sentences, which lead up to Error if there is one.
 	Detail string `json:"detail,omitempty"`
-	// Error comes from a handler, so it can have any characters. Escape it before you show it.
+	// Error comes from a handler, so it can contain arbitrary characters. Escape it before you show it.
 	Error string `json:"error,omitempty"`
 	// Advice says what to do, and is empty if the cause is unknown. If there is a Command, its last sentence introduces it.
 	Advice  string   `json:"advice"`
 	Command *Command `json:"command,omitempty"`
 }
 
-// Command is a call of the command line tool. Args and Value are not quoted for a shell. TIME and RATE stand for values that you choose.
+// Command is a suggested invocation of the rheo command. Args and Value are not shell-quoted. TIME and RATE are
+// placeholders for values that you choose.
 type Command struct {
 	Name  string   `json:"name"` // such as "group resume"
 	Args  []string `json:"args"`
@@ -102,13 +110,14 @@ type Command struct {
 	Value string   `json:"value,omitempty"`
 }
 
-// Severity says how soon somebody should act.
+// Severity indicates how urgent a finding is.
 type Severity string
 
 const (
-	// Critical means that work is not done until somebody acts.
+	// Critical means that work has stopped and will not resume until someone intervenes.
 	Critical Severity = "critical"
-	// Warning means that somebody should look, but most work goes on, or an operator has stopped it on purpose.
+	// Warning means that the group needs attention, but is either still doing most of its work or was stopped on
+	// purpose.
 	Warning Severity = "warning"
 	// Info needs no action.
 	Info Severity = "info"
@@ -117,33 +126,33 @@ const (
 // Cause names the kind of a finding.
 type Cause string
 
-// The causes. The page docs/reference/diagnosis.md says when each applies.
+// The possible causes. See docs/reference/diagnosis.md for when each one applies.
 const (
 	BeyondEnd     Cause = "beyond_end"     // the group's position lies after the end of the log
-	NoConsumer    Cause = "no_consumer"    // no process runs the group
-	AllFailing    Cause = "all_failing"    // no call succeeds
-	Blocked       Cause = "blocked"        // a partition gives the group no new events
-	NotFetching   Cause = "not_fetching"   // consumers run, but take none of the events that wait
+	NoConsumer    Cause = "no_consumer"    // no process is consuming the group
+	AllFailing    Cause = "all_failing"    // every handler call is failing
+	Blocked       Cause = "blocked"        // a partition is delivering no new events to the group
+	NotFetching   Cause = "not_fetching"   // consumers are running, but not fetching the waiting events
 	Paused        Cause = "paused"         // an operator has paused the group
-	HandlersStuck Cause = "handlers_stuck" // events are in flight, others wait, and none is finished
+	HandlersStuck Cause = "handlers_stuck" // events are in flight and more are waiting, but none finish
 	PoolFull      Cause = "pool_full"      // events are waiting while the connection pool is full
 	SomeFailing   Cause = "some_failing"   // the circuit breaker is open for some keys or types
-	Retrying      Cause = "retrying"       // events fail again and again
-	FallingBehind Cause = "falling_behind" // the backlog grows
-	RateLimited   Cause = "rate_limited"   // events wait for Rate or RatePerKey
-	Throttled     Cause = "throttled"      // a handler has asked for a wait
+	Retrying      Cause = "retrying"       // events are failing repeatedly
+	FallingBehind Cause = "falling_behind" // the backlog is growing
+	RateLimited   Cause = "rate_limited"   // events are held back by Rate or RatePerKey
+	Throttled     Cause = "throttled"      // a handler has throttled a key or the group
 	KeyPaused     Cause = "key_paused"     // an operator has paused a key
-	Backlog       Cause = "backlog"        // there is a backlog that is not known to grow
-	OldEvent      Cause = "old_event"      // a call hangs
+	Backlog       Cause = "backlog"        // there is a backlog, but no sign that it is growing
+	OldEvent      Cause = "old_event"      // a handler is hanging
 	DeadLetters   Cause = "dead_letters"   // the group has given up on events
 	Missed        Cause = "missed"         // events were removed before the group could read them
 
 	ProcessFailing     Cause = "process_failing"     // calls fail in some processes, and succeed in the others
-	Released           Cause = "released"            // handlers release the same events again and again
-	ConcurrencyLimited Cause = "concurrency_limited" // events wait for MaxConcurrent
-	LimitIgnored       Cause = "limit_ignored"       // a process is too old for MaxConcurrent
-	ScheduleLate       Cause = "schedule_late"       // scheduled events are due, and running consumers do not append them
-	NoProgress         Cause = "no_progress"         // work does not get done, and no other cause explains it
+	Released           Cause = "released"            // handlers keep releasing the same events
+	ConcurrencyLimited Cause = "concurrency_limited" // events are held back by MaxConcurrent
+	LimitIgnored       Cause = "limit_ignored"       // a process runs a version of Rheo that ignores MaxConcurrent
+	ScheduleLate       Cause = "schedule_late"       // scheduled events are overdue although consumers are running
+	NoProgress         Cause = "no_progress"         // work is not getting done, and no other cause explains it
 	StoreSlow          Cause = "store_slow"          // events are waiting while handlers are idle, and store calls are slow
 	Incomplete         Cause = "incomplete"          // the store did not return all details of the group
 )
@@ -157,7 +166,7 @@ var (
 	}
 )
 
-// Compare sorts findings, also of different groups, so that the worst comes first.
+// Compare orders findings with the most severe first. They may belong to different groups.
 func Compare(a, b *Finding) int {
 	return cmp.Or(
 		slices.Index(severities, a.Severity)-slices.Index(severities, b.Severity),
@@ -165,12 +174,13 @@ func Compare(a, b *Finding) int {
 	)
 }
 
-// IsPast reports whether the finding only recalls something that is over, such as old dead letters. A list of many groups leaves it out.
+// IsPast reports whether the finding is purely historical, such as old dead letters. Overviews of many groups omit
+// these findings.
 func (f *Finding) IsPast() bool {
 	return f.Severity == Info && (f.Cause == DeadLetters || f.Cause == Missed)
 }
 
-// Current returns the findings that are not past.
+// Current returns the findings that are not historical; see [Finding.IsPast].
 func (r *Report) Current() []Finding {
 	return slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.IsPast() })
 }

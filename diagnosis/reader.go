@@ -31,25 +31,30 @@ const (
 	exactLetters = 20
 )
 
-// Reader gets the [State] of groups from the store. It reads their timelines and schedules with a few round trips for
-// all. Even if thousands of groups are in trouble, it reads events of only 12 for each kind of trouble; the others
-// are diagnosed by their counts. A group costs at most 30 store calls, whatever state it is in.
+// Reader loads the [State] of groups from the store. It reads all their timelines and schedules in a few round
+// trips. To bound the cost when thousands of groups have problems, it reads individual events for only 12 groups
+// per kind of problem, and the rest are diagnosed from their counts. A group costs at most 30 store calls, whatever
+// state it is in.
 type Reader struct {
 	Client *rheo.Client
 	// At is when you asked the client for the groups. Set it so that a slow store does not make events look older than
 	// they were. Default: now.
 	At time.Time
-	// History notes the groups for later calls, and gives them the trend since. Default: the trend of the timeline.
+	// History records each reading, so that later calls can compute a trend. Default: the trend comes from the
+	// timeline.
 	History *History
-	// SkipSchedules saves a round trip, if you set [State].Schedule yourself.
+	// SkipSchedules saves a round trip. Use it if you set [State].Schedule yourself.
 	SkipSchedules bool
-	// SkipNames saves the reads that only name the key that fills a backlog, and the event of a call that hangs.
+	// SkipNames skips the reads that only identify which key dominates a backlog, or which event a handler is
+	// hanging on.
 	SkipNames bool
-	// Keys is how many waiting keys of a group to read. Default: 20.
+	// Keys is the number of limited keys to read per group. Default: 20.
 	Keys int
-	// LimitGroups is for how many groups to read the limits, which takes three round trips for each. Default: all that have some.
+	// LimitGroups is the maximum number of groups whose limits are read, at three round trips each. Default: all
+	// groups that have limits.
 	LimitGroups int
-	// SkipDeadLetters saves reading them, unless the verdict depends on them. Their finding then names no error.
+	// SkipDeadLetters skips reading the dead letters unless the verdict depends on them. Their finding then
+	// includes no error message.
 	SkipDeadLetters bool
 }
 
@@ -59,7 +64,7 @@ type budget struct{ limits, pending, waiting, logs, newLetters, oldLetters atomi
 // take reports whether one more read is allowed, and counts it.
 func take(used *atomic.Int64) bool { return used.Add(1) <= detailedGroups }
 
-// Read returns a state for each of the groups, which you have just got from the client.
+// Read returns the state of each group. Pass it freshly read [rheo.GroupInfo] values.
 //
 // If ctx expires or a store call fails, Read returns the first error along with all states. You can still diagnose
 // them, and their reports say what is missing. Give ctx a deadline, so that a slow group cannot hold up the others.

@@ -18,14 +18,14 @@ import (
 
 // Outlook says where a backlog is heading.
 type Outlook struct {
-	// Arriving and Finishing are events a second during Span.
+	// Arriving and Finishing are rates in events per second, measured over Span.
 	Arriving  float64       `json:"arriving"`
 	Finishing float64       `json:"finishing"`
 	Span      time.Duration `json:"span"`
 	Grows     bool          `json:"grows"`
-	// DoneAt is when the backlog will be gone at these rates. It is zero unless the backlog shrinks.
+	// DoneAt is when the backlog will be cleared at these rates. It is zero unless the backlog is shrinking.
 	DoneAt time.Time `json:"done_at,omitzero"`
-	// Text says all this in a sentence.
+	// Text summarizes the outlook in a sentence.
 	Text string `json:"text"`
 }
 

@@ -21,21 +21,25 @@ import (
 
 // GaugeOptions configures [Observer.RegisterGauges].
 type GaugeOptions struct {
-	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands, and three
-	// for each group with a rate, a throttle or a paused key. For groups in trouble, it also reads a sample of
-	// the events, with a fixed number of calls.
-	// Default: none.
+	// Groups lists the groups whose progress to report. Default: none.
+	//
+	// A collection takes only a few round trips, even for thousands of groups, plus three for each group with a
+	// rate limit, a throttle or a paused key. For groups with problems, it also reads a sample of their events in a
+	// fixed number of calls.
 	Groups []*rheo.Group
-	// AllGroups adds all groups of the client's store, also groups that are created later. With it, services watch each other.
-	// Default: only Groups.
+	// AllGroups reports every group in the client's store, including those created later, so that your services can
+	// monitor each other. Default: only Groups.
 	AllGroups bool
-	// Streams are more streams whose scheduled events you want to see. Each collection counts them. Default: only the streams of Groups.
+	// Streams lists additional streams whose scheduled events are counted at each collection. Default: only the
+	// streams of Groups.
 	Streams []*rheo.Stream
-	// NameHolds adds rheo.key or rheo.type to the metric rheo.consumer.holds. Each held key is then a time series. Leave it off if keys
-	// are many, or personal data. Default: the metric only counts.
+	// NameHolds adds a rheo.key or rheo.type attribute to the rheo.consumer.holds metric, creating a time series
+	// for each key with an open circuit breaker. Leave it off if you have many keys or they contain personal data.
+	// Default: counts only.
 	NameHolds bool
-	// NameLimits adds rheo.key to the metric rheo.group.limited_keys. Each key that waits is then a time series, up to 1,000 for a group. Leave it
-	// off if keys are many, or personal data. Default: the metric only counts.
+	// NameLimits adds a rheo.key attribute to the rheo.group.limited_keys metric, creating a time series for each
+	// limited key, up to 1,000 per group. Leave it off if you have many keys or they contain personal data.
+	// Default: counts only.
 	NameLimits bool
 	// Timeout limits how long a collection waits for the store. A group whose details are not read in time still
 	// reports its counts, along with the finding "incomplete". Default: 5s.
@@ -99,12 +103,12 @@ func (g *gauges) listInstruments() []metric.Observable {
 	}
 }
 
-// RegisterGauges adds metrics that are read at each collection: how many events the consumers of client hold, the progress of
-// the groups that you name, and the scheduled events of their streams.
-// All processes see the same progress, so it is enough if one of them reports it.
+// RegisterGauges adds metrics that are read at each collection: how many events the client's consumers have in
+// flight, the progress of the groups that you name, and the scheduled events of their streams. All processes see
+// the same progress, so only one of them needs to report it.
 //
-// If the store does not answer for a group, that group has no values, and OpenTelemetry's error handler receives the error. All
-// other metrics are exported as usual. Call Unregister before you close the store.
+// If the store does not answer for a group, that group has no values, and OpenTelemetry's error handler receives
+// the error. All other metrics are exported as usual. Call Unregister before you close the store.
 func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (metric.Registration, error) {
 	var with GaugeOptions
 	if options != nil {

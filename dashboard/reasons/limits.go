@@ -7,7 +7,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// DescribeLimits sums up a result of [rheo.Group.Limits] that is not empty. The text follows the name of the group, as in:
+// DescribeLimits summarizes a non-empty result of [rheo.Group.Limits] in a phrase to display after the group's
+// name, as in:
 //
 //	has reached its rate limit of 10/s, and is delaying the keys "ann" (paused) and "bob" (throttled)
 func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
@@ -36,7 +37,7 @@ func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
 	return strings.Join(parts, ", and ")
 }
 
-// NameLimit says in a word or two why a key or a group waits: "paused", "throttled" or "rate 10/s".
+// NameLimit says in a word or two why a key or a group is waiting: "paused", "throttled" or "rate 10/s".
 func NameLimit(limit rheo.Limit, config *rheo.GroupConfig) string {
 	switch {
 	case limit.Kind == rheo.LimitPause:

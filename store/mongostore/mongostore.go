@@ -30,7 +30,7 @@
 //
 // Rheo itself does not need transactions, because it relies only on atomic single-document writes and unique indexes.
 //
-// For more on the collections, sharding and what to monitor, see docs/guides/mongo.md in the repository.
+// For more, see docs/guides/mongo.md in the repository. The collections are described in docs/reference/mongo.md.
 package mongostore
 
 // # Terms in the source

@@ -1,21 +1,49 @@
-// Package mysqlstore keeps events in your MySQL or MariaDB database, beside your own tables. It needs MySQL 8.0.16 or MariaDB 10.6, or
-// later, and the driver github.com/go-sql-driver/mysql. It also works on a Galera cluster.
+// Package mysqlstore stores events in your MySQL or MariaDB database, alongside your own tables. It requires at
+// least MySQL 8.0.16 or MariaDB 10.6, and the github.com/go-sql-driver/mysql driver. It also works on a Galera
+// cluster.
 //
-//	db, err := sql.Open("mysql", "app@tcp(localhost)/shop")
+// # Set-up
+//
+// Add the module to your project:
+//
+//	go get github.com/rheo-go/rheo/store/mysqlstore
+//
+// Then create a store from your pool, and let it create or upgrade its tables:
+//
+//	db, err := sql.Open("mysql", "app:secret@tcp(localhost)/shop?wait_timeout=30&timeout=5s&readTimeout=10s")
 //	...
+//	defer db.Close()
+//	db.SetMaxOpenConns(20)
+//	db.SetMaxIdleConns(20)
+//	db.SetConnMaxIdleTime(10 * time.Second) // shorter than wait_timeout
 //	store := mysqlstore.New(db, nil)
+//	defer store.Close()
 //	err = store.EnsureSchema(ctx)
 //	...
 //	client := rheo.New(store, nil)
 //
+// Set wait_timeout as shown, because by default the server keeps the locks of a frozen or disconnected client for
+// hours. To create the tables with your own migration tool, see [Migrations].
+//
 // # Transactions
 //
-// You can append and acknowledge events in your own transaction, with a [rheo.Transactor]:
+// A [rheo.Transactor] lets you publish an event in the same transaction as your own data, and [rheo.InTx] commits a
+// handler's writes together with its acknowledgement:
 //
-//	err = orders.AppendTx(ctx, txs.Tx(tx), placed)
+//	txs := rheo.NewTransactor(db, db.BeginTx, nil)
 //
-// The guide docs/guides/mysql.md is about the settings of your pool and server, and about what to watch in the database.
+//	err = txs.Run(ctx, func(tx *sql.Tx) error {
+//		... // write your own rows
+//		return orders.AppendTx(ctx, txs.Tx(tx), Placed.New(order.Customer, order))
+//	})
 //
+//	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, bill)))
+//
+// To test this code against a real database, use [github.com/rheo-go/rheo/store/mysqlstore/mysqlstoretest].
+//
+// For pool and server settings, and for what to monitor, see docs/guides/mysql.md in the repository.
+package mysqlstore
+
 // # Terms in the source
 //
 //   - A ledger is the row with a group's cursor and open (unfinished) events in one partition. Package delivery
@@ -45,7 +73,6 @@
 // $1 to $9 and scans the columns by position. An argument can be a list, a condition or another named text, so some
 // texts are only parts of statements (statements.go). Comments at the start of a line are not sent. Each statement must
 // work on MySQL and MariaDB. FORCE INDEX and STRAIGHT_JOIN fix its plan, and with that the rows that it locks.
-package mysqlstore
 
 import (
 	"cmp"
@@ -69,17 +96,18 @@ import (
 
 // Options configures a [Store].
 type Options struct {
-	// Prefix begins the name of every table. It has up to 40 lowercase letters, digits and underscores. Default: "rheo_".
+	// Prefix is prepended to every table name. It may contain up to 40 lowercase letters, digits and underscores.
+	// Default: "rheo_".
 	Prefix string
-	// PollInterval is the time after which consumers look for new events even if there was no hint. Default: 1s.
+	// PollInterval is how often consumers poll for new events when no notification wakes them. Default: 1s.
 	PollInterval time.Duration
-	// WatchInterval is how often the store looks whether another process has appended events, with one statement for all consumers. While
-	// nothing happens, it looks up to 25 times less often, and even less with more than 50 streams. -1 turns it off, and then consumers
-	// find those events after PollInterval. Default: 10ms.
+	// WatchInterval is how often the store checks for events appended by other processes, using one query for all
+	// consumers. While no events arrive, it checks up to 25 times less often, and less often still with more than
+	// 50 streams. Set it to -1 to disable the check and rely on PollInterval. Default: 10ms.
 	WatchInterval time.Duration
-	// Logger receives a warning for each setting of the database that can break a promise. Default: [slog.Default].
+	// Logger receives warnings about database settings that can break Rheo's guarantees. Default: [slog.Default].
 	Logger *slog.Logger
-	// Clock is for the conformance suite. Default: the clock of the database.
+	// Clock replaces the clock in the conformance suite. Default: the database's clock.
 	Clock storekit.Clock
 }
 
@@ -123,7 +151,7 @@ type backend interface {
 
 // New returns a store that uses your pool. It does not connect, and it never closes the pool.
 //
-// By default, database/sql keeps only two connections open between calls. Raise that with db.SetMaxIdleConns.
+// By default, database/sql keeps only two idle connections. Raise that with db.SetMaxIdleConns.
 func New(db *sql.DB, options *Options) *Store {
 	m := &mysqlStore{db: db, options: options.withDefaults()}
 	m.Engine = delivery.New(m.findDelivery)
@@ -139,7 +167,7 @@ func New(db *sql.DB, options *Options) *Store {
 	return &Store{backend: m, mysql: m}
 }
 
-// Close stops looking for new events. Call it when all consumers have stopped. The pool stays open.
+// Close stops watching for new events. Call it after all consumers have stopped. It does not close your pool.
 func (s *Store) Close() error {
 	s.mysql.life.Close()
 	return nil

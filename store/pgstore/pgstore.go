@@ -1,20 +1,48 @@
-// Package pgstore keeps events in your PostgreSQL database, beside your own tables. It needs PostgreSQL 14 or later.
+// Package pgstore stores events in your PostgreSQL database, alongside your own tables. It requires PostgreSQL 14
+// or later.
 //
-//	pool, err := pgxpool.New(ctx, "postgres://localhost/shop")
+// # Set-up
+//
+// Add the module to your project:
+//
+//	go get github.com/rheo-go/rheo/store/pgstore
+//
+// Then create a store from your pgx pool, and let it create or upgrade its tables:
+//
+//	pool, err := pgxpool.New(ctx, "postgres://localhost/shop?pool_max_conns=10")
 //	...
+//	defer pool.Close()
 //	store := pgstore.New(pool, nil)
+//	defer store.Close()
 //	err = store.EnsureSchema(ctx)
 //	...
 //	client := rheo.New(store, nil)
 //
+// If you use database/sql, GORM or sqlx, call [NewSQL] instead. To create the tables with your own migration tool,
+// see [Migrations].
+//
+// The store opens one connection outside the pool to LISTEN for new events. If you connect through a pooler in
+// transaction mode, such as PgBouncer, set [Options].ConnectListener or [Options].WithoutNotify.
+//
 // # Transactions
 //
-// You can append and acknowledge events in your own transaction, with a [rheo.Transactor]:
+// A [rheo.Transactor] lets you publish an event in the same transaction as your own data, and [rheo.InTx] commits a
+// handler's writes together with its acknowledgement:
 //
-//	err = orders.AppendTx(ctx, txs.Tx(tx), placed)
+//	txs := pgstore.NewTransactor(pool)
 //
-// The guide docs/guides/postgres.md is about poolers, and about what to watch in the database.
+//	err = txs.Run(ctx, func(tx pgx.Tx) error {
+//		... // write your own rows
+//		return orders.AppendTx(ctx, txs.Tx(tx), Placed.New(order.Customer, order))
+//	})
 //
+//	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, bill)))
+//
+// To test this code against a real database, use [github.com/rheo-go/rheo/store/pgstore/pgstoretest].
+//
+// For more on poolers and on what to monitor, see docs/guides/postgres.md in the repository.
+package pgstore
+
 // # Terms in the source
 //
 //   - An event is open if its group has reached it and not finished it.
@@ -79,7 +107,6 @@
 //   - The WHEN of a trigger is in the migrations, and again in a statement repair_*.sql.
 //   - SET clauses force index scans, also in the functions called, and the order in which leases are locked relies on
 //     that. A helper in LANGUAGE sql must have none, or PostgreSQL cannot inline it.
-package pgstore
 
 import (
 	"cmp"
@@ -121,25 +148,25 @@ func (f ConnectFunc) Connect(ctx context.Context) (*pgx.Conn, error) { return f(
 
 // Options configures a [Store].
 type Options struct {
-	// Prefix begins the name of every table. It may name a schema: "events.rheo_". Default: "rheo_".
+	// Prefix is prepended to every table name. It may include a schema, as in "events.rheo_". Default: "rheo_".
 	Prefix string
-	// ConnectListener opens the connection on which the store runs LISTEN. Set it if the pool connects through a pooler in transaction mode,
-	// and connect directly to the same database. The store calls it again after it has lost the connection, so it can fetch a new password.
-	// The store closes the connection. Do not set OnNotification in it. Wrap your function in [ConnectFunc].
-	// Default: a connection with the settings of the pool.
+	// ConnectListener opens the connection that the store uses for LISTEN. If your pool goes through a pooler in
+	// transaction mode, set it to a [ConnectFunc] that connects directly to the same database. It is called again
+	// on every reconnect, so it can fetch a fresh password. The store closes the connection, and you must not set
+	// OnNotification on it. Default: a connection with the pool's settings.
 	ConnectListener Connector
 	// WithoutNotify finds new events by polling instead of LISTEN. Set it if you can reach the database only through a pooler in
 	// transaction mode.
 	WithoutNotify bool
-	// PollInterval is the time after which consumers look for new events even if there was no notification. Default: 1s.
+	// PollInterval is how often consumers poll for new events when no notification wakes them. Default: 1s.
 	PollInterval time.Duration
-	// PayloadIndex makes queries by payload and metadata faster, and appends slower.
+	// PayloadIndex indexes payloads and metadata, which speeds up queries on them but slows down appends.
 	PayloadIndex bool
-	// Logger receives a warning for each setting of the database that can break a promise, and if the listener keeps failing.
-	// Default: [slog.Default].
+	// Logger receives warnings about database settings that can break Rheo's guarantees, and about a listener that
+	// keeps failing. Default: [slog.Default].
 	Logger *slog.Logger
-	// Clock is for the conformance suite. Your own tests can use testing/synctest with memstore. Default: the clock of the
-	// database.
+	// Clock replaces the clock in the conformance suite. In your own tests, use testing/synctest with memstore
+	// instead. Default: the database's clock.
 	Clock storekit.Clock
 }
 
@@ -176,9 +203,10 @@ func New(pool *pgxpool.Pool, options *Options) *Store {
 	return newStore(p, options)
 }
 
-// NewSQL is like [New], for the pool that you use with database/sql, GORM or sqlx. It must have the driver of pgx, which is GORM's default.
+// NewSQL is like [New], but takes the pool that you use with database/sql, GORM or sqlx. It must use the pgx
+// driver, which is GORM's default.
 //
-// By default, database/sql keeps only two connections open between calls. Raise that with db.SetMaxIdleConns.
+// By default, database/sql keeps only two idle connections. Raise that with db.SetMaxIdleConns.
 func NewSQL(db *sql.DB, options *Options) *Store {
 	p := &pgStore{}
 	if db != nil {
@@ -215,11 +243,12 @@ func newStore(p *pgStore, options *Options) *Store {
 
 const defaultPrefix = "rheo_"
 
-// Ping checks that the database answers and has the schema. It also fails if the role may write the tables, but may not
-// execute the functions.
+// Ping checks that the database is reachable and the schema is installed. It also fails if the role can write to
+// Rheo's tables but cannot execute its functions.
 func (s *Store) Ping(ctx context.Context) error { return s.store.checkSchema(ctx) }
 
-// Close ends the connection that listens for new events. Call it when all consumers have stopped. The pool stays open.
+// Close closes the connection that listens for new events. Call it after all consumers have stopped. It does not
+// close your pool.
 func (s *Store) Close() error {
 	s.store.life.Close()
 	s.store.fetchConn.giveBackIdle(nil)

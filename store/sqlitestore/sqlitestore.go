@@ -1,34 +1,59 @@
-// Package sqlitestore keeps events in your SQLite database, beside your own tables. It works with every driver for database/sql,
-// and needs SQLite 3.38 or later.
+// Package sqlitestore stores events in your SQLite database, alongside your own tables. It works with any
+// database/sql driver, and requires SQLite 3.38 or later.
 //
-//	db, err := sql.Open("sqlite", "file:shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_txlock=immediate")
+// # Set-up
+//
+// Import a driver such as modernc.org/sqlite, create a store from your pool, and let it create or upgrade its tables:
+//
+//	db, err := sql.Open("sqlite", "file:shop.db?_txlock=immediate"+
+//		"&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)")
 //	...
+//	defer db.Close()
 //	store := sqlitestore.New(db, nil)
+//	defer store.Close()
 //	err = store.EnsureSchema(ctx)
 //	...
 //	client := rheo.New(store, nil)
 //
-// An event is as durable as a row of your own tables: PRAGMA synchronous decides. The store works in every journal mode. In WAL
-// mode, readers and the writer do not wait for each other. Use it if several processes open the file: in the other modes, SQLite
-// can lose its lock when your pool closes a connection.
+// With github.com/mattn/go-sqlite3, open the database like this instead:
+//
+//	db, err := sql.Open("sqlite3", "file:shop.db?_journal_mode=WAL&_synchronous=FULL&_txlock=immediate")
+//
+// Events are as durable as your own rows, which depends on PRAGMA synchronous. The store works in every journal
+// mode, but WAL keeps readers and the writer from blocking each other. See docs/guides/sqlite.md in the repository
+// for more.
 //
 // # Transactions
 //
-// You can append and acknowledge events in your own transaction, with a [rheo.Transactor]:
+// A [rheo.Transactor] lets you publish an event in the same transaction as your own data, and [rheo.InTx] commits a
+// handler's writes together with its acknowledgement:
 //
-//	err = orders.AppendTx(ctx, txs.Tx(tx), placed)
+//	txs := rheo.NewTransactor(db, db.BeginTx, nil)
 //
-// # Several processes
+//	err = txs.Run(ctx, func(tx *sql.Tx) error {
+//		... // write your own rows
+//		return orders.AppendTx(ctx, txs.Tx(tx), Placed.New(order.Customer, order))
+//	})
 //
-// Processes on one machine can share the database file. SQLite has one writer at a time, so the store waits for the lock until
-// the context of the call ends. Its calls never return SQLITE_BUSY. Your own statements need a busy timeout, and
-// the handlers of [rheo.InTx] leave the lock to them regularly.
+//	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, bill)))
 //
-// # Databases in memory
+// To test this code against a real database, use [github.com/rheo-go/rheo/store/sqlitestore/sqlitestoretest].
 //
-// Limit the pool to one connection that is never closed: SetMaxOpenConns(1), and no limits for its lifetime or idle time.
-// Otherwise each connection has a database of its own. Do not use cache=shared.
+// # Multiple processes
 //
+// Processes on the same machine can share the database file. Use WAL mode for this, because in other modes SQLite
+// can lose its lock when your pool closes a connection.
+//
+// SQLite allows one writer at a time. The store's own calls wait for the write lock until their context is
+// cancelled, and never return SQLITE_BUSY. Your own statements need a busy timeout; [rheo.InTx] handlers release
+// the lock regularly to let them through.
+//
+// # In-memory databases
+//
+// Each connection gets its own in-memory database, so limit the pool to a single connection that is never closed:
+// call SetMaxOpenConns(1), and set no maximum lifetime or idle time. Do not use cache=shared.
+package sqlitestore
+
 // # Terms in the source
 //
 //   - A log is the number of a partition among all in the database. Its columns low and high are its first and last
@@ -51,7 +76,6 @@
 // The folder queries has the SQL. To find the caller of "-- name: read", search for "read" with its quotes. Go passes
 // parameters and scans columns by position. CROSS JOIN and INDEXED BY fix a plan. Processes of the last release use the
 // same tables, so the meaning of a column must stay. Most tests need a driver, and are in internal/tests/sqlitetest.
-package sqlitestore
 
 import (
 	"cmp"
@@ -80,17 +104,17 @@ import (
 
 // Options configures a [Store].
 type Options struct {
-	// Prefix begins the name of every table. Default: "rheo_".
+	// Prefix is prepended to every table name. Default: "rheo_".
 	Prefix string
-	// PollInterval is the time after which consumers look for new events even if there was no notification. Default: 1s.
+	// PollInterval is how often consumers poll for new events when no notification wakes them. Default: 1s.
 	PollInterval time.Duration
-	// WatchInterval is how often the store looks whether another process has appended events. While a consumer runs, this uses
-	// one connection of your pool. While no events arrive, the store polls up to 25 times less often.
-	// -1 turns it off, and then consumers find those events after PollInterval. Default: 10ms.
+	// WatchInterval is how often the store checks for events appended by other processes, which occupies one of
+	// your pool's connections while a consumer is running. While no events arrive, it checks up to 25 times less
+	// often. Set it to -1 to disable the check and rely on PollInterval. Default: 10ms.
 	WatchInterval time.Duration
-	// Logger receives a warning for each setting of the database that can break a promise. Default: [slog.Default].
+	// Logger receives warnings about database settings that can break Rheo's guarantees. Default: [slog.Default].
 	Logger *slog.Logger
-	// Clock is for the conformance suite. Default: the clock of the machine.
+	// Clock replaces the clock in the conformance suite. Default: the system clock.
 	Clock storekit.Clock
 }
 
@@ -171,11 +195,11 @@ func New(db *sql.DB, options *Options) *Store {
 	return &Store{backend: s, sqlite: s}
 }
 
-// EnsureSchema creates the tables, or brings them up to date. Call it when your program starts, or run the statements of
-// [Migrations] yourself. Many processes may call it at the same time.
+// EnsureSchema creates the tables or brings them up to date. Call it at startup, or apply the [Migrations]
+// yourself. It is safe for many processes to call it at once.
 func (s *Store) EnsureSchema(ctx context.Context) error { return s.sqlite.ensureSchema(ctx) }
 
-// Ping checks that the database answers and has the schema.
+// Ping checks that the database is reachable and the schema is installed.
 func (s *Store) Ping(ctx context.Context) error {
 	if err := s.sqlite.checkUsable(ctx); err != nil {
 		return err
@@ -183,8 +207,8 @@ func (s *Store) Ping(ctx context.Context) error {
 	return s.sqlite.checkSchema(ctx)
 }
 
-// Close ends what the store does between calls, and waits for transactions that are under way. Call it when all consumers have
-// stopped. Your *sql.DB stays open.
+// Close stops the store's background work and waits for its transactions to finish. Call it after all consumers
+// have stopped. It does not close your pool.
 func (s *Store) Close() error {
 	s.sqlite.life.Close()
 	s.sqlite.session.close()

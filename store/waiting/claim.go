@@ -20,19 +20,20 @@ import (
 // Each way must call commit once, after its last change of a lane, because only that brings the ledger's summary of the rows up to date.
 // TestWaitingRowsAgreeWithAModel in package delivery checks the summary after each fetch.
 
-// Storage has what a claim needs besides the ledger.
+// Storage provides what a claim needs in addition to the ledger.
 type Storage struct {
 	Source Source  // reads the rows from the store
 	Memory *Memory // this process's cache of the first rows of the lanes that are served next
-	// ReadKeys passes on the keys of the events in the ranges, as [ledger.Keys] has them. It leaves out events that the log does not have.
+	// ReadKeys calls receive with the hashed key (see [ledger.Keys]) of each event in the ranges, omitting events
+	// that are not in the log.
 	ReadKeys func(ctx context.Context, ranges []ledger.Range, receive func(sequence int64, key uint64)) error
 	// Turns is nil unless the fetch has a store.Turns, as under a rate limit. Then new events are parked, too, and the
 	// lanes take turns.
 	Turns *Turns
 }
 
-// IsNeeded reports whether [Claim] without Turns may do more than [ledger.Ledger.Claim]. That is so if there are rows,
-// or so many events wait that some should be parked. It is false for a healthy group.
+// IsNeeded reports whether [Claim] without Turns may do more than [ledger.Ledger.Claim]. That is the case if there
+// are rows, or if so many events are waiting that some should be parked. It is false for a healthy group.
 func IsNeeded(l *ledger.Ledger, isOrdered, hasKeys bool) bool {
 	if l.Rows().Count > 0 {
 		return true
@@ -45,8 +46,8 @@ func IsNeeded(l *ledger.Ledger, isOrdered, hasKeys bool) bool {
 	return delayed > ledger.FewDelayed || mayHaveManyBlocked
 }
 
-// Claim is [ledger.Ledger.Claim] for a ledger that may have rows. The write is nil if no row has changed. After an error,
-// the ledger may be half changed, so discard it.
+// Claim is like [ledger.Ledger.Claim], for a ledger that may have rows. The write is nil if no row changed. Discard
+// the ledger after an error, because it may be partly modified.
 func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage) (claimed ledger.Claimed, w *Write, err error) {
 	before := l.Rows()
 	f := newFetch(l, s, claim.Now)
