@@ -116,7 +116,11 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 		return page, nil
 	}
 	reasons := groupReasons(all)
-	page.Title = fmt.Sprintf("%s, %s", countOf(total, "dead letter"), countOf(len(reasons), "reason"))
+	reasonCount := countOf(len(reasons), "reason")
+	if int64(len(all)) < total {
+		reasonCount = "at least " + reasonCount
+	}
+	page.Title = countOf(total, "dead letter") + ", " + reasonCount
 	page.Text = "Events that a group has given up on. Fix the cause, try one, then redrive the rest."
 	if v.User == "" {
 		page.Text = "Events that a group has given up on. Fix the cause, then copy a command to deliver them again."

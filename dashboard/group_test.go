@@ -178,7 +178,8 @@ func TestLargePages(t *testing.T) {
 		b.pass(time.Hour)
 		files := len(b.see("style.css")) + len(b.see("script.js")) + len(b.see("icon.svg"))
 		for path, want := range map[string]string{
-			"": "70 less urgent problems", billingPage: "116 less common reasons", "dead-letters": "116 less common reasons", "stream?stream=mails": "campaign-79",
+			"": "70 less urgent problems", billingPage: "116 less common reasons",
+			"dead-letters": "a sample of the latest 100", "stream?stream=mails": "campaign-79",
 		} {
 			if size := files + len(b.see(path, want)); size > 200_000 {
 				b.Errorf("%q has %d bytes", path, size)

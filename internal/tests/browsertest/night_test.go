@@ -58,7 +58,7 @@ func TestLongNight(t *testing.T) {
 
 	b := newTab(t, s.url, lightDesktop)
 	b.open("dead-letters")
-	b.see(format(letters)+", 5 reasons", "charge …: status 404", "charge …: status 429")
+	b.see(format(letters)+", at least ", "a sample of the latest 1,000", "charge …: status 404")
 	b.checkPage("night")
 	b.do(chromedp.SendKeys(chromedp.CSS("#key"), customer+kb.Enter))
 	b.see("62 of " + format(letters))
