@@ -112,7 +112,7 @@ type Store interface {
 	// gone; see package delivery for the rules.
 	Fetch(ctx context.Context, r store.FetchRequest) ([]*Delivery, store.FetchReport, error)
 	// Renew extends leases, including expired ones whose event no other consumer has taken. It returns nil or
-	// [ErrStaleLease] for each lease. If only some partitions are unreachable, Renew and Settle may report that
+	// [ErrStaleLease] for each lease. If only some partitions are unreachable, it may report that
 	// failure for just the leases in those partitions.
 	Renew(ctx context.Context, r store.RenewRequest) ([]error, error)
 	// Settle ends leases. It returns nil or [ErrStaleLease] for each. It checks and changes each lease in one atomic step, which

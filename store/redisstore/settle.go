@@ -32,10 +32,13 @@ func (rs *redisStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 	results, err := rs.changeLeases(ctx, g, len(r.Settlements), lease, func(p *partitionLeases) *call {
 		return newSettleCall(g, p, testTime, r.Settlements)
 	})
-	if err == nil && storekit.MakesAvailable(r.Settlements) {
+	if err != nil {
+		return nil, err
+	}
+	if storekit.MakesAvailable(r.Settlements) {
 		rs.hubs.Stream(r.Stream).Wake()
 	}
-	return results, err
+	return results, nil
 }
 
 func newSettleCall(g *group, p *partitionLeases, testTime string, settlements []store.Settlement) *call {
@@ -96,7 +99,7 @@ func (rs *redisStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 	}
 	testTime := rs.testTime()
 	lease := func(item int) *store.Lease { return &r.Leases[item] }
-	return rs.changeLeases(ctx, g, len(r.Leases), lease, func(p *partitionLeases) *call {
+	results, err := rs.changeLeases(ctx, g, len(r.Leases), lease, func(p *partitionLeases) *call {
 		args := []any{g.name, testTime, ceilMillis(r.LeaseDuration)}
 		alike := func(a, b int) bool { return r.Leases[a].Alone == r.Leases[b].Alone }
 		p.eachRun(alike, func(run []parsedLease) {
@@ -106,9 +109,14 @@ func (rs *redisStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 		k := &g.keys[p.partition]
 		return newCall(renewScript, []string{k.log, k.state, k.strikes}, args...)
 	})
+	if results == nil {
+		return nil, err
+	}
+	return results, nil // the leases on the reachable masters of a cluster were renewed
 }
 
-// changeLeases runs a script on each partition that has some of n leases, and returns a result for each lease.
+// changeLeases runs a script on each partition that has some of n leases, and returns a result for each lease. If only
+// some masters of a cluster are unreachable, it returns both the results and an error.
 func (rs *redisStore) changeLeases(
 	ctx context.Context, g *group, n int, lease func(item int) *store.Lease, newCall func(*partitionLeases) *call,
 ) ([]error, error) {
@@ -125,7 +133,7 @@ func (rs *redisStore) changeLeases(
 		return nil, errorAfter(succeeded, err)
 	}
 	for i, c := range calls {
-		if c.err != nil { // the leases on the other masters of a cluster still count
+		if c.err != nil {
 			for _, l := range split[i].leases {
 				results[l.item] = c.err
 			}
@@ -135,5 +143,5 @@ func (rs *redisStore) changeLeases(
 			return nil, c.script.unexpectedReply()
 		}
 	}
-	return results, nil
+	return results, errorAfter(succeeded, err)
 }
