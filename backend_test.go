@@ -64,6 +64,8 @@ func listStoreMethods(t *testing.T) map[string][]string {
 		t.Fatalf("found only %v", methods)
 	}
 	delete(methods, "ErasedReader") // only rheocopy calls it, without a client
+	delete(methods, "Transactor")   // these two describe the user's SQL library, not a store
+	delete(methods, "SQLExecutor")
 	return methods
 }
 

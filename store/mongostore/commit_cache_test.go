@@ -43,7 +43,7 @@ func TestCommitCache(t *testing.T) {
 func TestCommitCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	var cache commitCache
-	const n, payload = 100, 200 << 10
+	const n, payload = 100, maxCacheSize / 40
 	for first := range int64(n) {
 		cache.add(makeCommit("s", 0, first+1, 1, payload))
 		if cache.size > maxCacheSize {

@@ -23,6 +23,7 @@ const (
 	integration layer = "integration" // one other library, or the dashboard
 	testkit     layer = "testkit"     // for the tests of users
 	harness     layer = "harness"     // for the tests of stores; no code imports it
+	marks       layer = "marks"       // says in which tier a test runs
 	command     layer = "command"     // the CLI
 	example     layer = "example"
 	bench       layer = "bench"
@@ -51,6 +52,7 @@ var layers = map[string]layer{
 	"internal/storeparts":      kit, // other modules may import it, because .ci/api keeps it compatible
 
 	"internal/tests/simulation": harness,
+	"internal/tests/tier":       marks,
 
 	"diagnosis":         analysis,
 	"dashboard/reasons": analysis,
@@ -89,12 +91,12 @@ var mayImport = map[layer][]layer{
 	kit:         {core, contract, ledger, kit, internal},
 	suite:       {core, contract, ledger, kit, internal},
 	store:       {core, contract, ledger, kit, internal},
-	internal:    {core, contract, ledger, kit, internal},
+	internal:    {core, contract, ledger, kit, internal, marks},
 	analysis:    {core, contract, internal, analysis},
 	integration: {core, contract, kit, internal, analysis},
 	command:     {core, contract, suite, store, integration, analysis}, // rheo prove runs the suite
 	testkit:     {core, contract, store, testkit},
-	harness:     {core, contract, store, integration},
+	harness:     {core, contract, store, integration, marks},
 	example:     {core, contract, store, integration},
 	bench:       {core, contract, ledger, kit, internal, suite, store, integration},
 }

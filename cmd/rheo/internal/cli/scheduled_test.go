@@ -33,7 +33,8 @@ func TestScheduledAndCancel(t *testing.T) {
 		rheo.ScheduledEvent{At: at, Name: "reminder", Event: rheo.Event{Key: "alice", Type: "reminder.due", Payload: []byte(`{"n":1}`)}},
 		rheo.ScheduledEvent{At: at, Event: rheo.Event{ID: "o-1", Key: "bob"}},
 		rheo.ScheduledEvent{At: at, Event: rheo.Event{ID: "keyless"}})
-	contains(t, s.runInTerminal("scheduled", "users").stdout, formatTime(at)+"  in 3 days      reminder.due      alice\n    reminder  {\"n\":1}\n", "o-1", "keyless")
+	reminder := formatTime(at) + "  in 3 days      reminder.due      alice\n     reminder                              {\"n\":1}\n"
+	contains(t, s.runInTerminal("scheduled", "users").stdout, reminder, "o-1", "keyless")
 	listed := decodeEach[rheo.ScheduledEvent](t, s.ok("scheduled", "users", "--key", "bob", "--json"))
 	if len(listed) != 1 || listed[0].Name != "o-1" || listed[0].At.Sub(at).Abs() > time.Microsecond {
 		t.Errorf("the events of bob: %+v", listed)

@@ -37,7 +37,7 @@ func checkSwitch(t *testing.T, s *shellOf) {
 	contains(t, s.ok("switch", "ledgers"), "switched group billing of stream orders to ledgers", "group mail", "all groups use ledgers")
 	contains(t, s.run("doctor").stdout, "2 groups", advice)
 	contains(t, s.ok("switch", "rows", "orders", "mail", "--json"), `{"stream":"orders","group":"mail","layout":"rows"}`)
-	contains(t, s.ok("switch", "rows", "orders", "mail"), "uses rows already")
+	contains(t, s.ok("switch", "rows", "orders", "mail"), "already uses rows")
 	contains(t, s.run("doctor").stdout, `"billing"`, advice)
 	contains(t, s.ok("switch", "rows"), "group billing")
 	if out := s.run("doctor").stdout; strings.Contains(out, advice) {
