@@ -114,7 +114,8 @@ func writeDuringBacklog(t *testing.T, duration time.Duration, processes int, wor
 			t.Errorf("process %d handled only %d events", p, n)
 		}
 	}
-	available := duration - duration/writeEvery*write
+	writes := int64(duration / writeEvery)
+	available := duration - time.Duration(writes)*write
 	if worked < available*3/4 {
 		t.Errorf("the handlers worked for %v of %v, want at least three quarters", worked, available)
 	}

@@ -36,9 +36,11 @@ func TestGroupsAreNotWokenForOtherTypes(t *testing.T) {
 	t.Parallel()
 	const groups, seconds = 10, 3
 	withEachStore(t, func(b *testbed) {
-		for _, name := range numbered("rare", groups) {
-			defer b.startForType(name, newCalls().of(nil)).stop()
+		runs := make([]*running, groups)
+		for i, name := range numbered("rare", groups) {
+			runs[i] = b.startForType(name, newCalls().of(nil))
 		}
+		defer stopAll(runs)
 		b.appendLive(20, "frequent")
 		before := b.store.Count(faultstore.Fetch)
 		last := b.appendLive(100*seconds, "frequent")

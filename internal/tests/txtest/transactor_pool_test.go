@@ -164,7 +164,9 @@ func TestHandlersTakeTurnsOnSQLite(t *testing.T) {
 				_, err := tx.ExecContext(ctx, insertEffect, t.Name(), delivery.Group+delivery.ID)
 				return err
 			}
-			startBacklog(t, d.Client, events, newHandler(d.db, write), newHandler(d.db, write)).awaitEnd(t)
+			first := newHandler(d.db, write)
+			second := newHandler(d.db, write)
+			startBacklog(t, d.Client, events, first, second).awaitEnd(t)
 			if got := d.countEffects(t); got != 2*events {
 				t.Errorf("%d effects, want %d", got, 2*events)
 			}
