@@ -211,7 +211,7 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	if next == nil {
 		f.positions += reply.position
 	}
-	f.left.noteReply(&reply, next == nil)
+	f.left.noteReply(&reply, selected == nil, next == nil)
 	return next, f.addDeliveries(partition, &reply, selected)
 }
 

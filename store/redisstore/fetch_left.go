@@ -11,15 +11,21 @@ const backlogEvents = 200
 type leftOver struct {
 	visited   int   // their number
 	newEvents int64 // that the group has not reached in them
+	// end is where the current partition ended when the fetch reached it. Later events have their own notification, and
+	// counting them would keep a group on a live stream fetching forever.
+	end int64
 	// hasWaiting is true if the fetch has met retries or queued events. The script does not say how many of them it leaves.
 	hasWaiting bool
 }
 
-// noteReply takes each reply of fetch.lua. IsLast is false if the script must run again for the same partition.
-func (l *leftOver) noteReply(r *fetchReply, isLast bool) {
+// noteReply takes each reply of fetch.lua, which runs several times in one partition if the group has a filter.
+func (l *leftOver) noteReply(r *fetchReply, isFirst, isLast bool) {
+	if isFirst {
+		l.end = r.last
+	}
 	if isLast {
 		l.visited++
-		l.newEvents += max(r.last-r.position, 0)
+		l.newEvents += max(l.end-r.position, 0)
 	}
 	if len(r.again) > 0 || len(r.dead) > 0 || r.parkedSoFar > 0 || r.missed > 0 || r.suspectDue {
 		l.hasWaiting = true

@@ -3,6 +3,7 @@ package redisstore_test
 import (
 	"testing"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -29,5 +30,18 @@ func TestFetchReportsWhatItLeaves(t *testing.T) {
 		if err != nil || report.IsCaughtUp != step.isCaughtUp || report.LeavesNothing != step.leavesNothing {
 			t.Errorf("%s: report %+v, %v", step.name, report, err)
 		}
+	}
+}
+
+func TestEventsDuringAFetchDoNotRepeatIt(t *testing.T) {
+	t.Parallel()
+	s := newSubject(t, redisstore.Options{})
+	s.createKeyed(t, rheo.GroupConfig{Filter: rheo.Filter{Keys: []string{"wanted"}}})
+	s.appendKeyed(t, 5, oneKey("other"))
+	s.redis.AddHook(&failoverHook{then: func() { s.appendKeyed(t, 1, oneKey("other")) }})
+
+	_, report, err := s.Fetch(t.Context(), fetchRequest("g", 10))
+	if err != nil || report.Skipped != 5 || !report.LeavesNothing {
+		t.Errorf("report %+v, %v; want 5 events skipped and nothing left", report, err)
 	}
 }
