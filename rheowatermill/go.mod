@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20261231001457-1a66449a8f45
+	github.com/rheo-go/rheo v0.0.0-20261231083344-ac5b9fb29b29
 	go.uber.org/goleak v1.3.0
 )
 

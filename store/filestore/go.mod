@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261231001457-1a66449a8f45
+	github.com/rheo-go/rheo v0.0.0-20261231083344-ac5b9fb29b29
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
