@@ -180,8 +180,8 @@ type FetchRequest struct {
 	// rheocopy uses it to fetch the events that it has replayed. Consumers set it only at the start of a drain,
 	// because waiting events could otherwise starve new ones.
 	OpenFirst bool `json:",omitzero"`
-	// Turns serves keys round-robin. Consumers set it while the group has limits, and only if the store is a
-	// [LimitKeeper].
+	// Turns serves keys round-robin. Consumers set it while the group has limits or its keys have backlogs, and only if
+	// the store is a [LimitKeeper].
 	Turns *Turns `json:",omitzero"`
 }
 

@@ -84,6 +84,10 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	l.schedule.rate.beginFetch() // lets the breaker begin probes again
 	wanted := plan.Max
 	plan.Max = l.breaker.ChooseFetchSize(wanted, pace)
+	isFair := l.from.isFairToKeys()
+	if isFair && l.backlogs.needRoundRobin(wanted) {
+		plan = plan.WithRoundRobin()
+	}
 	began := time.Now()
 	l.wakeups.forgetEvents(l.notifications) // before the fetch, so that a notification during it causes another (TestHintDuringFetch)
 	fetched, err := l.from.leaseEvents(ctx, plan, ordinaryFetch)
@@ -102,6 +106,9 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 		return nil
 	}
 
+	if isFair {
+		l.backlogs.noteFetch(wanted, fetched.batches)
+	}
 	l.slots.noteFetch(fetched)
 	l.schedule.beginSpacing(began)
 	if passed := l.breaker.Filter(ctx, fetched.batches, wanted); len(passed) > 0 { // the breaker takes care of the others

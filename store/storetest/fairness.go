@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -30,6 +31,12 @@ func fairnessCases() []testCase {
 		}},
 		{name: "small keys are served beside many backlogs, with ordering key", run: func(s *subject) {
 			serveSmallKeys(s, rheo.GroupConfig{Ordering: rheo.OrderingKey})
+		}},
+		{name: "a small key is served beside alternating backlogs, with a limit per key", needs: []ability{limitKeeper}, run: func(s *subject) {
+			consumeAlternatingBacklogs(s, rheo.GroupConfig{MaxPerKey: 2})
+		}},
+		{name: "a small key is served beside alternating backlogs, with ordering key", needs: []ability{limitKeeper}, run: func(s *subject) {
+			consumeAlternatingBacklogs(s, rheo.GroupConfig{Ordering: rheo.OrderingKey})
 		}},
 		{name: "a fetch returns no more events than it asks for", run: fetchIsNotLarger},
 		{name: "a small fetch returns the lowest sequences", run: smallFetchReturnsLowest},
@@ -171,6 +178,36 @@ func serveSmallKeys(s *subject, config rheo.GroupConfig) {
 		}
 	}
 	equal(s, fmt.Sprintf("small keys served after %d of %d imported events", large, backlog), small, smallKeys)
+}
+
+// More keys are importing than the consumer has events in flight, so none of them reaches its limit.
+func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
+	const largeKeys, backlog = 32, 1600
+	s.createStream(1)
+	s.createGroup("g", config)
+	events := make([]rheo.Event, backlog+1)
+	for i := range backlog {
+		events[i].Key = fmt.Sprint("large ", i%largeKeys)
+	}
+	events[backlog].Key = "small"
+	s.appendTo(0, events...)
+
+	ctx, stop := context.WithCancel(s.Context())
+	defer stop()
+	var calls atomic.Int64
+	var isServed atomic.Bool
+	handler := func(_ context.Context, d *rheo.Delivery) error {
+		if d.Key == "small" {
+			isServed.Store(true)
+		}
+		if calls.Add(1) > backlog/3 || isServed.Load() {
+			stop()
+		}
+		return nil
+	}
+	options := &rheo.ConsumerOptions{Concurrency: 8, MaxInFlight: 8, LeaseDuration: 24 * time.Hour}
+	s.noError(rheo.NewConsumer(s.stream.Group("g"), handler, options).Run(ctx))
+	equal(s, fmt.Sprintf("the small key is served after %d of %d imported events", calls.Load(), backlog), isServed.Load(), true)
 }
 
 func retriesHoldUpNobody(s *subject) {

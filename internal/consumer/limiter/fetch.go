@@ -90,7 +90,7 @@ type lastFetch struct {
 // Plan says what to fetch.
 type Plan struct {
 	Max   int          // 0 if nothing
-	Turns *store.Turns // asks the store to queue events by key, and serve the keys round-robin; nil without limits
+	Turns *store.Turns // asks the store to queue events by key, and serve the keys round-robin; usually nil without limits
 	// Retry is when to ask again if Max is 0. Also ask after each TakeStep, which does the limiter's due work, and when [Config].Room gets a value.
 	Retry timing.Deadline
 	// HasNoPlace is true if the run has no share of MaxConcurrent. [SemaphoreConfig].Events says when it gets one.
@@ -99,6 +99,17 @@ type Plan struct {
 
 // LeasesNothing reports whether the fetch only puts new events into the queues of their keys.
 func (p Plan) LeasesNothing() bool { return p.Turns != nil && p.Turns.PerKey == 0 }
+
+// WithRoundRobin returns a plan that looks as far ahead for other keys as a fetch can, and serves all keys in turn.
+func (p Plan) WithRoundRobin() Plan {
+	turns := store.Turns{PerKey: store.MaxBatch}
+	if p.Turns != nil {
+		turns = *p.Turns
+	}
+	turns.New = maxQueuedNew
+	p.Turns = &turns
+	return p
+}
 
 // BeginWithin returns the time within which fetched events should begin, so that the deadlines from admit.go are met. It returns false if there are no limits.
 func (m *Limiter) BeginWithin() (time.Duration, bool) {
