@@ -19,6 +19,19 @@ func listWork(p *poll) partitionsWithWork {
 	return withWork
 }
 
+// noteFreshRead takes a step that has looked for work in these partitions. If they are all that the fetch wants, the step
+// tells as much as a poll.
+func (f *fetch) noteFreshRead(s *step, partitions []int) {
+	hasLeftOut := s.hasMore && len(s.ledgers) < len(partitions)
+	if len(partitions) < f.partitionCount || hasLeftOut {
+		return
+	}
+	f.withWork = make(partitionsWithWork, len(s.ledgers))
+	for _, c := range s.ledgers {
+		f.withWork[c.Partition] = true
+	}
+}
+
 // noteExhausted takes the claims that a step has written.
 func (f *fetch) noteExhausted(written []*claim) {
 	for _, c := range written {

@@ -58,6 +58,8 @@ type fetch struct {
 	keysRead keptKeys
 	withWork partitionsWithWork
 	plannedLeases
+
+	partitionCount int // how many partitions the request allows
 }
 
 // found is the result of a pass over the partitions, or of a part of it.
@@ -137,6 +139,7 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 		return nil, err
 	}
 	defer f.watchLedgers(ctx, partitions)()
+	f.partitionCount = len(partitions)
 	f.start = partitions[f.fetchCount.Add(1)%uint64(len(partitions))]
 	for ; ctx.Err() == nil; f.passes++ {
 		clear(f.keysRead)

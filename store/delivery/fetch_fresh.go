@@ -29,6 +29,7 @@ func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expi
 			return result, err
 		}
 		f.reportSharing(a.sharing)
+		f.noteFreshRead(s, partitions)
 		result = result.then(f.keepWritten(s, a)) // only the leases that the store has written count
 		for _, c := range s.ledgers {
 			f.reportIfShorter(&c.Row, began) // a log can lose its last events in a failover
