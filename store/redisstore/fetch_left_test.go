@@ -45,3 +45,17 @@ func TestEventsDuringAFetchDoNotRepeatIt(t *testing.T) {
 		t.Errorf("report %+v, %v; want 5 events skipped and nothing left", report, err)
 	}
 }
+
+func TestFewNewEventsNeedNoSeparateRead(t *testing.T) {
+	t.Parallel()
+	s := newSubject(t, redisstore.Options{})
+	s.createKeyed(t, rheo.GroupConfig{Filter: rheo.Filter{Keys: []string{"wanted"}}})
+	s.appendKeyed(t, 2, oneKey("other"))
+	s.appendKeyed(t, 1, oneKey("wanted"))
+	s.redis.AddHook(&failoverHook{then: func() { t.Error("the fetch read the log in a separate round trip") }})
+
+	deliveries, report, err := s.Fetch(t.Context(), fetchRequest("g", 10))
+	if err != nil || len(deliveries) != 1 || deliveries[0].Key != "wanted" || report.Skipped != 2 {
+		t.Errorf("%d deliveries, report %+v, %v; want the wanted event, and 2 skipped", len(deliveries), report, err)
+	}
+}

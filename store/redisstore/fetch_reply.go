@@ -42,6 +42,7 @@ type fetchReply struct {
 	// compare is set if Rheo must compare new events with the filter: the sequence after which they begin, the group's cursor, 1 if the process
 	// has the right filter, and the group's fence.
 	compare []int64
+	entries []any // all the log entries to compare, if they are few
 }
 
 // The numbers of values that describe one thing in a list of a fetchReply.
@@ -102,6 +103,8 @@ func (r *fetchReply) setPart(name, value any) bool {
 		r.missed = number
 	case "deleted":
 		r.deleted = number
+	case "entries":
+		r.entries, _ = value.([]any)
 	case "compare":
 		r.compare = leadingIntegers(value)
 	default:
@@ -115,7 +118,7 @@ func (r *fetchReply) findUncompared() *newRange {
 	if r.compare == nil {
 		return nil
 	}
-	return &newRange{after: r.compare[0], cursor: r.compare[1], last: r.last, isFilterKnown: r.compare[2] == 1, fence: r.compare[3]}
+	return &newRange{after: r.compare[0], cursor: r.compare[1], last: r.last, isFilterKnown: r.compare[2] == 1, fence: r.compare[3], entries: r.entries}
 }
 
 // addDeliveries adds the deliveries of one partition. It leaves out events that it cannot read. Their leases expire, so in the end they become dead letters.

@@ -102,10 +102,10 @@ func TestFailoverAfterSelection(t *testing.T) {
 	s := newSubject(t, redisstore.Options{WithoutBlockingReads: true})
 	s.createKeyed(t, rheo.GroupConfig{Filter: rheo.Filter{Keys: []string{"wanted"}}})
 	restore := backUpKeys(t, s.redis, s.prefix)
-	s.appendKeyed(t, 2, oneKey("other"))
+	s.appendKeyed(t, 5, oneKey("other")) // too many for the script to read
 	s.redis.AddHook(&failoverHook{func() {
 		restore()
-		s.appendKeyed(t, 2, oneKey("wanted"))
+		s.appendKeyed(t, 5, oneKey("wanted"))
 	}})
-	expectSequences(t, "after the failover", s.fetchPast(t, 10), 1, 2)
+	expectSequences(t, "after the failover", s.fetchPast(t, 10), 1, 2, 3, 4, 5)
 }

@@ -15,7 +15,7 @@ import (
 // Filters are Go code, so the script that leases events cannot apply them. A fetch of a group with a filter takes three
 // steps:
 //
-//  1. fetch.lua replies which events are new to the group, say 101 to 400.
+//  1. fetch.lua replies which events are new to the group, say 101 to 400. If they are few, the reply includes them.
 //  2. selectEvents reads them and finds that the filter selects 130 and 377.
 //  3. fetch.lua gets this selection, leases the two events, and passes the others.
 //
@@ -28,6 +28,7 @@ type newRange struct {
 	after, cursor, last int64
 	isFilterKnown       bool  // the partition has confirmed the filter that this process has cached
 	fence               int64 // changes if a selection may be outdated; see group_state.lua
+	entries             []any // the whole range, if the script has read it
 }
 
 // selection has the events that the filter of a group selects, among those after one sequence and up to another.
@@ -130,7 +131,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 	for from := s.after + 1; from <= s.through; {
 		expected := int(max(lastSize, eventBytes.Load(), 1))
 		size.count = min(size.count, max(pageLimit/expected, 1))
-		entries, err := f.readEntries(ctx, p, from, s.through, size.count)
+		entries, isLast, err := f.readNewPage(ctx, p, next, store.Range{From: from, To: s.through}, size.count)
 		if err != nil {
 			eventBytes.Store(int64(pageLimit / max(size.count/4, 1))) // the page may have been too large
 			return nil, err
@@ -153,7 +154,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 				return s, nil
 			}
 		}
-		if len(entries) < size.count {
+		if isLast {
 			break
 		}
 		from = max(from, s.last) + 1
@@ -161,6 +162,15 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 	}
 	s.noteGapBefore(s.through + 1)
 	return s, nil
+}
+
+// readNewPage returns the first entries of a part of next.
+func (f *fetch) readNewPage(ctx context.Context, p part, next *newRange, r store.Range, count int) (entries []any, isLast bool, err error) {
+	if next.entries != nil {
+		return next.entries, true, nil
+	}
+	entries, err = f.readEntries(ctx, p, r.From, r.To, count)
+	return entries, len(entries) < count, err
 }
 
 func countEntryBytes(entries []any) (bytes int) {

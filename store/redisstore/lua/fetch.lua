@@ -190,6 +190,7 @@ local function run(fetch)
     suspect_due = suspect_due, key_waits = batch.key_waits, parked_so_far = batch.parked_so_far,
     skipped = batch.skipped + batch.stale, missed = batch.missed + batch.deleted, deleted = batch.deleted,
     compare = batch.compare_after and {batch.compare_after, progress.cursor, progress.is_filter_confirmed and 1 or 0, progress.fence},
+    entries = batch.compare_after and read_few_entries(fetch, batch.compare_after),
   })
 end
 

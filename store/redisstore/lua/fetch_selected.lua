@@ -16,6 +16,24 @@ local function needs_selection(fetch)
   return fetch.progress.has_filter or fetch.selection ~= nil
 end
 
+-- read_few_entries returns the entries after a sequence if they are few and small, which saves a group that keeps up one
+-- round trip. Rheo reads more or larger ones itself, because that takes Redis less time.
+local function read_few_entries(fetch, after)
+  local max_entries, max_bytes = 4, 16384
+  if fetch.progress.last - after > max_entries then
+    return nil
+  end
+  local entries = call('XRANGE', fetch.log, format_integer(after + 1), format_integer(fetch.progress.last), 'COUNT', max_entries + 1)
+  local bytes = 0
+  for _, entry in ipairs(entries) do
+    bytes = bytes + #entry[2][2]
+  end
+  if #entries > max_entries or bytes > max_bytes then -- another program may have added entries between ours
+    return nil
+  end
+  return entries
+end
+
 -- is_selection_valid returns whether the selection applies to the next new events. If not, Rheo must make a new one.
 local function is_selection_valid(fetch)
   local selection, progress = fetch.selection, fetch.progress
