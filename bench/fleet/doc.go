@@ -1,7 +1,7 @@
 // Package fleet measures many processes that share their groups, with the database across a network. It has only benchmarks.
 //
 // A process is a client with a pool of its own and ten handlers, each of which takes 50 to 150 ms for an event. A proxy delays all bytes between
-// the processes and the database. On PostgreSQL, River does the same work.
+// the processes and the database. River, DBOS and asynq do the same work, for comparison.
 //
 // The name of a case is round/system/load/processes/delay/partitions. A system can have features, as in postgres-key-filter-tx. For example:
 //

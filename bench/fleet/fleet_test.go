@@ -87,6 +87,16 @@ func (s shape) sceneOf(system string) scene {
 }
 
 func listScenes() (all []scene) {
+	all = []scene{
+		{"postgres-key", light, 3, time.Millisecond, 1},
+		{"dbos", light, 3, time.Millisecond, 1},
+		{"redis", single, 3, time.Millisecond, 1},
+		{"asynq", single, 3, time.Millisecond, 1},
+		{"sqlite", light, 1, 0, 1},
+		{"riversqlite", light, 1, 0, 1},
+		{"sqlite-key-filter", light, 1, 0, 1},
+		{"sqlite-key-filter-" + idleGroups, light, 1, 0, 1},
+	}
 	for _, s := range shapes {
 		for _, system := range []string{service, riverService, "mariadb-key-filter", "mongodb-key-filter", "redis-key-filter"} {
 			all = append(all, s.sceneOf(system))
@@ -228,7 +238,7 @@ func quantile(values []float64, q float64) float64 {
 func TestSystemsHandleEachEventOnce(t *testing.T) {
 	tier.Long(t)
 	running := newServers(t)
-	for _, system := range []string{"postgres", "river", service + "-" + fiveGroups, riverService + "-" + fiveGroups} {
+	for _, system := range []string{"postgres", "river", "dbos", "asynq", "sqlite", "riversqlite", service + "-" + fiveGroups, riverService + "-" + fiveGroups} {
 		t.Run(system, func(t *testing.T) {
 			const events = 60
 			f := startFleet(t, scene{system: system, load: single, processes: 3, delay: time.Millisecond, partitions: 1}, running, events)

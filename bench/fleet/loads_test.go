@@ -18,6 +18,7 @@ const (
 	live    = "live"    // the same with 500 events a second, in appends of 25; the flag -burst changes both
 	flow    = "flow"    // the same with 1,000 events a second, in appends of 50
 	single  = "single"  // the same with 100 events a second at random times; on PostgreSQL, each in a transaction
+	light   = "light"   // the same with 30 events a second, none in a transaction
 	rare    = "rare"    // one event a second; the result is the round trips for each, without those of idle time
 	slow    = "slow"    // the last 400 events of a backlog take 2 s each; the result is the time for these, at best 4 s
 )
@@ -36,7 +37,7 @@ type result struct {
 	p99             float64 // of a latency
 	tripsPerEvent   float64
 	walPerEvent     float64 // the bytes that PostgreSQL has logged, also for the append
-	cpuPerEvent     float64 // of PostgreSQL, in ms
+	cpuPerEvent     float64 // of the database, in ms
 	twice, warnings int
 }
 
@@ -63,7 +64,9 @@ func (s scene) run(tb testing.TB, running *servers) result {
 	case flow:
 		return s.runLive(tb, running, 50, spreadAppends())
 	case single:
-		return s.runLive(tb, running, 1, drawArrivals())
+		return s.runLive(tb, running, 1, drawArrivals(100))
+	case light:
+		return s.runLive(tb, running, 1, drawArrivals(30))
 	}
 	return s.runSlow(tb, running)
 }
@@ -91,9 +94,9 @@ func spreadAppends() (times []time.Duration) {
 	return times
 }
 
-// drawArrivals returns the times of 100 appends a second that do not depend on each other.
-func drawArrivals() (times []time.Duration) {
-	for range 900 {
+// drawArrivals returns the times of so many appends a second that do not depend on each other.
+func drawArrivals(perSecond int) (times []time.Duration) {
+	for range 9 * perSecond {
 		times = append(times, rand.N(9*time.Second))
 	}
 	slices.Sort(times)

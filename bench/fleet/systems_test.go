@@ -3,11 +3,13 @@ package fleet
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -21,6 +23,7 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	_ "modernc.org/sqlite"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
@@ -28,19 +31,39 @@ import (
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/redisstore"
+	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
-// system is a group, or a queue of River, in an empty database.
+// system is a group, or a peer's queue, in an empty database.
 type system struct {
-	proxy *testservers.Proxy
+	proxy network
 	// publish appends numbered events, without the proxy.
 	publish func(first, count int)
 	// connect returns another process, which uses the proxy.
 	connect func() process
 	// countWAL returns how many bytes PostgreSQL has logged. It returns 0 for other databases.
 	countWAL func() int64
-	// measureCPU does the same for its CPU time.
+	// measureCPU returns the CPU time of the database, which on SQLite is that of this program.
 	measureCPU func() time.Duration
+}
+
+// network lies between the processes and their database.
+type network interface {
+	Trips() int64
+	SetDelay(delay time.Duration)
+}
+
+// noNetwork is for SQLite.
+type noNetwork struct{}
+
+func (noNetwork) Trips() int64           { return 0 }
+func (noNetwork) SetDelay(time.Duration) {}
+
+// withCPUOf returns the system with the CPU time of a process as its only cost.
+func (s system) withCPUOf(pid int) system {
+	s.countWAL = func() int64 { return 0 }
+	s.measureCPU = func() time.Duration { return measureCPU(strconv.Itoa(pid)) }
+	return s
 }
 
 // process consumes until ctx ends.
@@ -75,15 +98,24 @@ func (r *servers) prepare(tb testing.TB, s scene, logger *slog.Logger, handle fu
 	switch s.kind() {
 	case "river":
 		return g.addCosts(g.prepareRiver(r.postgres()), r.postgres())
+	case "dbos":
+		return g.addCosts(g.prepareDBOS(r.postgres()), r.postgres())
+	case "asynq":
+		server := testservers.OwnRedis(tb)
+		return g.prepareAsynq(server.Address()).withCPUOf(server.PID())
+	case "riversqlite":
+		return g.prepareRiverOnSQLite(filepath.Join(tb.TempDir(), "fleet.db")).withCPUOf(os.Getpid())
+	case "sqlite":
+		return g.prepareRheo("", filepath.Join(tb.TempDir(), "fleet.db"), g.openSQLite).withCPUOf(os.Getpid())
 	case "mariadb":
 		server := testservers.MySQL(tb)
-		return g.prepareRheo(server.Address(), server.DSN(server.CreateDatabase(tb)), g.openMySQL)
+		return g.prepareRheo(server.Address(), server.DSN(server.CreateDatabase(tb)), g.openMySQL).withCPUOf(server.PID())
 	case "mongodb":
 		server := testservers.OwnMongoSet(tb, 1)[0]
-		return g.prepareRheo(server.Address(), server.URL(), g.openMongo)
+		return g.prepareRheo(server.Address(), server.URL(), g.openMongo).withCPUOf(server.PID())
 	case "redis":
 		server := testservers.OwnRedis(tb)
-		return g.prepareRheo(server.Address(), server.URL(), g.openRedis)
+		return g.prepareRheo(server.Address(), server.URL(), g.openRedis).withCPUOf(server.PID())
 	}
 	server := r.postgres()
 	return g.addCosts(g.prepareRheo(server.Address(), server.Database(tb), g.openPostgres), server)
@@ -105,22 +137,27 @@ func (g group) check(err error) {
 }
 
 func (g group) addCosts(s system, server *testservers.Cluster) system {
+	s = s.withCPUOf(server.PID())
 	pool := g.openPool(server.URL("postgres"), 1)
 	s.countWAL = func() (bytes int64) {
 		g.check(pool.QueryRow(g.Context(), "SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint").Scan(&bytes))
 		return bytes
 	}
-	var pid string
-	g.check(pool.QueryRow(g.Context(), `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)`).Scan(&pid))
-	s.measureCPU = func() time.Duration { return measureCPU(pid) }
 	return s
 }
 
 func (g group) closeLater(c io.Closer) { g.Cleanup(func() { _ = c.Close() }) }
 
 // prepareRheo creates the stream and the group. Open returns a store with its own connections, and its handler.
+// The address is empty for a database without a server.
 func (g group) prepareRheo(address, url string, open func(url string) (rheo.Store, rheo.Handler)) system {
-	proxy := testservers.NewProxy(g, address)
+	var link network = noNetwork{}
+	distantURL := url
+	if address != "" {
+		proxy := testservers.NewProxy(g, address)
+		link = proxy
+		distantURL = strings.Replace(url, address, proxy.Address(), 1)
+	}
 	newClient := func(url string) (*rheo.Client, rheo.Handler) {
 		store, handler := open(url)
 		g.closeLater(store.(io.Closer))
@@ -151,13 +188,10 @@ func (g group) prepareRheo(address, url string, open func(url string) (rheo.Stor
 		g.check(err)
 	}
 	connect := func() process {
-		client, handler := newClient(strings.Replace(url, address, proxy.Address(), 1))
+		client, handler := newClient(distantURL)
 		return g.newProcess(client.Stream("orders"), handler)
 	}
-	return system{
-		proxy: proxy, publish: g.newPublisher(orders, url), connect: connect,
-		countWAL: func() int64 { return 0 }, measureCPU: func() time.Duration { return 0 },
-	}
+	return system{proxy: link, publish: g.newPublisher(orders, url), connect: connect}
 }
 
 func (g group) newPublisher(orders *rheo.Stream, url string) func(first, count int) {
@@ -181,25 +215,20 @@ func (g group) newProcess(orders *rheo.Stream, handler rheo.Handler) process {
 	for _, name := range g.scene.listOtherGroups() {
 		consumers = append(consumers, rheo.NewConsumer(orders.Group(name), func(context.Context, *rheo.Delivery) error { return nil }, nil))
 	}
-	return func(ctx context.Context) error {
-		errs := make([]error, len(consumers))
-		var running sync.WaitGroup
-		for i, consumer := range consumers {
-			running.Go(func() { errs[i] = consumer.Run(ctx) })
-		}
-		running.Wait()
-		return errors.Join(errs...)
+	return func(ctx context.Context) error { return rheo.RunAll(ctx, consumers...) }
+}
+
+func (g group) drawKey() string {
+	if g.scene.has(fewKeys) {
+		return strconv.Itoa(rand.N(200))
 	}
+	return strconv.Itoa(rand.N(10_000))
 }
 
 // newEvents returns numbered orders, and between them the events that a filter passes.
 func (g group) newEvents(first, count int) (events []rheo.Event) {
-	keys := 10_000
-	if g.scene.has(fewKeys) {
-		keys = 200
-	}
 	for number := first; number < first+count; number++ {
-		e := rheo.Event{Type: "order", Key: fmt.Sprint(rand.N(keys)), Payload: fmt.Appendf(nil, `{"Number":%d,"Text":%q}`, number, orderText)}
+		e := rheo.Event{Type: "order", Key: g.drawKey(), Payload: fmt.Appendf(nil, `{"Number":%d,"Text":%q}`, number, orderText)}
 		events = append(events, e)
 		if g.scene.has(filtered) && number%2 == 0 {
 			e.Type = "visit"
@@ -262,6 +291,17 @@ func (g group) openMySQL(dsn string) (rheo.Store, rheo.Handler) {
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	return mysqlstore.New(db, nil), handler
+}
+
+func (g group) openSQLitePool(path string) *sql.DB {
+	db, err := sql.Open("sqlite", "file:"+path+"?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)")
+	g.check(err)
+	g.closeLater(db)
+	return db
+}
+
+func (g group) openSQLite(path string) (rheo.Store, rheo.Handler) {
+	return sqlitestore.New(g.openSQLitePool(path), nil), g.plainHandler()
 }
 
 func (g group) openMongo(url string) (rheo.Store, rheo.Handler) {
@@ -345,6 +385,10 @@ func (g group) connectRiver(pool *pgxpool.Pool) process {
 	}
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: g.logger, Workers: workers, FetchCooldown: riverCooldown, Queues: queues})
 	g.check(err)
+	return newRiverProcess(client)
+}
+
+func newRiverProcess[Tx any](client *river.Client[Tx]) process {
 	return func(ctx context.Context) error {
 		lasting := context.WithoutCancel(ctx)
 		if err := client.Start(lasting); err != nil {

@@ -25,6 +25,9 @@ type instance struct {
 	exited chan struct{}
 }
 
+// PID returns the process ID of a running server.
+func (in *instance) PID() int { return in.server.Process.Pid }
+
 // prepare finds an account, a port and a directory.
 func (in *instance) prepare(name string) (err error) {
 	if in.account, err = serverAccount(); err != nil {
