@@ -178,3 +178,14 @@ func TestRepairOfScatteredEventsTakesFewCalls(t *testing.T) {
 		t.Errorf("%d calls have retried %d events, %v", calls, n, err)
 	}
 }
+
+func TestLockingFetchReportsTheEndOfTheLog(t *testing.T) {
+	d := newDatabase(rheo.GroupConfig{})
+	p := newProcessOn(d, locker{d}, delivery.Options{})
+	d.appendEvents(0, "abc")
+	_, first := mustFetch(t, p, 2, 2)
+	_, second := mustFetch(t, p, 2, 1)
+	if first.LeavesNothing || !second.LeavesNothing {
+		t.Errorf("LeavesNothing is %v before the end of the log, and %v at the end", first.LeavesNothing, second.LeavesNothing)
+	}
+}

@@ -197,6 +197,7 @@ func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
 	var calls atomic.Int64
 	var isServed atomic.Bool
 	handler := func(_ context.Context, d *rheo.Delivery) error {
+		s.clock.Advance(time.Millisecond) // keys take their turns by the time at which they were last served
 		if d.Key == "small" {
 			isServed.Store(true)
 		}
