@@ -80,9 +80,14 @@ func (d *diagnosis) isStoreSlow() bool {
 	return d.calls.StoreLatency >= max(slowLatency, d.calls.HandlerTime/10)
 }
 
-// mayAddLoad is false while more calls would probably make things worse.
+// mayAddLoad is false while more calls would not help, or would make things worse. Calls that fail, hang or release
+// their events also use up a limit, but raising it would finish nothing.
 func (d *diagnosis) mayAddLoad() bool {
-	return !d.hasFinding(PoolFull) && d.verdict != Critical && 5*d.calls.Failed <= d.calls.CountResults()
+	if d.hasFinding(PoolFull) || d.verdict == Critical {
+		return false
+	}
+	useful := d.calls.Succeeded + d.calls.Continued
+	return !d.calls.IsAtWork() || useful > 0 && 5*useful >= 4*d.calls.CountResults()
 }
 
 // hasWorkForMore reports whether the ordering would let more than this many calls run, judging by the sampled events.

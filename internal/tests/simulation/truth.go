@@ -26,19 +26,19 @@ type Truth struct {
 	// MassRejection is the first time from which more than ten events were rejected in each of two periods of five
 	// minutes, with at most one success for every fifty of them.
 	MassRejection time.Duration
-	// Backlog has the number of unfinished events at each look.
+	// Backlog has the work that is left at each look: one call for each unfinished event, and one for each step it still needs.
 	Backlog []int
 }
 
 // moment is the state of the service at one time.
 type moment struct {
-	at                   time.Duration
-	arrived, progress    int
-	rejected, unfinished int
-	owed                 int // events that wait, but not on purpose
-	untried              int // events that were there at the start of the last drain, and have had no call
-	isOverdue, isLate    bool
-	hasLongCall          bool // one runs that counts as progress
+	at                time.Duration
+	arrived, progress int
+	rejected          int
+	owed              int // events that wait, but not on purpose
+	untried           int // events that were there at the start of the last drain, and have had no call
+	isOverdue, isLate bool
+	hasLongCall       bool // one runs that counts as progress
 }
 
 // Watch plays the incident for its Duration, and calls look after each interval.
@@ -78,9 +78,6 @@ func (s *service) describeMoment() moment {
 		if e.isRejected {
 			m.rejected++
 			continue
-		}
-		if !e.IsDone {
-			m.unfinished++
 		}
 		if e.Calls == 0 && e.Appended < m.at.Truncate(in.DrainInterval) {
 			m.untried++
@@ -137,7 +134,7 @@ func (in *Incident) findTruth(moments []moment, interval time.Duration) Truth {
 	}
 	truth := Truth{GetsWorkDone: in.StopAt == 0, DrainsFallBehind: in.doDrainsFallBehind(moments)}
 	for _, m := range moments {
-		truth.Backlog = append(truth.Backlog, m.unfinished)
+		truth.Backlog = append(truth.Backlog, (m.arrived-m.rejected)*(in.Steps+1)-m.progress)
 		if truth.MassRejection == 0 && m.rejected > 0 && rejectsAll(m.at) && rejectsAll(m.at+5*time.Minute) {
 			truth.MassRejection = m.at
 		}
