@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -138,6 +139,7 @@ func placesOf(events []rheo.Event) []string {
 type withoutMarks struct{ rheo.Store }
 
 func TestSearchFindsWhatAPlainQueryFinds(t *testing.T) {
+	tier.NoRace(t)
 	t.Parallel()
 	for seed := range uint64(8) {
 		random := rand.New(rand.NewPCG(seed, 0))

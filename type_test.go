@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store"
 )
@@ -260,6 +261,7 @@ func TestCheckListsAtMostAHundredProblems(t *testing.T) {
 
 // It must not run in parallel, because it measures the heap of the process.
 func TestCheckNeedsConstantMemory(t *testing.T) {
+	tier.NoRace(t)
 	var heaps []int64
 	log := generatedLog{events: 30_000, beforePage: func() {
 		var stats runtime.MemStats

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -243,6 +244,7 @@ func TestVerdictOnCalls(t *testing.T) {
 }
 
 func TestVerdictOnFailures(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for events, verdict := range map[int]diagnosis.Severity{10: diagnosis.Warning, 11: diagnosis.Critical} {
 		simulate(t, fmt.Sprint(events, " failing events"), plain, func(s *service) {
@@ -351,6 +353,7 @@ func TestFloodingKey(t *testing.T) {
 }
 
 func TestTimeline(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	simulate(t, "a drain is stored after a dead connection", plain, func(s *service) {
 		s.add(3, "")

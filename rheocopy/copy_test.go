@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/rheocopy"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
@@ -180,6 +181,7 @@ func (w *world) work(ctx context.Context, random *rand.Rand) {
 }
 
 func TestCopySurvivesKills(t *testing.T) {
+	tier.NoRace(t)
 	t.Parallel()
 	for seed := range uint64(10) {
 		ctx, random := t.Context(), rand.New(rand.NewPCG(seed, 0))
@@ -311,6 +313,7 @@ func exportAndImport(ctx context.Context, from, to *world, filter rheo.Filter) (
 }
 
 func TestWhatWentInComesOut(t *testing.T) {
+	tier.NoRace(t)
 	t.Parallel()
 	ctx := t.Context()
 	for _, partitions := range []int{2, 6} {

@@ -18,7 +18,6 @@ func config() storetest.Config {
 	return storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
 		Groups:           tier.Topics(),
-		Scale:            tier.Pick(0.1, 1, 1),
 		Open: func(_ *testing.T, clock storekit.Clock) rheo.Store {
 			return memstore.New(&memstore.Options{Clock: clock})
 		},

@@ -323,7 +323,7 @@ func TestConflictInOnePartition(t *testing.T) {
 
 // TestLargeBatchWithPayloadIndex appends events whose hashes do not fit into the document.
 func TestLargeBatchWithPayloadIndex(t *testing.T) {
-	tier.Ordinary(t)
+	tier.Long(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{PayloadIndex: true})
 	s.create(t, "s", 1)

@@ -234,6 +234,7 @@ func TestSharedFetchSeesTheBacklog(t *testing.T) {
 
 // The server sends whole commits, so small fetches must not get the same one again and again.
 func TestFetchesReceiveACommitOnce(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const events = 100
 	for size, partitions := range map[int]int{1 << 20: 1, 3 << 20: 1, 10 << 20: 1, 12 << 20: 4} {

@@ -33,7 +33,7 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 		return s
 	}
 	return storetest.Config{
-		UnlimitedWaiting: !testing.Short(),
+		UnlimitedWaiting: tier.IsLong(), // the other tiers have 1,200 waiting events
 		Groups:           tier.Topics(),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()

@@ -44,7 +44,7 @@ func allRemovals() map[string]removal {
 // TestKilledRemoval kills a process at each command of a removal, before the command reaches the server or after. Another process must
 // be able to finish it.
 func TestKilledRemoval(t *testing.T) {
-	tier.Ordinary(t)
+	tier.Long(t)
 	t.Parallel()
 	for name, removal := range allRemovals() {
 		for _, f := range []fate{loseRequest, loseReply} {

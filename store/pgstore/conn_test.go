@@ -36,7 +36,7 @@ func newProxy(t *testing.T, address string) *testservers.Proxy {
 func newDatabaseBehindProxy(t *testing.T, mode pgx.QueryExecMode, clock storekit.Clock) (*database, *testservers.Proxy) {
 	t.Helper()
 	tier.Ordinary(t)
-	address := testservers.Postgres(t).Database(t)
+	address := migrated.Database(t)
 	proxy := newProxy(t, address)
 	d := openDatabase(t, proxy.URL(t, address), pgstore.Options{WithoutNotify: true, Clock: clock}, func(c *pgxpool.Config) {
 		c.MaxConns = 1
@@ -199,7 +199,7 @@ func TestRoundTripsOfCachedFetch(t *testing.T) {
 func TestNewConnectionPreparesBeforeItLocks(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 1 })
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 1 })
 	useLedgers(t, d.store)
 	orders := d.createStream(t, "orders", 1, "g")
 	if _, err := orders.Append(t.Context(), numberedEvents(1)...); err != nil {

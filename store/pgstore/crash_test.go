@@ -148,7 +148,7 @@ func TestLostConnection(t *testing.T) {
 func TestContextEndsWhileAPartitionIsLocked(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 4 })
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 4 })
 	orders := d.createStream(t, "orders", 1, "g")
 	tx := begin(t, d.pool)
 	defer tx.Rollback(context.WithoutCancel(t.Context())) //nolint:errcheck // there is nothing to keep

@@ -54,7 +54,7 @@ func TestEnsureSchemaTellsTheTruth(t *testing.T) {
 	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeExec, nil)
 	direct := newPool(t, d.directURL, nil)
 	const countTables = "SELECT count(*) FROM pg_class WHERE relkind = 'r'"
-	for cut, isReached := int64(0), true; isReached; cut++ {
+	for cut, isReached := int64(0), true; isReached; cut += int64(cutoff.Stride(int(cut))) {
 		waitUntil(t, "the pool has reconnected", func() bool { return d.pool.Ping(t.Context()) == nil })
 		before := queryValue[int](t, direct, countTables)
 		trips := proxy.Trips()

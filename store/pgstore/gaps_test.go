@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -24,7 +23,7 @@ func TestNoGapsAndNoDelay(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
 	const writers, eventsEach, partitions = 16, 50, 4
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = writers + 8 })
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = writers + 8 })
 	d.createStream(t, "orders", partitions)
 	open := begin(t, d.pool)
 	t.Cleanup(func() { _ = open.Rollback(context.WithoutCancel(t.Context())) })

@@ -104,7 +104,7 @@ func TestSettlementLeavesOutLockedLeases(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	clock := storetest.NewClock()
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{Clock: clock}, refuseLockWaits)
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{Clock: clock}, refuseLockWaits)
 	failOn(t, errorOf(d.createStream(t, "orders", 1, "g").Append(ctx, numberedEvents(3)...)))
 	leased := d.mustFetch(t, "orders", "g", 3)
 	stuck := begin(t, d.pool)

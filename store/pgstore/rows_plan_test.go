@@ -91,7 +91,7 @@ func TestLimitedKeyDoesNotReadItsQueue(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	options := pgstore.Options{WithoutNotify: true, Clock: storetest.NewClock()}
-	d := openDatabase(t, testservers.Postgres(t).Database(t), options, func(c *pgxpool.Config) { c.MaxConns = 1 })
+	d := openDatabase(t, migrated.Database(t), options, func(c *pgxpool.Config) { c.MaxConns = 1 })
 	orders := d.createStream(t, "orders", 1)
 	failOn(t, errorOf(orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{MaxPerKey: 1})))
 	failOn(t, errorOf(orders.Append(ctx, slices.Repeat([]rheo.Event{{Key: "alice"}}, 1000)...)))

@@ -26,7 +26,8 @@ const recovery = 10 * time.Second
 // four connections on a small machine.
 func openSmallPool(t *testing.T, o pgstore.Options, shouldPing bool) (behind, direct *database, proxy *testservers.Proxy) {
 	t.Helper()
-	address := testservers.Postgres(t).Database(t)
+	tier.Ordinary(t)
+	address := migrated.Database(t)
 	proxy = newProxy(t, address)
 	behind = openDatabase(t, proxy.URL(t, address), o, func(c *pgxpool.Config) {
 		c.MaxConns = 4

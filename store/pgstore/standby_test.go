@@ -79,7 +79,7 @@ func (d *database) interruptCommit(t *testing.T, call func(context.Context) erro
 func TestDefaultIsolationLevelDoesNotMatter(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) {
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) {
 		c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable"
 	})
 	orders := d.createStream(t, "orders", 1)
@@ -95,7 +95,7 @@ func TestDefaultIsolationLevelDoesNotMatter(t *testing.T) {
 func TestIsolationLevelChangesLater(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) { c.MaxConns = 1 })
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) { c.MaxConns = 1 })
 	orders := d.createStream(t, "orders", 1)
 	runSQL(t, d.url, `
 		CREATE FUNCTION conflict() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN

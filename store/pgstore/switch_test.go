@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -76,6 +77,7 @@ func TestSwitchKeepsWaitingEvents(t *testing.T) {
 
 // One transaction commits before the switch, and one tries after it.
 func TestSwitchEndsLeasesOfOpenTransactions(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	inEachLayout(t, func(t *testing.T, from pgstore.Layout) {
 		t.Helper()

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/rowstest"
-	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -27,7 +27,7 @@ type effects struct {
 
 func newEffects(t *testing.T, layout pgstore.Layout, events int) effects {
 	t.Helper()
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 40 })
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 40 })
 	d.switchAll(t, layout)
 	orders := d.createStream(t, "orders", 1, "g")
 	if _, err := orders.Append(t.Context(), numberedEvents(events)...); err != nil {
@@ -145,6 +145,7 @@ func TestAcknowledgingTransactionsDoNotWaitForEachOther(t *testing.T) {
 
 // The second transaction waits for the first one. It acknowledges the event only if the first one has rolled back.
 func TestTwoTransactionsAcknowledgeOneEvent(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
 		t.Helper()
@@ -187,6 +188,7 @@ func TestTwoTransactionsAcknowledgeOneEvent(t *testing.T) {
 
 // Somebody takes the lease away while the transaction is open. So its commit fails, and the event has its effect the next time.
 func TestLeaseIsLostBeforeTheCommit(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
 		t.Helper()
@@ -339,6 +341,7 @@ func TestCommitsRaceWithLostLeases(t *testing.T) {
 // Somebody removes the event, the group or the stream. A transaction that has acknowledged an event before can no longer commit. The note of
 // another one, whose process has ended after its commit, is removed.
 func TestAcknowledgedEventIsRemoved(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
 		t.Helper()

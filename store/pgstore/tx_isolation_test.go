@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/rowstest"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -76,6 +77,7 @@ type leaseModel struct {
 // A transaction commits if and only if its lease is valid. Other calls come between its first statement, its AckTx and its commit. Several
 // transactions can have the same lease, at different levels.
 func TestCommitsFollowTheirLeases(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
 		t.Helper()
@@ -199,6 +201,7 @@ func (m *leaseModel) takeLease() {
 
 // All transactions are open at the same time, while the store fetches, renews and finishes other events.
 func TestBatchesCommitAtEachLevel(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
 		t.Helper()
@@ -235,6 +238,7 @@ func TestBatchesCommitAtEachLevel(t *testing.T) {
 
 // Each step happens while the handler runs, after its first statement.
 func TestHandlePgxTxAtEachLevel(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
 		t.Helper()

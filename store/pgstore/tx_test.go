@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -153,7 +152,7 @@ func TestTransactionsDoNotWaitForEachOther(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
 	const transactions = 32
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = transactions + 8 })
+	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = transactions + 8 })
 	d.createStream(t, "orders", 4)
 	ctx, cancel := context.WithTimeout(t.Context(), patience) // if they wait for each other, that is forever
 	defer cancel()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -102,6 +103,7 @@ func (s *idSource) newBatch() []rheo.Event {
 
 // Each event is stored once, and Rheo finds it again, for all kinds of IDs in every order.
 func TestRepeatedIDs(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -39,6 +39,7 @@ func (s *subject) disturbLoad(t *testing.T, partitions int, faults ...func()) {
 }
 
 func TestKillOfRedis(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.OwnRedis(t, "appendfsync", "always")
 	crash := func() {

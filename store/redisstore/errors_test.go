@@ -19,6 +19,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -27,6 +28,7 @@ import (
 var readingCalls = []string{"stream info", "read", "query", "group info"}
 
 func TestReplica(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	master := testservers.OwnRedis(t)
 	host, port, _ := net.SplitHostPort(master.Address())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -35,6 +36,7 @@ type laneModel struct {
 }
 
 func TestLanesAgainstModel(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for i, config := range []rheo.GroupConfig{{}, {Ordering: rheo.OrderingKey}, {MaxPerKey: 2}} {
 		t.Run(fmt.Sprint(config.Ordering, config.MaxPerKey), func(t *testing.T) {

@@ -88,6 +88,7 @@ var waitingScenes = map[string]struct {
 // TestWaitingIsFree lists the commands of the scripts beside 100 and 11,000 waiting events. They must be the same, and none may search the whole
 // pending list.
 func TestWaitingIsFree(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, scene := range waitingScenes {
 		t.Run(name, func(t *testing.T) {

@@ -331,6 +331,7 @@ func TestTrimmedLog(t *testing.T) {
 
 // If somebody removes single events from a log, all others are delivered with the right content.
 func TestGapsInTheLog(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, removed := range map[string][]int64{
 		"none":           nil,

@@ -70,6 +70,7 @@ func newManyWaiting(t *testing.T, clock *testClock) *subject {
 }
 
 func TestLongPendingListGoesInSteps(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(context.Context, *subject) error

@@ -42,7 +42,7 @@ func appendCases() []testCase {
 		{name: "an append that expects a sequence for one key passes other keys", run: onlyKeyPassesOthers},
 		{name: "changes of a key conflict only with each other", run: keysConflictAlone},
 		{name: "the key decides the partition, or else the ID", run: keyDecidesPartition},
-		{name: "keys belong to the same partitions as in Erlang", run: partitionsAsInErlang},
+		{name: "keys belong to the same partitions as in Erlang", isLarge: true, run: partitionsAsInErlang},
 	}
 }
 

@@ -70,7 +70,7 @@ func crowdedCases(groups []group) (cases []testCase) {
 			if !isSelected || slices.Contains(neverCrowded, name) {
 				continue
 			}
-			cases = append(cases, testCase{name: name, run: func(s *subject) { runCrowded(s, tc) }})
+			cases = append(cases, testCase{name: name, isLarge: tc.isLarge, run: func(s *subject) { runCrowded(s, tc) }})
 		}
 	}
 	return cases

@@ -16,9 +16,9 @@ import (
 func deadLetterCases() []testCase {
 	return []testCase{
 		{name: "a dead letter has the whole event", run: deadLetterHasEvent},
-		{name: "all dead letters are found page by page", run: deadLetterPages},
+		{name: "all dead letters are found page by page", isLarge: true, run: deadLetterPages},
 		{name: "dead letters are sorted by partition and sequence", run: deadLettersInOrder},
-		{name: "a loop over dead letters can end early", run: deadLetterLoop},
+		{name: "a loop over dead letters can end early", isLarge: true, run: deadLetterLoop},
 		{name: "a filter selects dead letters", run: deadLettersByFilter},
 		{name: "a filter can name the place of a dead letter", run: deadLetterAtPlace},
 		{name: "a dead letter is found and erased by its ID or key, also after a trim", run: deadLettersByIDAndKey},

@@ -17,7 +17,7 @@ func deletionCases() []testCase {
 		{name: "a deletion lasts over a restart", needs: []ability{durable}, run: deletionAfterRestart},
 		{name: "created again: the IDs are new, and last", needs: []ability{identities}, run: idsAreNew},
 		{name: "created again: readers end", needs: []ability{identities}, run: readersEnd},
-		{name: "created again: each call of another process finds the new stream", needs: []ability{identities}, run: callsFindNewStream},
+		{name: "created again: each call of another process finds the new stream", isLarge: true, needs: []ability{identities}, run: callsFindNewStream},
 		{name: "created again: requests for the old stream change nothing", needs: []ability{identities}, run: oldRequestsFail},
 	}
 }

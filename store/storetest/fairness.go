@@ -21,21 +21,21 @@ func fairnessCases() []testCase {
 		{name: "a large backlog does not hold up other partitions", run: backlogHoldsUpNobody},
 		{name: "fetches of one event reach all partitions", run: fetchesReachAllPartitions},
 		{name: "retries do not hold up other partitions", run: retriesHoldUpNobody},
-		{name: "suspects do not hide events of other partitions", run: suspectsHideNothing},
-		{name: "fetches of every size find all that is due and make all dead letters", run: fetchesFindEverything},
+		{name: "suspects do not hide events of other partitions", isLarge: true, run: suspectsHideNothing},
+		{name: "fetches of every size find all that is due and make all dead letters", isLarge: true, run: fetchesFindEverything},
 		{name: "retries come before new events, the lowest sequence first", run: retriesComeFirst},
-		{name: "many delayed events come in the order in which they became due", run: delayedComeInTheirOrder},
-		{name: "many delayed events leave a share for new events", run: delayedLeaveAShare},
-		{name: "small keys are served beside many backlogs, with a limit per key", run: func(s *subject) {
+		{name: "many delayed events come in the order in which they became due", isLarge: true, run: delayedComeInTheirOrder},
+		{name: "many delayed events leave a share for new events", isLarge: true, run: delayedLeaveAShare},
+		{name: "small keys are served beside many backlogs, with a limit per key", isLarge: true, run: func(s *subject) {
 			serveSmallKeys(s, rheo.GroupConfig{MaxPerKey: 2})
 		}},
-		{name: "small keys are served beside many backlogs, with ordering key", run: func(s *subject) {
+		{name: "small keys are served beside many backlogs, with ordering key", isLarge: true, run: func(s *subject) {
 			serveSmallKeys(s, rheo.GroupConfig{Ordering: rheo.OrderingKey})
 		}},
-		{name: "a small key is served beside alternating backlogs, with a limit per key", needs: []ability{limitKeeper}, run: func(s *subject) {
+		{name: "a small key is served beside alternating backlogs, with a limit per key", isLarge: true, needs: []ability{limitKeeper}, run: func(s *subject) {
 			consumeAlternatingBacklogs(s, rheo.GroupConfig{MaxPerKey: 2})
 		}},
-		{name: "a small key is served beside alternating backlogs, with ordering key", needs: []ability{limitKeeper}, run: func(s *subject) {
+		{name: "a small key is served beside alternating backlogs, with ordering key", isLarge: true, needs: []ability{limitKeeper}, run: func(s *subject) {
 			consumeAlternatingBacklogs(s, rheo.GroupConfig{Ordering: rheo.OrderingKey})
 		}},
 		{name: "a fetch returns no more events than it asks for", run: fetchIsNotLarger},

@@ -20,7 +20,7 @@ func groupWaitCases() []testCase {
 		{name: "Wait returns when the group has finished the events", run: waitUntilFinished},
 		{name: "Wait passes over other events that fail", run: waitBehindFailures},
 		{name: "Wait passes over a key that is paused", needs: []ability{limitKeeper}, run: waitBesidePausedKey},
-		{name: "Wait finds its events among many that wait", run: waitAmongMany},
+		{name: "Wait finds its events among many that wait", isLarge: true, run: waitAmongMany},
 		{name: "Wait returns the reason of a dead letter", run: waitForDeadLetter},
 		{name: "Wait does not speak of another event at the place of a lost one", run: waitForLost},
 		{name: "Wait finds an event by its key and ID", run: waitByID},

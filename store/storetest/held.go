@@ -30,8 +30,9 @@ func heldCases() []testCase {
 	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey} {
 		for _, perKey := range []int{2, 40, 1100} {
 			cases = append(cases, testCase{
-				name: fmt.Sprintf("a wake finds %d events of each key, with ordering %s", perKey, ordering),
-				run:  func(s *subject) { wakeFindsHeld(s, ordering, perKey) },
+				name:    fmt.Sprintf("a wake finds %d events of each key, with ordering %s", perKey, ordering),
+				run:     func(s *subject) { wakeFindsHeld(s, ordering, perKey) },
+				isLarge: perKey > 1000,
 			})
 		}
 	}

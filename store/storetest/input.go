@@ -26,7 +26,7 @@ func inputCases() []testCase {
 		{name: "an invalid replay and an invalid position are refused", run: invalidReplay},
 		{name: "every call refuses an invalid name", run: invalidNameInCalls},
 		{name: "everything up to the limits is stored", run: inputAtLimits},
-		{name: "special characters have no meaning in a name", run: difficultNamesWork},
+		{name: "special characters have no meaning in a name", isLarge: true, run: difficultNamesWork},
 		{name: "invalid options are refused", run: invalidOptions},
 	}
 }

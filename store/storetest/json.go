@@ -19,7 +19,7 @@ func jsonCases() []testCase {
 	return []testCase{
 		{name: "every kind of value comes back", run: valuesComeBack},
 		{name: "numbers keep every digit", run: numbersKeepDigits},
-		{name: "payloads of 1 MiB and 64 levels come back", run: largestPayloads},
+		{name: "payloads of 1 MiB and 64 levels come back", isLarge: true, run: largestPayloads},
 		{name: "random documents come back", run: randomDocuments},
 	}
 }

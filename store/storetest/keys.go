@@ -26,7 +26,7 @@ func keyCases() []testCase {
 		{name: "a process that has lost a suspect cannot finish the next event of its key", run: lostSuspectStaysLost},
 		{name: "one crash gives the event behind a suspect one strike", run: oneStrikeBehindSuspect},
 		{name: "a replay waits for events of its keys in flight", run: replayWaitsForKey},
-		{name: "a busy key does not hide the events behind it", run: busyKeyHidesNothing},
+		{name: "a busy key does not hide the events behind it", isLarge: true, run: busyKeyHidesNothing},
 		{name: "each empty fetch reports that a key waits", run: emptyFetchReportsKey},
 		{name: "a filter and the order of keys work together", run: filterWithKeys},
 		{name: "removed events keep their place in the order of their key", run: removedEventHoldsKey},

@@ -30,17 +30,17 @@ func limitCases() []testCase {
 		{name: "the pause of a key lasts over a restart", needs: []ability{durable}, run: keyPauseOutlastsRestart},
 		{name: "a fetch for no event of a key leases nothing", run: fetchOnlyQueues},
 		{name: "keys take turns among the events of a filter", run: turnsFollowFilter},
-		{name: "keys take turns after the clock was set back", run: turnsIgnoreClock},
+		{name: "keys take turns after the clock was set back", isLarge: true, run: turnsIgnoreClock},
 		{name: "a key that has its turn does not make retries count as ready", run: servedKeyKeepsCounts},
-		{name: "due retries and the backlog of their key share its turns", run: retriesPassBacklogInTurn},
-		{name: "many closed keys can be opened", run: manyKeysAreOpened},
+		{name: "due retries and the backlog of their key share its turns", isLarge: true, run: retriesPassBacklogInTurn},
+		{name: "many closed keys can be opened", isLarge: true, run: manyKeysAreOpened},
 		{name: "the events of one key can be retried and given up", run: keyIsRepaired},
 		{name: "consumers share the rates", run: consumersShareRates},
 	}
 	for _, config := range []rheo.GroupConfig{{Ordering: rheo.OrderingNone}, {Ordering: rheo.OrderingKey}, {Ordering: rheo.OrderingNone, MaxPerKey: 5}} {
 		with := fmt.Sprintf(", with ordering %s and MaxPerKey %d", config.Ordering, config.MaxPerKey)
 		cases = append(cases,
-			testCase{name: "keys take turns behind a backlog" + with, run: func(s *subject) { keysTakeTurns(s, config) }},
+			testCase{name: "keys take turns behind a backlog" + with, isLarge: true, run: func(s *subject) { keysTakeTurns(s, config) }},
 			testCase{name: "a closed key waits for its time" + with, run: func(s *subject) { closedKeyWaits(s, config) }})
 	}
 	return addNeed(limitKeeper, cases)

@@ -16,7 +16,10 @@ func missingCases() []testCase {
 		{name: "a group skips events that are missing", run: groupSkipsMissing},
 		{name: "events that somebody has deleted count as missed", run: deletedEventsAreMissed},
 		{name: "created again in an emptied database: readers end", needs: []ability{emptiable, identities}, run: afterEmptying(readersEnd)},
-		{name: "created again in an emptied database: each call finds the new stream", needs: []ability{emptiable, identities}, run: afterEmptying(callsFindNewStream)},
+		{
+			name:    "created again in an emptied database: each call finds the new stream",
+			isLarge: true, needs: []ability{emptiable, identities}, run: afterEmptying(callsFindNewStream),
+		},
 		{name: "a replay delivers what is left", run: replaySkipsMissing},
 		{name: "an event that is missing when it is due again is finished", run: missingRetryIsFinished},
 		{name: "queries, reads and pending events leave out missing events", run: readersSkipMissing},

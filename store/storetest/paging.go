@@ -14,17 +14,17 @@ import (
 
 func pagingCases() []testCase {
 	return []testCase{
-		{name: "pages of every size have the same events as the whole result", run: pagesAgree},
+		{name: "pages of every size have the same events as the whole result", isLarge: true, run: pagesAgree},
 		{name: "descending pages end at the first event", run: descendingPagesEnd},
 		{name: "a page is empty only after the last event", run: emptyPageIsLast},
 		{name: "pages neither skip nor repeat events while others are appended", run: pagesWhileAppending},
 		{name: "pages neither skip nor repeat events beside concurrent writers", run: pagesBesideWriters},
 		{name: "the last event of a page can be kept as JSON", run: pageAfterJSON},
 		{name: "Read reaches the end of a long partition page by page", run: readPageByPage},
-		{name: "queries by time find each event of a long log, also if timestamps are out of order", run: searchLongLog},
+		{name: "queries by time find each event of a long log, also if timestamps are out of order", isLarge: true, run: searchLongLog},
 		{name: "time marks have erased events only where they should", run: marksOfErased},
 		{name: "a stream does not get the time marks of a deleted one", run: searchStreamCreatedAgain},
-		{name: "pages of large events lose none", run: pagesOfLargeEvents},
+		{name: "pages of large events lose none", isLarge: true, run: pagesOfLargeEvents},
 		{name: "Tail continues at a saved position", run: tailContinues},
 	}
 }

@@ -24,7 +24,7 @@ func queryCases() []testCase {
 		{name: "conditions compare the fields of the event", run: ownFields},
 		{name: "IDs are found, and IDs that do not exist are not", run: idsAreFound},
 		{name: "conditions compare metadata", run: metadataConditions},
-		{name: "special characters have no meaning in a condition", run: difficultValues},
+		{name: "special characters have no meaning in a condition", isLarge: true, run: difficultValues},
 		{name: "all conditions must hold", run: conditionsAreCombined},
 		{name: "IDs, keys and types select events", run: selectedByLists},
 		{name: "Since includes its time, and Before does not", run: timeBounds},

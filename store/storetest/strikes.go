@@ -15,7 +15,7 @@ import (
 func strikeCases() []testCase {
 	return []testCase{
 		{name: "an event becomes a dead letter after its process has ended four times", run: fourEndingsMakeDeadLetter},
-		{name: "thousands of leases that expire twice make no dead letters", run: thousandsExpireTwice},
+		{name: "thousands of leases that expire twice make no dead letters", isLarge: true, run: thousandsExpireTwice},
 		{name: "a fetch reports suspects and hides them for 30 seconds", run: suspectsAreHidden},
 		{name: "a fetch of suspects returns one suspect or nothing", run: suspectsComeAlone},
 		{name: "a suspect that is no longer alone gets one strike", run: renewalEndsAlone},

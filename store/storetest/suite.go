@@ -94,6 +94,8 @@ type testCase struct {
 	name  string
 	needs []ability
 	run   func(*subject)
+	// isLarge marks a case that needs many calls or events at any Scale.
+	isLarge bool
 }
 
 // ability is an optional feature of a store: an optional interface, a capability or a guarantee.
@@ -132,7 +134,8 @@ func addNeed(a ability, cases []testCase) []testCase {
 }
 
 // Run checks every guarantee in subtests named group/case, and returns when they have all finished. With -short, it
-// runs only a sample of the "crowded" group, which repeats other cases among many waiting events.
+// runs only a sample of the "crowded" group, which repeats other cases among many waiting events. If
+// [Config].Scale is below 1, -short also leaves out the large cases that cannot be scaled down.
 func Run(t *testing.T, c Config) {
 	t.Helper()
 	groups := allGroups()
@@ -145,7 +148,9 @@ func Run(t *testing.T, c Config) {
 	for _, g := range groups {
 		t.Run(g.name, func(t *testing.T) {
 			for i, tc := range g.cases {
-				if g.name == "crowded" && testing.Short() && i%crowdedSample != 0 {
+				isRepeat := g.name == "crowded" && i%crowdedSample != 0
+				isTooLarge := tc.isLarge && c.Scale > 0 && c.Scale < 1
+				if testing.Short() && (isRepeat || isTooLarge) {
 					continue
 				}
 				t.Run(tc.name, func(t *testing.T) {

@@ -17,12 +17,12 @@ func waitingCases() []testCase {
 		{name: "retries do not stop the partition", run: retriesStopNothing},
 		{name: "retries do not starve events that were given back, or whose lease has ended", run: retriesStarveNothing},
 		{name: "a flood of one key does not stop the partition", run: floodStopsNothing},
-		{name: "a free key goes on after the clock was set back", run: freeKeysIgnoreClock},
+		{name: "a free key goes on after the clock was set back", isLarge: true, run: freeKeysIgnoreClock},
 		{name: "a due retry passes the backlog of its key", run: retriesPassBacklog},
-		{name: "new and replayed events wait behind an earlier one of their key", run: waitingKeepOrder},
-		{name: "waiting events follow a change of the ordering", needs: []ability{reorderer}, run: waitingFollowOrdering},
+		{name: "new and replayed events wait behind an earlier one of their key", isLarge: true, run: waitingKeepOrder},
+		{name: "waiting events follow a change of the ordering", isLarge: true, needs: []ability{reorderer}, run: waitingFollowOrdering},
 		{name: "any number of separate dead letters is redriven, and comes in order", run: redriveSeparate},
-		{name: "a repair reaches all waiting events", run: waitingAreRepaired},
+		{name: "a repair reaches all waiting events", isLarge: true, run: waitingAreRepaired},
 		{name: "waiting events outlast a trim, but not an erasure or a seek", run: waitingAndRetention},
 	}
 }

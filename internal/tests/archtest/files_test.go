@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // packagesWithoutLeakCheck lists the directories that have tests but no TestMain that calls goleak.VerifyTestMain.
@@ -116,6 +118,7 @@ func bannedWords(content []byte) []string {
 }
 
 func TestCommittedFiles(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	root := repositoryRoot(t)
 	// What is not ignored is committed, or is about to be.

@@ -7,6 +7,8 @@ import (
 	"go/types"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // hiddenAssignments lists the variables that an if or a switch assigns before its condition, as in "if n += size; n > limit". A reader
@@ -34,6 +36,7 @@ func hiddenAssignments(file *ast.File) (found []string) {
 }
 
 func TestNoAssignmentsInConditions(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, source := range readSources(t, repositoryRoot(t)) {
 		if source.Test {

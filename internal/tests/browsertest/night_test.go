@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -33,6 +34,7 @@ func (s *shop) createOrders(count, customers int) *rheo.Stream {
 
 // TestLongNight finds the dead letters of one customer among 12,500, and redrives only them. With -screenshots, it has 50,000.
 func TestLongNight(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	letters, customers := 12_500, 200
 	if *screenshots != "" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -36,6 +37,7 @@ func (b *testbed) fillLedger() {
 
 // If too many separate events are in flight, the group gets no new ones. A consumer must report that once, and once that it is over.
 func TestBlockedPartition(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withConfig(t, 2, rheo.GroupConfig{}, func(b *testbed) {
 		o := b.observe()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -338,6 +339,7 @@ func TestObservedNotices(t *testing.T) {
 
 // If Run fails, the last notice has the error.
 func TestObservedFailure(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		o := b.observe()

@@ -43,6 +43,9 @@ func TestOutages(t *testing.T) {
 		for _, outage := range []time.Duration{15 * time.Second, 10 * time.Minute, 6 * time.Hour} {
 			t.Run(fmt.Sprintf("%s/%v", name, outage), func(t *testing.T) {
 				t.Parallel()
+				if outage > time.Hour && s.more { // thousands of events; the other scenes also last this long
+					tier.Long(t)
+				}
 				withConfig(t, s.partitions, s.config, func(b *testbed) {
 					b.append(numbered("e", 100)...)
 					end := time.Now().Add(outage)
@@ -135,7 +138,7 @@ func TestNoPause(t *testing.T) {
 func TestManyBadEvents(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	bad := tier.Size(60, 500)
+	bad := tier.Size(30, 500)
 	for _, healthy := range []int{500, 0} {
 		withGroup(t, func(b *testbed) {
 			b.append(numbered("bad", bad)...)

@@ -181,14 +181,7 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 			s.remove()
 		}
 	}()
-	stride := 1
-	if c.call.isLong && !*tryAll {
-		stride = tier.Size(29, 7)
-		if c.config.WithLargeCalls {
-			stride = tier.Size(3, 1)
-		}
-	}
-	for last := from; last <= to && !t.Failed(); last += stride {
+	for last := from; last <= to && !t.Failed(); last += c.chooseStride(last) {
 		if s == nil {
 			s = newSetup(t, c.config, c.call)
 		}
@@ -224,6 +217,25 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 	}
 	return firstWrite
 }
+
+// chooseStride returns how many commands after this one the next cut is.
+func (c *callTest) chooseStride(command int) int {
+	switch {
+	case *tryAll:
+		return 1
+	case c.call.isLong && c.config.WithLargeCalls:
+		return tier.Size(3, 1)
+	case c.call.isLong:
+		return tier.Size(29, 7)
+	case c.config.WithLargeCalls:
+		return 1
+	}
+	return Stride(command)
+}
+
+// Stride returns how far to advance from a command when a test tries one after the other on a server. Each try repeats
+// the earlier commands, so only the long tier tries all of a long call. The other tiers thin out after the sixth.
+func Stride(command int) int { return tier.Size(1+command/6, 1) }
 
 // runDisturbed makes the call, and cuts it off after the last command, if it has so many.
 func (s *setup) runDisturbed(d disturbance, last int) (wasCut bool, err error) {

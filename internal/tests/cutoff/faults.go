@@ -46,7 +46,7 @@ func RunFaults(t *testing.T, faults FaultConfig) {
 				undisturbed = append(s.describe(), s.results...)
 			}
 			for _, fault := range faults.Faults {
-				for command := 1; !t.Failed(); command++ {
+				for command := 1; !t.Failed(); command += Stride(command) {
 					if !newSetup(t, config, c).tryFault(fault, command, undisturbed) {
 						break
 					}

@@ -25,6 +25,8 @@ func TestConformance(t *testing.T) {
 				tier.NoRace(t)
 				config.Scale = tier.Size(0.1, 1)
 				config.UnlimitedWaiting = tier.IsLong()
+				// These depend on the driver or the journal mode. The CLI's TestProveOnDisk runs all topics with this driver.
+				config.Groups = tier.Size([]string{"log", "json", "restore", "missing", "context", "notify", "durability", "sharing", "transactions"}, nil)
 			}
 			storetest.Run(t, config)
 			storetest.RunModel(t, config)

@@ -238,6 +238,7 @@ func newMemoryGroup(t *testing.T, events ...string) *rheo.Group {
 
 // TestInboxBatch handles the largest batch in one transaction, and passes what is no transaction.
 func TestInboxBatch(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, s := range settings() {
 		t.Run(s.name, func(t *testing.T) {

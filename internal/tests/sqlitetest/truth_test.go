@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -18,6 +19,7 @@ import (
 // TestErrorsTellTheTruth lets each statement of each change fail in turn. If the error does not say that the outcome is unknown, nothing
 // may have changed, and the next attempt must succeed.
 func TestErrorsTellTheTruth(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	changes := map[string]func(context.Context, *scene) error{
 		"create schema": func(ctx context.Context, s *scene) error {

@@ -12,6 +12,7 @@ import (
 
 // TestMeasure appends the feed twice, consumes it with two groups, and compares a query with its own search.
 func TestMeasure(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	onEach(t, measure)
 }

@@ -13,10 +13,12 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestKilledConsumer kills a consumer in the middle of its work. The next one handles all events that are left.
 func TestKilledConsumer(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	onEach(t, checkKilledConsumer)
 }

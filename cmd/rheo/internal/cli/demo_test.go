@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestDemo checks the tour, and that its temporary directory is gone at the end.
@@ -39,6 +41,7 @@ func TestDemo(t *testing.T) {
 
 // TestDemoStays checks the tour with a store that stays.
 func TestDemoStays(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		contains(s.t, s.ok("demo"), "The store stays", "The two processes together saw 1,707 IDs; alarms has 0 left")

@@ -133,6 +133,7 @@ func TestPostgresFromTheFuture(t *testing.T) {
 
 // TestPostgresRole checks that a role without permissions gets an error from each command that needs one, and changes nothing.
 func TestPostgresRole(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newPostgres(t)
 	owner := s.store

@@ -23,7 +23,7 @@ import (
 // chooseTopics returns "" for all topics. Outside the long tier, only SQLite runs them all, and the other stores run
 // the topics that use a sandbox in special ways.
 func (s *shellOf) chooseTopics() string {
-	if tier.IsLong() || strings.HasPrefix(s.store, "sqlite:") && !testing.Short() {
+	if tier.IsLong() || strings.HasPrefix(s.store, "sqlite:") {
 		return ""
 	}
 	return "deletion,heartbeats,transactions,faults"
@@ -148,6 +148,7 @@ func TestProveMySQL(t *testing.T) {
 }
 
 func TestProveRedis(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	url := testservers.OwnRedis(t, "appendfsync", "always").URL()
 	s := &shellOf{t: t, store: url + "?rheo_prefix=a[b]*"} // a pattern of SCAN must escape it
@@ -157,6 +158,7 @@ func TestProveRedis(t *testing.T) {
 }
 
 func TestProveOnDisk(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, kind := range []string{"file", "sqlite"} {
 		t.Run(kind, func(t *testing.T) {
@@ -172,6 +174,7 @@ func TestProveOnDisk(t *testing.T) {
 }
 
 func TestProveCleansUpWhenItIsStopped(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := &shellOf{t: t, store: testservers.Postgres(t).Database(t)}
 	expectSandboxes := func(when string, n int) {

@@ -56,6 +56,9 @@ func TestReleasedData(t *testing.T) {
 		for _, layouts := range listSwitches(filepath.Base(release)) {
 			t.Run(fmt.Sprint(filepath.Base(release), "/postgres switched to ", layouts), func(t *testing.T) {
 				t.Parallel()
+				if len(layouts) > 1 { // other releases test each direction by itself
+					tier.Long(t)
+				}
 				if *recordData == "" {
 					checkSwitchedData(t, filepath.Join(release, "postgres"), layouts)
 				}
