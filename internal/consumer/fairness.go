@@ -22,7 +22,7 @@ const (
 // keyBacklogs describes the events of the latest consecutive full fetches. The zero value is ready to use.
 type keyBacklogs struct {
 	events int
-	keys   map[string]bool
+	keys   map[string]int64 // the highest sequence of each, so that a redelivered event counts only once
 }
 
 // noteFetch takes the result of a fetch for which the handlers wanted so many events.
@@ -36,12 +36,12 @@ func (b *keyBacklogs) noteFetch(wanted int, batches [][]*lease.Lease) {
 		return
 	}
 	if b.keys == nil {
-		b.keys = make(map[string]bool)
+		b.keys = make(map[string]int64)
 	}
 	for _, batch := range batches {
-		first := batch[0] // the whole batch has the same key
-		if first.Key != "" && first.Event.Attempt == 1 {
-			b.keys[first.Key] = true
+		last := batch[len(batch)-1] // the whole batch has the same key
+		if last.Key != "" && last.Event.Sequence > b.keys[last.Key] {
+			b.keys[last.Key] = last.Event.Sequence
 			b.events += len(batch)
 		}
 	}

@@ -1,0 +1,37 @@
+package consumer
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/rheo-go/rheo/internal/consumer/lease"
+)
+
+func TestOnlyBacklogsOfKeysNeedRoundRobin(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		keys, distinctEvents, wanted, fetched int
+		want                                  bool
+	}{
+		"fifty imports":            {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 10, want: true},
+		"two events per key":       {keys: 500, distinctEvents: 1000, wanted: 10, fetched: 10},
+		"fifty jobs in many steps": {keys: 50, distinctEvents: 50, wanted: 10, fetched: 10},
+		"a consumer that keeps up": {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 9},
+		"very fast handlers":       {keys: 50, distinctEvents: 1000, wanted: 200, fetched: 200},
+	} {
+		var backlogs keyBacklogs
+		var batches [][]*lease.Lease
+		for i := range 1000 {
+			l := &lease.Lease{Key: fmt.Sprint(i % test.keys)}
+			l.Event.Sequence = int64(1 + i%test.distinctEvents)
+			batches = append(batches, []*lease.Lease{l})
+			if len(batches) == test.fetched {
+				backlogs.noteFetch(test.wanted, batches)
+				batches = nil
+			}
+		}
+		if got := backlogs.needRoundRobin(test.wanted); got != test.want {
+			t.Errorf("%s: got %v, want %v", name, got, test.want)
+		}
+	}
+}
