@@ -30,6 +30,12 @@ func (d *diagnosis) isRunByDrains() bool {
 
 func (d *diagnosis) isBetweenDrains() bool { return !d.hasConsumer() && d.isRunByDrains() }
 
+// isDrainStarting reports whether the job has only just started, so that the idle time before it means nothing.
+func (d *diagnosis) isDrainStarting() bool {
+	hasRunLong := func(p rheo.ProcessInfo) bool { return p.LastSeen.Sub(p.StartedAt) >= stuckAge }
+	return d.isRunByDrains() && len(d.selectProcesses(hasRunLong)) == 0
+}
+
 // findDrainInterval returns the longest time between two runs, so that a weekend is none too long. It assumes a day
 // until there are two runs.
 func (d *diagnosis) findDrainInterval() (interval time.Duration) {

@@ -192,6 +192,8 @@ func (d *diagnosis) isAtRate() bool {
 		return false
 	case isKnown:
 		return d.hasBacklog() && share >= usedShare
+	case d.isDrainStarting(): // its first burst always meets the rate
+		return false
 	}
 	return slices.ContainsFunc(d.selectLimits(rheo.LimitRate), func(l rheo.Limit) bool { return l.Key == "" && d.isNoticeable(l) })
 }

@@ -83,11 +83,14 @@ func (d *diagnosis) isStoreSlow() bool {
 // mayAddLoad is false while more calls would not help, or would make things worse. Calls that fail, hang or release
 // their events also use up a limit, but raising it would finish nothing.
 func (d *diagnosis) mayAddLoad() bool {
-	if d.hasFinding(PoolFull) || d.verdict == Critical {
+	if d.hasFinding(PoolFull) || d.verdict == Critical || d.calls.FailedInRow >= activity.SeveralFailures {
 		return false
 	}
+	if !d.calls.IsAtWork() {
+		return d.calls.FailedInRow == 0
+	}
 	useful := d.calls.Succeeded + d.calls.Continued
-	return !d.calls.IsAtWork() || useful > 0 && 5*useful >= 4*d.calls.CountResults()
+	return useful > 0 && 5*useful >= 4*d.calls.CountResults()
 }
 
 // hasWorkForMore reports whether the ordering would let more than this many calls run, judging by the sampled events.

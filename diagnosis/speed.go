@@ -155,7 +155,7 @@ func (d *diagnosis) chooseRemedy() string {
 		return "start more processes, raise Concurrency, or make the handler faster."
 	case d.usesSlots(handlers):
 		return "make the handler faster."
-	case d.isBoundByOrder() && d.usesSlots(d.g.Config.MaxPerKey) && d.isBoundByFewKeys(handlers):
+	case d.isBoundByOrder() && d.usesSlots(d.g.Config.MaxPerKey):
 		return "raise MaxPerKey or make the handler faster. More processes will not help, because most events are waiting for their key."
 	case d.isBoundByOrder() && d.usesSlots(1):
 		return "make the handler faster. More processes will not help, because most events are waiting for earlier ones in their key or partition."
@@ -212,13 +212,8 @@ func (d *diagnosis) isBoundByOrder() bool {
 	}
 	c := &d.g.Config
 	limitsKeys := c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0
-	return limitsKeys && d.g.WaitingForKey-d.work.counts[onPurpose] > d.g.NotReached+d.g.Ready
-}
-
-// isBoundByFewKeys reports whether the sampled backlog has too few keys to fill the handlers, or belongs mostly to one.
-func (d *diagnosis) isBoundByFewKeys(handlers int) bool {
-	_, share := d.findBusiestKey()
-	return share >= usedShare || !d.hasWorkForMore(handlers-1)
+	hasKeys := d.estimateKeyShares()[""] < 0.5 // events without a key can be queued too, but never wait for each other
+	return limitsKeys && hasKeys && d.g.WaitingForKey-d.work.counts[onPurpose] > d.g.NotReached+d.g.Ready
 }
 
 func (d *diagnosis) describeOutlook() *Outlook {

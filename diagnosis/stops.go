@@ -82,8 +82,7 @@ func (d *diagnosis) checkFetches() {
 	isIdle := d.g.InFlight == 0 && d.Now.Sub(d.calls.LastCall()) >= stuckAge && !d.hasProgressWithin(stuckAge)
 	hasWork := d.g.Claimable > 0 && d.work.counts[forHandler] > 0 && d.work.waited >= stuckAge
 	isLimited := d.waitsForRate() || len(d.selectLimits(rheo.LimitRate)) > 0
-	isStarting := d.isRunByDrains() && d.Now.Sub(d.lastDrain().Began) < stuckAge // it was idle because no job was running
-	if !d.hasConsumer() || isStarting || !isIdle || !hasWork || d.isUnobserved() || isLimited || d.hasFinding(NoConsumer) {
+	if !d.hasConsumer() || d.isDrainStarting() || !isIdle || !hasWork || d.isUnobserved() || isLimited || d.hasFinding(NoConsumer) {
 		return
 	}
 	d.addObstacle(Finding{

@@ -62,6 +62,16 @@ func TestLateSuccessDoesNotDelayThePageForReleases(t *testing.T) {
 	checkSeed(t, 60032, make(score))
 }
 
+func TestNoAdviceThatCannotHelp(t *testing.T) {
+	t.Parallel()
+	for name, seed := range map[string]uint64{"all calls hang": 800025, "a job only releases its events": 800069} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkSeed(t, seed, make(score))
+		})
+	}
+}
+
 func checkSeed(t *testing.T, seed uint64, s score) {
 	t.Helper()
 	incident := simulation.GenerateOperation(seed)
