@@ -23,10 +23,13 @@ import (
 //
 // Set last to the sequence number of the last event you read, or 0 if there was none. If the key has a later event,
 // AppendExpecting stores nothing and returns [ErrConflict], and you should read and decide again. Events with other
-// keys are not considered. After [ErrUnavailable] or [ErrAmbiguous], retry with the same key, the same last and the
-// returned events, which are then stored only once.
+// keys are not considered.
 //
-// Create the stream with [StreamConfig].IndexKeys. Without the index, each call scans the partition from last onwards.
+// After [ErrUnavailable] or [ErrAmbiguous], retry with the events that the call returned, and leave the key and last
+// arguments unchanged. The events are then stored only once.
+//
+// Without a key index, each call scans the partition from sequence number last onwards, so create the stream with
+// [StreamConfig].IndexKeys.
 func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, events ...Event) ([]Event, error) {
 	stored, err := s.observeAppend(ctx, observe.OperationAppend, events, func(ctx context.Context, metadata map[string]string) ([]Event, int, error) {
 		keyed := slices.Clone(events)

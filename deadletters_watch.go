@@ -21,11 +21,12 @@ import (
 //		return os.RemoveAll(partialFile(letter.ID))
 //	})
 //
-// Make handle idempotent. No progress is stored, so every watching process sees every dead letter, and sees it
-// again after a restart, until you discard or redrive it. If handle returns an error, WatchDeadLetters logs it,
+// WatchDeadLetters stores no progress, so handle must be idempotent. Until you discard or redrive a dead letter, every
+// watching process sees it, and sees it again after a restart. If handle returns an error, WatchDeadLetters logs it,
 // continues with the other dead letters and retries later.
 //
-// It rereads the whole queue after each change, so it suits groups with up to a few thousand dead letters.
+// WatchDeadLetters rereads the whole dead-letter queue after each change, so it suits groups with up to a few thousand
+// dead letters.
 //
 // WatchDeadLetters returns nil when ctx is cancelled. It keeps retrying while the store is unreachable, and returns
 // only errors that retrying cannot fix, such as [ErrNotFound].

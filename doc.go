@@ -69,10 +69,10 @@
 //
 // # Concepts
 //
-// A stream is a named log of events. It is split into partitions, and the events in each partition have the
-// sequence numbers 1, 2, 3 and so on, without gaps. A group is a named, durable reader of a stream, and tracks its
-// progress independently of other groups. A consumer runs a group's handler in one process. While the handler is
-// working on an event, the consumer holds a lease on it, which keeps the group's other consumers from receiving it.
+// A stream is a named log of events. It is split into partitions, and the events in each partition have the sequence
+// numbers 1, 2, 3 and so on, without gaps. A group is a named, durable reader of a stream, and tracks its progress
+// independently of other groups. A consumer runs a group's handler in one process. While the handler is working on an
+// event, the consumer holds a lease, which keeps the group's other consumers from receiving that event.
 //
 // Consumers pull events, so a slow handler applies backpressure to fetching, and never to [Stream.Append].
 //

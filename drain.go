@@ -28,7 +28,8 @@ type DrainResult struct {
 	// LastError is the error message of the most recent failure.
 	LastError string `json:"last_error,omitempty"`
 	// Waiting is the number of unfinished events in the consumer's partitions. They may be new, leased by another
-	// process, or waiting for a retry, their key or a rate limit. Scheduled events count only once they are due.
+	// process, or waiting for a retry, for their key to become available or for a rate limit. Scheduled events count
+	// only once they are due.
 	Waiting int64 `json:"waiting"`
 	// Interrupted is true if the context was cancelled before the drain completed, so some of the waiting events
 	// may still be due.
@@ -47,14 +48,15 @@ type DrainResult struct {
 // returning an error. The shutdown takes up to StopTimeout plus 17 seconds, so set the deadline at least that long
 // before your platform kills the process.
 //
-// A handler that runs from the start of the drain until StopTimeout after the deadline counts as having failed.
-// Later drains handle that event last, and it becomes a dead letter after MaxAttempts.
+// If a handler has been running since the start of the drain and has still not returned when StopTimeout expires after
+// the deadline, the attempt counts as a failure. Later drains handle that event last, and it becomes a dead letter
+// after MaxAttempts.
 //
 // Failing events do not make Drain return an error, so check Failed in the result. Drain returns the same errors as
 // Run, plus [ErrUnavailable] in two cases:
 //   - It cannot reach the store before the deadline, or within about 30 seconds if ctx has no deadline.
-//   - The store is unreachable for about 30 seconds as the drain is finishing. Drain waits out an outage in
-//     mid-run.
+//   - The store is unreachable for about 30 seconds as the drain is finishing. If an outage occurs in the middle of the
+//     run, Drain waits for the store to come back.
 //
 // Finished, DeadLetters, Failed and LastError are valid even when Drain returns an error.
 func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {

@@ -24,7 +24,8 @@ type EventState struct {
 	GivenUp  bool   `json:"given_up,omitempty"`
 	// Until is the time of the next attempt. It is zero if the event has no delay.
 	Until time.Time `json:"until,omitzero"`
-	// At is when the event became a dead letter. For [StateHandledOrDiscarded], it is the time of the group's last discard.
+	// At is when the event became a dead letter. For [StateHandledOrDiscarded], it is the time of the group's last
+	// discard.
 	At time.Time `json:"at,omitzero"`
 }
 

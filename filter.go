@@ -23,8 +23,8 @@ import (
 // The same filter works for [Stream.Query], [Stream.Tail], [Stream.Erase], [Group.Replay] and [Group.DeadLetters],
 // and in [GroupConfig].
 //
-// A nil list counts as unset. Query, Tail and groups treat an empty list the same way, but Erase and Replay reject
-// empty lists and lists that contain an empty string, so that a mistake cannot widen the selection. To select
+// A nil list counts as unset. Query, Tail and groups also treat an empty list as unset. Erase and Replay, however,
+// reject empty lists and lists that contain an empty string, so that a mistake cannot widen the selection. To select
 // events that have no key, use the condition key = "".
 type Filter struct {
 	// IDs, Keys and Types select events with one of these values.
@@ -148,8 +148,8 @@ func (f *Filter) parse() ([]store.Predicate, error) {
 	return where, nil
 }
 
-// Matcher returns a function that reports whether the filter selects an event that you already have. It returns [ErrInvalid] for a filter
-// that [Stream.Query] would refuse.
+// Matcher returns a function that reports whether the filter selects an event that you already have. Matcher returns
+// [ErrInvalid] for a filter that [Stream.Query] would refuse.
 func (f *Filter) Matcher() (func(e *Event) bool, error) {
 	where, err := f.parse()
 	if err != nil {

@@ -36,17 +36,17 @@ type GroupConfig struct {
 	// customer cannot occupy every handler. It requires [OrderingNone]. Set it to -1 to remove the limit. Default:
 	// no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
-	// MaxConcurrent limits how many handlers run at once across all processes. Set it if your handler calls a
-	// service that accepts only so many concurrent requests. A batch takes one slot, and an event from a [Receiver]
-	// takes one until it is settled. Keys take turns, as they do under Rate. The maximum is 10,000, and -1 removes
-	// the limit. Default: no limit.
+	// MaxConcurrent limits how many handlers run at once across all processes. Set it if your handler calls a service
+	// that accepts only so many concurrent requests. A batch takes one slot, and an event from a [Receiver] takes one
+	// until it is settled. Keys are served round-robin, as they are when Rate is set. The maximum is 10,000, and -1
+	// removes the limit. Default: no limit.
 	//
 	// A process that cannot reach the store for 90% of its LeaseDuration cancels its handlers' contexts with
 	// [ErrStaleLease], because other processes may be about to take over its slots.
 	MaxConcurrent int `json:"max_concurrent,omitempty"`
-	// Rate is a rate limit shared by all processes, which also counts retries. Set it if your handler calls a
-	// service with a quota. Keys take turns, so a small customer is not stuck behind a large one's backlog. A
-	// waiting event neither occupies a handler nor uses up an attempt. To limit a single process, set
+	// Rate is a rate limit shared by all processes. Retries count towards the limit. Set it if your handler calls a
+	// service with a quota. Keys take turns, so a small customer is not stuck behind a large one's backlog. A waiting
+	// event neither occupies a handler nor uses up an attempt. To limit a single process, set
 	// [ConsumerOptions].RateLimit instead. Default: no limit.
 	Rate Rate `json:"rate,omitzero"`
 	// RatePerKey is like Rate, but applies to each key separately. Events without a key are exempt. With
@@ -67,9 +67,9 @@ type GroupConfig struct {
 	// or skipped. You can replace a filter but not remove it, so use the condition sequence > 0 to receive
 	// everything again. Default: all events.
 	//
-	// Handlers receive only the events that their own program asked for. If another program has stored a wider
-	// filter, the extra events are retried so that it can pick them up, just as [Route] does with an unknown type.
-	// A filter set by an operator applies to all programs.
+	// Handlers receive only the events that their own program asked for. If another program has stored a wider filter,
+	// the extra events are retried so that the other program can pick them up, just as [Route] retries events of an
+	// unknown type. However, a filter set by an operator (see [Options].IsOperator) applies to all programs.
 	Filter Filter `json:"filter,omitzero"`
 	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
@@ -77,9 +77,9 @@ type GroupConfig struct {
 	// deploy or an operator's change. Default: 0, which always applies the settings and leaves the stored revision
 	// unchanged.
 	//
-	// There is one exception, so that forgetting to increase the revision does not skip events: a Filter that
-	// widens the stored filter is applied even at the same revision, unless the stored filter was set by a call
-	// without a revision.
+	// There is one exception: a Filter that widens the stored filter is applied even at the same revision, so that the
+	// group does not skip events if you forget to increase Revision. The exception does not apply if the stored filter
+	// was set by a call without a revision.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -96,8 +96,8 @@ const (
 	// may still be working on an event when another process starts the next one. The store rejects the late result,
 	// including an acknowledgement in a transaction.
 	OrderingKey Ordering = "key"
-	// OrderingPartition handles the events of each partition one after the other. If an event fails, the whole partition waits
-	// for it.
+	// OrderingPartition handles the events of each partition one after the other. If an event fails, the whole
+	// partition waits for it.
 	OrderingPartition Ordering = "partition"
 	// OrderingNone handles events in any order. Any number of processes can share the work.
 	OrderingNone Ordering = "none"
@@ -118,7 +118,8 @@ type GroupInfo struct {
 	// FilterSetBy records who set Config.Filter: "program" or "operator" (see [Options].IsOperator). It is empty if
 	// that is unknown, in which case the filter applies to all programs, as an operator's does.
 	FilterSetBy string `json:"filter_set_by,omitempty"`
-	// Unfinished is the number of events that the group still has to handle. It is the sum of the next five fields.
+	// Unfinished is the number of events that the group still has to handle. It is the sum of NotReached, Ready,
+	// InFlight, WaitingForTime and WaitingForKey.
 	Unfinished int64 `json:"unfinished"`
 	// NotReached is the number of events that the group has not read yet, including those that its filter will skip.
 	NotReached int64 `json:"not_reached"`
@@ -136,10 +137,10 @@ type GroupInfo struct {
 	// Estimated is true if the split between Ready, WaitingForTime and WaitingForKey is an estimate, because exact
 	// counts would require reading every waiting event. Their sum is always exact.
 	Estimated bool `json:"estimated,omitempty"`
-	// Claimable is the number of events that an additional process could take, which makes it the figure to
-	// autoscale on. It is NotReached plus Ready, excluding partitions that are busy under [OrderingPartition]. It
-	// is 0 while the whole group is paused or throttled. If the group has limits, it is capped at one second's
-	// worth of Config.Rate, and at Config.MaxConcurrent minus InFlight.
+	// Claimable is the number of events that an additional process could take, which makes it the figure to autoscale
+	// on. It is NotReached plus Ready, excluding partitions that are busy under [OrderingPartition]. It is 0 while the
+	// whole group is paused or throttled. If the group has limits, Claimable is capped at one second's worth of
+	// Config.Rate, and at Config.MaxConcurrent minus InFlight.
 	Claimable int64 `json:"claimable"`
 	// Retrying is the sum of Ready, WaitingForTime and WaitingForKey. Despite its name, it includes the events
 	// counted by Behind and PutOff, which have never failed. The remainder either failed or had their lease expire.
@@ -151,9 +152,9 @@ type GroupInfo struct {
 	PutOff int64 `json:"put_off,omitempty"`
 	// DeadLetters is the number of events that the group has given up on.
 	DeadLetters int64 `json:"dead_letters"`
-	// LastFailedAt is the latest FailedAt among the dead letters, or zero if there are none. Stores check only the
-	// last dead letters in each partition, so they can miss an old event that failed again if 20 others follow it.
-	// Third-party stores may leave it zero.
+	// LastFailedAt is the latest FailedAt among the dead letters, or zero if there are none. Stores check only the last
+	// dead letters in each partition, so they can miss an old event that has failed again if 20 other dead letters
+	// follow it in the partition. Third-party stores may leave the field zero.
 	LastFailedAt time.Time `json:"last_failed_at,omitzero"`
 	// OldestUnfinished is the timestamp of the oldest event that is not finished. It is zero if there is none.
 	OldestUnfinished time.Time `json:"oldest_unfinished,omitzero"`
@@ -164,9 +165,11 @@ type GroupInfo struct {
 	Paused string `json:"paused,omitempty"`
 	// PausedUntil is the end of the pause. It is zero if there is no pause, or if it lasts until [Group.Resume].
 	PausedUntil time.Time `json:"paused_until,omitzero"`
-	// ThrottledUntil is when a group-wide throttle, such as one from [ThrottleGroup], ends. It is zero if there is
-	// none. A store implementation sets it to the announced [store.Limits].WaitsUntil if that is in the future, and
-	// the client then looks up the exact time.
+	// ThrottledUntil is the end of the current group-wide throttle, such as one from [ThrottleGroup]. It is zero if the
+	// group is not throttled.
+	//
+	// If you are implementing a store, set this field to the group's [store.Limits].WaitsUntil when that time is in the
+	// future. WaitsUntil is only an upper bound, so the client then looks up the exact time.
 	ThrottledUntil time.Time `json:"throttled_until,omitzero"`
 	// Holds lists the open circuit breakers of all processes, as of a few seconds ago. It is empty unless the store
 	// implements [HoldKeeper].
@@ -177,9 +180,9 @@ type GroupInfo struct {
 	// Idle is the time since one of the group's consumers last checked in. It stays within a few minutes while a
 	// consumer is running.
 	Idle time.Duration `json:"idle"`
-	// HasConsumers is true if any process is consuming the group. It becomes false as soon as the last one shuts
-	// down, or within 45s if that process is killed. This takes two minutes if the store does not implement
-	// [store.HeartbeatKeeper], and third-party stores may always leave it false.
+	// HasConsumers is true if any process is consuming the group. It becomes false as soon as the last one shuts down,
+	// or within 45s if that process is killed. If the store does not implement [store.HeartbeatKeeper], the change
+	// takes two minutes. Third-party stores may always leave the field false.
 	HasConsumers bool `json:"has_consumers,omitempty"`
 	// Processes lists the processes that are consuming the group, including idle ones, sorted by name. It is empty
 	// unless the store implements [store.HeartbeatKeeper].
@@ -213,8 +216,8 @@ type PartitionInfo struct {
 	WaitingForTime int64 `json:"waiting_for_time"`
 	WaitingForKey  int64 `json:"waiting_for_key"`
 	Estimated      bool  `json:"estimated,omitempty"`
-	// EstimatedByKey is for store implementations. It indicates that the estimate is based on a sample of keys, so
-	// the client does not adjust it for the group's ordering.
+	// EstimatedByKey is for store implementations. It indicates that the store estimated the counts of waiting events
+	// from a sample of keys, so the client does not adjust those counts for the group's ordering.
 	EstimatedByKey bool `json:"-"`
 	// Missed is the number of events that were removed before the group could read them.
 	Missed int64 `json:"missed,omitempty"`
@@ -381,11 +384,12 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 	return err
 }
 
-// Delete removes the group, along with its progress and dead letters. The events remain in the stream. If consumers
-// are still running, Delete first logs a warning, and they stop with [ErrNotFound] even if you recreate the group.
+// Delete removes the group, along with its progress and dead letters. The events remain in the stream. If consumers are
+// still running, Delete first logs a warning, and the consumers then stop with [ErrNotFound] even if you recreate the
+// group.
 //
-// Deploy a version of your program without the group before you delete it. Otherwise [Stream.EnsureGroup] recreates
-// the group at the next restart, and every event is handled again.
+// If your program still calls [Stream.EnsureGroup] for the group, its next restart recreates the group, and every event
+// is handled again. To avoid that, deploy a version without the group before you call Delete.
 func (g *Group) Delete(ctx context.Context) error {
 	err := g.checkCall(ctx)
 	if err == nil {

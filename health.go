@@ -35,9 +35,9 @@ type Health struct {
 // the error names each affected group and the reason. Use it for a readiness probe; package rheohttp provides an
 // HTTP handler for one.
 //
-// Ready returns [ErrClosed] while nothing is running, and after [Consumer.Run] has failed, until that group is
-// running again. It ignores consumers that you stopped yourself, and those whose group was deleted while they were
-// running.
+// Ready returns [ErrClosed] while no consumer or receiver is running. It also returns ErrClosed after [Consumer.Run]
+// has failed, until the affected group is running again. Ready ignores consumers that you stopped yourself, and those
+// whose group was deleted while they were running.
 func (c *Client) Ready() error {
 	c.runs.mu.Lock()
 	defer c.runs.mu.Unlock()

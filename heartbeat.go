@@ -19,12 +19,13 @@ type ProcessInfo struct {
 	// Name is the process's [Options].ProcessName, and Version is the version of Rheo that it was built with.
 	Name    string `json:"name,omitempty"`
 	Version string `json:"version,omitempty"`
-	// Build is the process's [Options].Build. StartedAt is when it created its client, according to the store's
-	// clock, or zero if its version of Rheo is too old to report a start time and Activity.
+	// Build is the process's [Options].Build. StartedAt is when the process created its client, according to the
+	// store's clock. StartedAt is zero if the process runs a version of Rheo that is too old to report a start time and
+	// Activity.
 	Build     string    `json:"build,omitempty"`
 	StartedAt time.Time `json:"started_at,omitzero"`
-	// Activity describes the process's handlers as of LastSeen, or is nil if unknown. A heartbeat has room for
-	// about 350 active groups, and gives priority to those with problems.
+	// Activity describes the process's handlers as of LastSeen, or is nil if unknown. The process reports it in a
+	// periodic heartbeat, which has room for about 350 active groups and gives priority to groups with problems.
 	Activity *Activity `json:"activity,omitempty"`
 	// CallLimit is how long a handler may run before it is considered to be hanging: 10m, or HandlerTimeout if that
 	// was explicitly set to a longer time.
@@ -35,7 +36,8 @@ type ProcessInfo struct {
 	// a [Receiver].
 	Concurrency int `json:"concurrency,omitempty"`
 	// FullPool is set if the process's transactional handlers spend at least 20% of their time waiting for a
-	// connection, or if callers of any kind, including your own queries, keep waiting for a SQL store's pool.
+	// connection. It is also set if callers of any kind, including your own queries, keep waiting for a SQL store's
+	// pool.
 	FullPool FullPool `json:"full_pool,omitzero"`
 	// LastSeen is the time of the last heartbeat according to the store's clock, and Idle is the time since then. A
 	// process sends a heartbeat every 15s, and remains listed for 45s after its last one.
@@ -51,40 +53,44 @@ type ProcessInfo struct {
 // batch. For a [Receiver], a call lasts from Receive to Settle. Times use the store's clock, and all fields are
 // reset to zero after ten idle minutes.
 type Activity struct {
-	// Span is the period covered by the next five fields: two to three minutes, or less just after startup.
+	// Span is the period covered by Succeeded, Continued, Failed, Released and HandlerTime. It is two to three minutes,
+	// or less just after startup.
 	Span      time.Duration `json:"span,omitempty"`
 	Succeeded int64         `json:"succeeded"`
 	Continued int64         `json:"continued,omitempty"` // steps of [Continue]
 	Failed    int64         `json:"failed"`              // includes [Reject]
 	Released  int64         `json:"released,omitempty"`  // by [Release] or a throttle
-	// HandlerTime is the average duration of these calls.
+	// HandlerTime is the average duration of the handler calls during Span.
 	HandlerTime time.Duration `json:"handler_time,omitempty"`
 	// FailedInRow counts the failures since LastProgress, the time of the last success or [Continue].
 	FailedInRow  int64     `json:"failed_in_row,omitempty"`
 	LastProgress time.Time `json:"last_progress,omitzero"`
 	LastFailure  time.Time `json:"last_failure,omitzero"`
 	LastRelease  time.Time `json:"last_release,omitzero"`
-	// LastWait is the delay of the last release, and LongestWait the longest one during Span.
+	// LastWait is the delay that a handler last requested when it released an event. LongestWait is the longest such
+	// delay during Span.
 	LastWait    time.Duration `json:"last_wait,omitempty"`
 	LongestWait time.Duration `json:"longest_wait,omitempty"`
 	// Running counts the events whose handler has not returned yet. Of those, Hanging counts the ones that have
-	// exceeded [ProcessInfo].CallLimit, and Progressing counts the rest, except where similar calls keep failing or
-	// hanging.
+	// exceeded [ProcessInfo].CallLimit. Progressing counts the remaining events, but leaves out any for which similar
+	// calls keep failing or hanging.
 	Running     int64 `json:"running,omitempty"`
 	Progressing int64 `json:"progressing,omitempty"`
 	Hanging     int64 `json:"hanging,omitempty"`
-	// OldestCall is the age of the oldest running call. The next two fields say where its event is in the log.
+	// OldestCall is the age of the oldest running call. OldestPartition and OldestSequence say where its event is in
+	// the log.
 	OldestCall      time.Duration `json:"oldest_call,omitempty"`
 	OldestPartition int64         `json:"oldest_partition,omitempty"`
 	OldestSequence  int64         `json:"oldest_sequence,omitempty"`
-	// BusyPerSecond is the time spent in handlers per second, averaged over roughly the last half minute. For example, 4s
-	// means that four calls were running at once. It is 0 if the process runs a release that does not measure it.
+	// BusyPerSecond is the time spent in handlers per second, averaged over roughly the last half minute. For example,
+	// 4s means that four calls were running at once. The field is 0 if the process runs a version of Rheo that does not
+	// measure it.
 	BusyPerSecond time.Duration `json:"busy_per_second,omitempty"`
 	// StoreLatency is the average duration of the consumer's recent store calls, including any wait for a connection.
-	// It is 0 if the process runs a release that does not measure it.
+	// The field is 0 if the process runs a version of Rheo that does not measure it.
 	StoreLatency time.Duration `json:"store_latency,omitempty"`
-	// LastRejection is the last failure by [Reject], and LastRetry the last failure of any other kind. Both are zero if
-	// the process runs a release that does not tell them apart.
+	// LastRejection is when a handler last returned [Reject], and LastRetry is when a handler last failed in any other
+	// way. Both are zero if the process runs a version of Rheo that does not distinguish the two kinds of failure.
 	LastRejection time.Time `json:"last_rejection,omitzero"`
 	LastRetry     time.Time `json:"last_retry,omitzero"`
 }

@@ -28,8 +28,8 @@ func (s *Stream) countKept(ctx context.Context) (n int64, isKnown bool, err erro
 // needs them, as pending events or dead letters. [Stream.Query] does not find these events. They are ordered by
 // partition and sequence number, and may remain listed for up to two hours after they are finished.
 //
-// To be sure of seeing every event, call Query before KeptEvents, because retention may move an event between the
-// two calls. Such an event can appear in both results.
+// If you call both Query and KeptEvents, retention may trim an event from the log between the two calls. Call Query
+// first so that you do not miss such an event, though it can then appear in both results.
 func (s *Stream) KeptEvents(ctx context.Context, filter Filter) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for event, err := range s.readKept(ctx, filter) {

@@ -22,8 +22,8 @@ import (
 // [Group.Resume]. A second pause replaces the first. The reason is shown to anyone who inspects the group, and
 // Pause returns [ErrInvalid] if it is empty.
 //
-// Redis and MongoDB store the pause per partition, so retry after [ErrAmbiguous], which may leave only some
-// partitions paused.
+// Redis and MongoDB store the pause per partition, so only some partitions may be paused if Pause returns
+// [ErrAmbiguous]. In that case, call it again.
 func (g *Group) Pause(ctx context.Context, reason string, until time.Time) error {
 	err := checkPause(reason, until)
 	if err == nil {

@@ -11,11 +11,13 @@ import (
 // One store call lists the states of thousands of pending events, but their IDs and keys are in the log, where they may
 // be far apart. Monitoring cannot afford a read for each event, so it only reads a few ranges of the log.
 
-// SamplePending is a version of [Group.Pending] for status pages, which makes at most 11 store calls however the events
-// are scattered. It returns the first 10,000 pending events without their payloads and metadata.
+// SamplePending is a version of [Group.Pending] for status pages. It returns the first 10,000 pending events without
+// their payloads and metadata, and makes at most 11 store calls, no matter how widely the events are scattered across
+// the log.
 //
-// Every event has its partition, sequence and delivery state, but only a sample also has its ID, type, key and
-// timestamp. The ID of the others is empty. If a call fails, SamplePending returns what it has along with the error.
+// The partition, sequence number and delivery state are set for every event. The ID, type, key and timestamp are set
+// only for a sample of the events, so you can recognize the others by their empty ID. If a store call fails,
+// SamplePending returns the events that it has read so far along with the error.
 func (g *Group) SamplePending(ctx context.Context) ([]PendingEvent, error) {
 	const reads = 10
 	return g.samplePending(ctx, store.PendingRequest{Limit: store.MaxBatch}, reads)

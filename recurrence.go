@@ -12,7 +12,8 @@ import (
 // Recurrence is the schedule of a recurring event. Get one from [Every], [Daily], [Weekly] or [Monthly], or use a
 // schedule from a cron library.
 type Recurrence interface {
-	// Next returns the first time that is later than t, or zero if there is none. Rheo passes t in UTC, so that all processes agree.
+	// Next returns the first time that is later than t, or zero if there is none. Rheo passes t in UTC, so that all
+	// processes agree.
 	Next(t time.Time) time.Time
 }
 
@@ -29,9 +30,9 @@ func (i interval) Next(t time.Time) time.Time {
 
 // Daily returns a schedule that fires at the given time of day in zone. It fires exactly once per day, even when
 // daylight saving time starts or ends:
-//   - If the time occurs twice, it fires at the first occurrence.
-//   - If the time is skipped, it moves forward with the clock, so 2:30 becomes 3:30. If that would fall on the next
-//     day, it moves back instead, so 23:30 becomes 22:30.
+//   - If the time occurs twice, the schedule fires at the first occurrence.
+//   - If the clocks skip the time, the occurrence moves forward with them, so 2:30 becomes 3:30. If the new time would
+//     fall on the next day, the occurrence moves back instead, so 23:30 becomes 22:30.
 //
 // Get the zone from [time.LoadLocation]. With [time.Local], machines in different zones would each append their own
 // events.

@@ -20,8 +20,8 @@ import (
 // if one of its lists is empty or contains an empty string. To start over from the beginning, use [Group.Seek].
 //
 // Replay works in batches, so it can handle any number of events; see [WithProgress]. If it is interrupted between
-// batches, it returns the number replayed so far and [ErrAmbiguous]. Retrying the call redelivers those events once
-// more.
+// batches, it returns the number replayed so far and [ErrAmbiguous]. Retrying the call redelivers the events that were
+// already replayed, too.
 func (g *Group) Replay(ctx context.Context, filter Filter) (int64, error) {
 	n, err := g.replayEvents(ctx, filter)
 	return n, g.wrapError("replay", err)

@@ -26,9 +26,10 @@ import (
 // the name and that time, as in "report/2030-01-07T08:00:00Z". If the event has a key, the ID ends with a hash of
 // the key.
 //
-// The next occurrence is also stored as a scheduled event under the same name. If nothing is running when it is
-// due, it is appended as soon as Repeat or one of the stream's consumers starts; any further missed occurrences are
-// skipped. When you stop calling Repeat, that last scheduled event is still appended unless you cancel it.
+// The next occurrence is also stored as a scheduled event under the same name. If nothing is running when that event is
+// due, it is appended as soon as Repeat or one of the stream's consumers starts. Any later occurrences that were missed
+// in the meantime are skipped. When you stop calling Repeat, that last scheduled event is still appended unless you
+// cancel it.
 //
 // If the schedule is a plain interval, like "@every 1h" in cron libraries, Repeat uses [Every] instead so that all
 // processes agree on the times. A cron schedule without a time zone runs in UTC, and Repeat logs a warning.

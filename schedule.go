@@ -27,9 +27,9 @@ type ScheduledEvent struct {
 	// At is when the event is due, according to the store's clock. A time in the past makes it due immediately. It
 	// may be at most 10 years ahead.
 	At time.Time `json:"at"`
-	// Name lets you replace or cancel the event. Names are scoped to the key, so every customer can have a
-	// "reminder", and can be reused once the event has been appended. An event without a key is partitioned by its
-	// name. Default: the ID.
+	// Name lets you replace or cancel the event. Names are scoped to the key, so every customer can have a "reminder".
+	// A name can be reused once its event has been appended. An event without a key is partitioned by its name.
+	// Default: the ID.
 	Name string `json:"name"`
 	// Version is set by Rheo. It changes each time the name is scheduled, and orders events that are due at the
 	// same time.
@@ -53,9 +53,9 @@ type ScheduleInfo struct {
 // An event replaces any scheduled event with the same key and name, which lets you postpone it. For the same
 // reason, you can safely retry a failed call with the events it returned, which have their IDs and names filled in.
 //
-// IDs work as in [Stream.Append]: if the log already contains the ID, nothing is scheduled and the returned event
-// has its sequence number set. Leave the ID empty if you reuse a name. Schedule returns the same errors as Append,
-// and [ErrUnsupported] if the store does not implement [Scheduler].
+// IDs work as in [Stream.Append]: if the log already contains the ID, nothing is scheduled and the returned event has
+// its sequence number set. For that reason, leave the ID empty if you reuse a name. Schedule returns the same errors as
+// Append, and [ErrUnsupported] if the store does not implement [Scheduler].
 func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]ScheduledEvent, error) {
 	scheduled, err := s.scheduleIn(ctx, s.client.store, events)
 	if err != nil && scheduled == nil {
@@ -185,8 +185,8 @@ func checkSameContent(logged, given *Event) error {
 // Cancel removes the scheduled event with the given key and name. Pass an empty key if the event has none.
 //
 // If Cancel returns true, the event will never be appended. If it returns false, the event was already appended,
-// already cancelled or never scheduled. After [ErrAmbiguous], call it again; if that returns false, query the
-// stream to find out whether the event was appended.
+// already cancelled or never scheduled. After [ErrAmbiguous], call Cancel again. If the second call returns false,
+// query the stream to find out whether the event was appended.
 func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, err error) {
 	cancelled, err = s.cancelIn(ctx, s.client.store, key, name)
 	return cancelled, s.wrapError("cancel an event of", err)
@@ -225,9 +225,9 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (b
 	return err == nil && len(logged) == 0, err
 }
 
-// Scheduled returns the scheduled events that match the filter, in order of due time. For filtering, At stands in
-// for a missing timestamp, and a condition on the sequence number matches nothing. It reads a page at a time, so
-// you can stop early.
+// Scheduled returns the scheduled events that match the filter, in order of due time. If an event has no timestamp, the
+// filter uses its At field instead. A condition on the sequence number matches nothing. Scheduled reads a page at a
+// time, so you can stop early.
 func (s *Stream) Scheduled(ctx context.Context, filter Filter) iter.Seq2[ScheduledEvent, error] {
 	return func(yield func(ScheduledEvent, error) bool) {
 		for page, err := range s.scheduledPages(ctx, filter) {

@@ -64,12 +64,14 @@ type SearchLog interface {
 	// StreamID returns the stream's ID, as reported in [StreamInfo].
 	StreamID() string
 	// MeasuresCheaply reports whether MeasureMarks takes at most a few percent of the time it took to append the
-	// events. If so, appends create the marks; otherwise only searches and running consumers do.
+	// events. If so, Rheo creates time marks as it appends events. Otherwise, only searches and running consumers
+	// create them.
 	MeasuresCheaply() bool
 	// HasIndexFor reports whether Query reads about as many events for the request as it returns. If so, Rheo does
 	// not split the query into ranges.
 	HasIndexFor(ctx context.Context, r store.QueryRequest) (bool, error)
-	// Query is like [Store.Query]. Unless within is nil, it reads only the partitions in that map, and only that range of each.
+	// Query is like [Store.Query]. If within is not nil, it maps partitions to ranges of sequence numbers, and Query
+	// reads only those ranges.
 	Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []Event, more bool, err error)
 }
 

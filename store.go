@@ -13,10 +13,10 @@ import (
 // Tx is your own database transaction, in the form that [Stream.AppendTx] and [AckTx] need. Get one from a
 // [Transactor], or from the package of your store, as with mongostore.SessionTx.
 type Tx interface {
-	// Bind is called by Rheo, not by your code. It returns a store whose Streams, Append and Settle methods run in
-	// the transaction, as do Schedule, Unschedule and FindIDs if it is a [Scheduler]. Rheo calls no other methods
-	// on the result. Bind returns [ErrUnsupported] if the transaction belongs to a different kind of database than
-	// s.
+	// Bind is called by Rheo, not by your code. It returns a store whose Streams, Append and Settle methods run in the
+	// transaction. If the store is a [Scheduler], its Schedule, Unschedule and FindIDs methods run in the transaction
+	// too. Rheo calls no other methods on the result. Bind returns [ErrUnsupported] if the transaction belongs to a
+	// different kind of database than s.
 	Bind(s Store) (Store, error)
 }
 
@@ -28,7 +28,8 @@ type Tx interface {
 // provides shared building blocks, and package storetest is the conformance suite.
 //
 // A store that wraps another should have an Unwrap() Store method, which lets Rheo find the inner store's optional
-// interfaces and transaction support. Those calls bypass the wrapper unless it implements the same methods.
+// interfaces and transaction support. Rheo then calls the inner store directly for those features, unless the wrapper
+// implements the same methods.
 //
 // All methods must follow these rules:
 //   - They are safe for concurrent use.
@@ -57,10 +58,10 @@ type Store interface {
 	// omitted.
 	Streams(ctx context.Context, names ...string) ([]StreamInfo, error)
 
-	// Append stores the events whose IDs are new to their partition, and returns every event as stored. For a
-	// duplicate it returns the original event, without its content if that was erased. Within each partition, the
-	// events are stored atomically, consecutively and in order. If Append fails after writing some partitions, it
-	// returns all events along with the error, and those that were not stored have no sequence number.
+	// Append stores the events whose IDs are new to their partition, and returns every event as stored. For a duplicate
+	// it returns the original event, which has no content if it has been erased. Within each partition, the events are
+	// stored atomically, consecutively and in order. If Append fails after writing some partitions, it returns all
+	// events along with the error, and those that were not stored have no sequence number.
 	//
 	// Append returns [ErrConflict] if the partition contains an event with the same ID but a different key, type or
 	// payload; see storekit.CheckDuplicate. Within one call, events that share an ID are identical.
@@ -71,24 +72,24 @@ type Store interface {
 	// Query returns one page of matching events, and reports whether there may be more. An empty page is always the
 	// last.
 	Query(ctx context.Context, r store.QueryRequest) (events []Event, more bool, err error)
-	// Trim removes a stream's oldest events and returns the number removed, which is less than the request allows
-	// only if no more qualify. If a removed event is pending or a dead letter in some group, the store retains a
-	// copy for that group.
+	// Trim removes a stream's oldest events and returns the number removed. It may remove fewer events than the request
+	// allows only if no more events qualify. If a removed event is pending or a dead letter in some group, the store
+	// retains a copy for that group.
 	Trim(ctx context.Context, r store.TrimRequest) (int64, error)
 	// Erase removes the key, metadata and payload of events, leaving their ID, type and timestamp, and returns the
 	// number erased. The events count as finished in every group, so Erase also revokes their leases and removes
 	// their dead letters and error messages.
 	Erase(ctx context.Context, r store.EraseRequest) (int64, error)
 
-	// EnsureGroup creates a group or updates its configuration; see package settings. A new group starts after the
-	// sequence number that after gives for each partition, or at the first remaining event if the log has been
-	// trimmed past that point.
+	// EnsureGroup creates a group or updates its configuration; see package settings. The after argument contains one
+	// sequence number per partition, and a new group starts with the event that follows that number. If the log has
+	// been trimmed past that point, the group starts at the first remaining event.
 	EnsureGroup(ctx context.Context, stream, name string, config GroupConfig, after []int64) error
 	// DeleteGroup removes a group with its progress and its dead letters. All other calls on it return [ErrNotFound].
 	DeleteGroup(ctx context.Context, stream, name string) error
-	// PauseGroup pauses a group until the given time, or indefinitely if it is zero. An empty reason ends the
-	// pause. While the group is paused, Fetch leases nothing in any process; all other calls work as usual and
-	// leave the pause in place. See storekit.Pause.
+	// PauseGroup pauses a group until the given time, or indefinitely if that time is zero. An empty reason ends the
+	// pause. While the group is paused, Fetch leases nothing in any process; all other calls work as usual and leave
+	// the pause in place. See storekit.Pause.
 	PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error
 	// KeepAlive records that consumers of these groups are running now. It ignores groups that do not exist.
 	KeepAlive(ctx context.Context, groups []store.GroupName) error
@@ -96,27 +97,31 @@ type Store interface {
 	// are omitted.
 	Groups(ctx context.Context, stream string, names ...string) ([]GroupInfo, error)
 
-	// Fetch leases events that are due, and returns immediately if there are none. Redeliveries take priority over
-	// new events, and within a partition lower sequence numbers come first. A busy partition must not starve the
-	// others. The order is relaxed when many events are pending:
-	//   - While more than 64 events in a partition are delayed, they are returned in the order in which they became
-	//     due, keys may take turns, and new events get half of each fetch.
-	//   - While more than 64 events are pending, keys may also take turns.
+	// Fetch leases events that are due, and returns immediately if there are none. Redeliveries take priority over new
+	// events, and within a partition lower sequence numbers come first. A busy partition must not starve the others.
+	//
+	// The delivery order is relaxed when many events are pending, which means started but not finished:
+	//   - While more than 64 events in a partition are delayed, Fetch returns those events in the order in which they
+	//     became due, and may serve their keys round-robin. New events then get half of each fetch.
+	//   - While more than 64 events are pending, Fetch may also serve keys round-robin.
 	//   - If more than 64 leases have expired, their events may be returned in any order that the group's ordering
 	//     allows.
-	//   - While long backlogs are waiting behind their keys, new events still get a share of each fetch.
+	//   - While many events are queued behind earlier events with the same key, new events still get a share of each
+	//     fetch.
 	//
-	// Fetch may return fewer than Max events even if more are due, but returns none only if it has checked every
-	// partition or has skipped events. The [store.FetchReport] describes what else it found, and is valid even if
-	// there is an error. Fetch may finish a missing event without delivering it only if the event is certainly
-	// gone; see package delivery for the rules.
+	// Fetch may return fewer than r.Max events even if more are due. However, it may return an empty result only if it
+	// has checked every partition or has skipped some events (see [store.FetchReport].Skipped). The [store.FetchReport]
+	// describes what else the fetch found, and is valid even if Fetch returns an error.
+	//
+	// If an event is missing from the log, Fetch must be certain that the event is gone before marking it as finished
+	// without a delivery. See package delivery for the rules.
 	Fetch(ctx context.Context, r store.FetchRequest) ([]*Delivery, store.FetchReport, error)
 	// Renew extends leases, including expired ones whose event no other consumer has taken. It returns nil or
 	// [ErrStaleLease] for each lease. If only some partitions are unreachable, it may report that
 	// failure for just the leases in those partitions.
 	Renew(ctx context.Context, r store.RenewRequest) ([]error, error)
-	// Settle ends leases. It returns nil or [ErrStaleLease] for each. It checks and changes each lease in one atomic step, which
-	// also writes the dead letter if there is one.
+	// Settle ends leases. It returns nil or [ErrStaleLease] for each lease. It checks and changes each lease in one
+	// atomic step, which also writes the dead letter if there is one.
 	Settle(ctx context.Context, r store.SettleRequest) ([]error, error)
 	// Pending returns events that the group has started but not finished. It returns fewer than the limit only if
 	// there are no more.
@@ -128,9 +133,9 @@ type Store interface {
 	// remaining event if the log has been trimmed past that point. It revokes all leases, resets all attempt counts
 	// and removes the dead letters after the new position. See also [store.Capabilities].KeepsOpen.
 	Seek(ctx context.Context, stream, group string, after []int64) error
-	// DeadLetters returns up to limit dead letters, ordered by partition and sequence number. The page starts after
-	// the given dead letter, or at the beginning if after is nil, and is short only if there are no more. If the
-	// store no longer has an event, only its stream, partition and sequence number are set.
+	// DeadLetters returns up to limit dead letters, ordered by partition and sequence number. The page starts after the
+	// given dead letter, or at the beginning if after is nil, and is shorter than limit only if there are no more dead
+	// letters. If the store no longer has an event, only its stream, partition and sequence number are set.
 	DeadLetters(ctx context.Context, stream, group string, after *DeadLetter, limit int) ([]DeadLetter, error)
 }
 
@@ -146,23 +151,26 @@ type ErasedReader interface {
 	ReadErased(ctx context.Context, r store.ReadRequest) ([]Event, error)
 }
 
-// Scheduler is an optional interface for a [Store] that supports scheduled events. It only stores them; Rheo
-// decides which are due and when to poll. The rules for Store's methods apply, and DeleteStream must also remove
-// the stream's scheduled events.
+// Scheduler is an optional interface for a [Store] that supports scheduled events. The store only keeps the events,
+// while Rheo decides which are due and when to poll. The rules for Store's methods apply, and DeleteStream must also
+// remove the stream's scheduled events.
 //
-// Within a stream, a scheduled event is identified by its key and name, which always map to the same partition. No
-// call contains the same pair twice. When a call specifies a Version, it applies only if the stored event still has
+// Within a stream, a scheduled event is identified by its key and name, which always map to the same partition. No call
+// contains the same key and name twice. A call that specifies a Version takes effect only if the stored event still has
 // that version.
 type Scheduler interface {
 	// Schedule stores events, replacing any with the same key and name. All their fields are set, except that the
 	// timestamp may be zero.
 	Schedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) error
-	// Unschedule removes events, and returns the IDs of those that it has removed. It needs only their partition, key, name and version.
+	// Unschedule removes events, and returns the IDs of those that it has removed. It needs only their partition, key,
+	// name and version.
 	Unschedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) (ids []string, err error)
-	// AppendScheduled moves those of the given events that are still scheduled to the log, appending them as given,
-	// like [Store.Append]. Each move is atomic, and it returns the number of events removed from the schedule. The
-	// events have distinct IDs, and are in the order returned by Scheduled. It may skip events that an open
-	// transaction has changed, but must not skip any merely because another AppendScheduled is in progress.
+	// AppendScheduled moves the given events from the schedule to the log, and returns the number removed from the
+	// schedule. It ignores events that are no longer scheduled, and appends the others as given, like [Store.Append].
+	// Each move is atomic. The caller passes events with distinct IDs, in the order returned by Scheduled.
+	//
+	// AppendScheduled may skip events that an open transaction has changed, but must not skip any merely because
+	// another AppendScheduled is in progress.
 	AppendScheduled(ctx context.Context, stream string, events []ScheduledEvent) (int, error)
 	// Scheduled returns one page of scheduled events. An empty page is the last.
 	Scheduled(ctx context.Context, r store.ScheduledRequest) ([]ScheduledEvent, error)

@@ -17,7 +17,8 @@ import (
 // This file has a stream's settings and description, and the calls that create and delete it. A Stream is only a name:
 // its state is in the store, and the client caches its number of partitions. Other calls have a file for each subject.
 
-// Stream is a named log of events. It is safe for concurrent use. Get one from [Client.Stream] or [Client.EnsureStream].
+// Stream is a named log of events. It is safe for concurrent use. Get one from [Client.Stream] or
+// [Client.EnsureStream].
 type Stream struct {
 	client *Client
 	name   string
@@ -26,9 +27,9 @@ type Stream struct {
 // StreamConfig is the configuration of a stream. It is kept in the store and applies to all processes.
 type StreamConfig struct {
 	// Partitions is the number of partitions, up to 1024. Events with the same key always go to the same partition.
-	// More partitions reduce contention between a group's processes. With [OrderingPartition], the number also
-	// limits how many events are handled at once, so start with 16 if you may need that ordering. It cannot be
-	// changed later, but package rheocopy can copy the stream to a new one. Default: 1.
+	// More partitions reduce contention between a group's processes. With [OrderingPartition], the number also limits
+	// how many events are handled at once, so start with 16 if you may need that ordering. The number of partitions
+	// cannot be changed later, but package rheocopy can copy the stream to a new one. Default: 1.
 	Partitions int `json:"partitions"`
 	// MaxAge removes events whose timestamp is older than this. An event with a timestamp in the future is removed
 	// along with the expired events that follow it. Default: events are kept forever.
@@ -73,14 +74,14 @@ type StreamInfo struct {
 	// partition, First is the number that the next event will get, and Last is one less.
 	First []int64 `json:"first"`
 	Last  []int64 `json:"last"`
-	// Kept is the number of events that were trimmed from the log but are retained because a group still needs
-	// them, as pending events or dead letters. That group can still receive and list them, and [Stream.Erase]
-	// covers them, but they are not counted in Events or found by [Stream.Query]. Once they are finished, a later
-	// trim removes them. Only [Stream.Info] sets this field.
+	// Kept is the number of events that were trimmed from the log but are retained because a group still needs them, as
+	// pending events or dead letters. That group can still receive and list these events, and [Stream.Erase] can erase
+	// them. They are not counted in Events or found by [Stream.Query]. Once they are finished, a later trim removes
+	// them. Only [Stream.Info] sets this field.
 	Kept int64 `json:"kept,omitempty"`
-	// Overdue is the number of events that exceed MaxAge or MaxEvents but cannot be trimmed yet, because a group
-	// has not reached them or more than a tenth of them are still pending. HeldBy is the group that is holding back
-	// the most. Only [Stream.Info] sets these fields.
+	// Overdue is the number of events that exceed MaxAge or MaxEvents but cannot be trimmed yet, because a group has
+	// not reached them or more than a tenth of them are still pending. HeldBy is the group that is holding back the
+	// most events. Only [Stream.Info] sets these fields.
 	Overdue int64  `json:"overdue,omitempty"`
 	HeldBy  string `json:"held_by,omitempty"`
 	// Removable is the number of events that [Stream.Trim] would remove now. While consumers are running, it is
@@ -138,8 +139,8 @@ func (c *StreamConfig) checkLimits() error {
 }
 
 // Delete removes the stream along with its events and groups, after logging a warning for each group that has
-// consumers. Running consumers and calls to Tail stop with [ErrNotFound], even if you recreate the stream, whereas
-// appends go to the new stream.
+// consumers. Running consumers and calls to Tail stop with [ErrNotFound], even if you recreate the stream. Appends,
+// however, go to the recreated stream.
 func (s *Stream) Delete(ctx context.Context) error {
 	err := s.checkCall(ctx)
 	if err == nil {
@@ -195,9 +196,9 @@ func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 // it is safe for many processes to do so at once. When it creates a group, it logs the size of the backlog and how
 // many events retention has already removed.
 //
-// A zero field in config means the default for a new group, and leaves the setting unchanged for an existing one.
-// Every change is logged, and running consumers pick it up within a minute or two. Set [GroupConfig].Revision to
-// keep an old process from reverting it.
+// A zero field in config means the default for a new group, and leaves the setting unchanged for an existing one. Every
+// change is logged, and running consumers pick it up within a minute or two. Set [GroupConfig].Revision to keep an old
+// process from reverting a change.
 //
 // EnsureGroup returns [ErrConflict] if config would change the Ordering. Use [Group.SetOrdering] for that.
 func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConfig) (*Group, error) {

@@ -14,10 +14,11 @@ import (
 // Surveyor is an optional interface for a [Store] that can describe many streams in a fixed number of round trips.
 // Without it, the client queries one stream at a time, which is good enough for an in-process store.
 type Surveyor interface {
-	// GroupsOf describes all groups of the named streams, or of all streams if there are no names, sorted by stream and name. It leaves out
-	// names that do not exist.
+	// GroupsOf describes all groups of the named streams, or of all streams if there are no names, sorted by stream and
+	// name. It leaves out names that do not exist.
 	GroupsOf(ctx context.Context, streams ...string) ([]GroupInfo, error)
-	// CountScheduledOf returns the number of scheduled events of each named stream. It may leave out streams that have none, or do not exist.
+	// CountScheduledOf returns the number of scheduled events of each named stream. It may leave out streams that have
+	// none, or do not exist.
 	CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error)
 }
 

@@ -25,13 +25,13 @@ type Timeline struct {
 	// LastCall is when a handler last returned, and LastProgress when one last succeeded or returned [Continue].
 	LastCall     time.Time `json:"last_call,omitzero"`
 	LastProgress time.Time `json:"last_progress,omitzero"`
-	// LastRejection and LastRetry mean the same as in [Activity], over all processes.
+	// LastRejection and LastRetry mean the same as in [Activity], but cover all processes.
 	LastRejection time.Time `json:"last_rejection,omitzero"`
 	LastRetry     time.Time `json:"last_retry,omitzero"`
 	// LongestWait is the longest delay that handlers have recently requested with [Release] or a throttle.
 	LongestWait time.Duration `json:"longest_wait,omitempty"`
-	// WaitsAgainSince is set if handlers requested another delay without making progress. It is when the earlier
-	// delay ended.
+	// WaitsAgainSince is set if handlers waited out a delay and then requested another without making progress. It is
+	// the time at which the earlier delay ended.
 	WaitsAgainSince time.Time `json:"waits_again_since,omitzero"`
 }
 
@@ -42,7 +42,7 @@ type Sample struct {
 	At time.Time `json:"at"`
 	// Appended is the total number of events ever appended to the stream.
 	Appended int64 `json:"appended"`
-	// These mean the same as in [GroupInfo].
+	// These counts have the same meaning as in [GroupInfo].
 	Unfinished int64 `json:"unfinished"`
 	InFlight   int64 `json:"in_flight"`
 	Retrying   int64 `json:"retrying"`

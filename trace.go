@@ -22,8 +22,8 @@ import (
 type Trace struct {
 	// Events lists the root causes, oldest first. All other events are nested in their Effects.
 	Events []*TracedEvent `json:"events"`
-	// Scheduled lists related events that are not due yet, soonest first. They either match, share a key with a
-	// match, or were caused by one.
+	// Scheduled lists related events that are not due yet, soonest first. An event is related if it matches the search,
+	// has the same key as a matching event, or was caused by a matching event.
 	Scheduled []ScheduledEvent `json:"scheduled,omitempty"`
 	// IsCut is true if the trace was truncated, which happens if more events match than [TraceOptions].Limit
 	// allows, if a match has more than 20 generations of causes, or if there are more than 500 events in all.
@@ -45,8 +45,8 @@ type TracedEvent struct {
 	Groups []EventState `json:"groups"`
 	// Effects lists the events that this one caused, oldest first; see [Event.CausedBy].
 	Effects []*TracedEvent `json:"effects,omitempty"`
-	// OtherEffects is the number of its effects that the trace leaves out, because they do not lead to a match. To see
-	// them, trace this event.
+	// OtherEffects is the number of this event's effects that the trace leaves out, because they do not lead to a
+	// match. To see them, trace this event.
 	OtherEffects int `json:"other_effects,omitempty"`
 
 	cause *TracedEvent // the found event that it names as its cause, or nil
@@ -67,18 +67,19 @@ type TraceOptions struct {
 	// Limit is how many of a key's most recent events to trace, from 1 to 500. Default: 20.
 	Limit int
 	// MaxSearched is how many events each unindexed search may scan. A trace makes about four searches. Each stream
-	// counts as at least 1,000 events, and each scheduled event as 20. Default: 1000000.
+	// counts as at least 1,000 events towards the limit, and each scheduled event counts as 20. Default: 1000000.
 	MaxSearched int64
-	// Timeout stops the searches after roughly this long, and returns what they have found so far. Default: no limit.
+	// Timeout stops the searches after roughly this long. The trace then contains what they have found so far. Default:
+	// no limit.
 	Timeout time.Duration
 }
 
 // maxTraced is the largest number of events in a trace.
 const maxTraced = 500
 
-// Trace searches all streams for events whose ID, key or correlation ID equals text. It returns them with their
-// causes, their effects and their state in each group, or an empty trace if nothing matches. Sibling events are
-// included only if there are few of them; see [TracedEvent].OtherEffects.
+// Trace searches all streams for events whose ID, key or correlation ID equals text. It returns them with their causes,
+// their effects and their state in each group, or an empty trace if nothing matches. Sibling events, which are other
+// effects of the same causes, are included only if there are few of them; see [TracedEvent].OtherEffects.
 //
 //	trace, err := client.Trace(ctx, "order-4711", nil)
 //

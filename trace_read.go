@@ -13,8 +13,8 @@ import (
 // This file reads what a group has stored about some events, for Group.StateOf and for a trace. It changes nothing, and
 // passes the facts to trace_state.go, which concludes the states.
 
-// StateOf returns the status of an event in this group. Like [Group.Wait], it looks the event up by key and ID if
-// it has no sequence number. It returns [ErrNotFound] if the stream never contained the event, or no longer
+// StateOf returns the status of an event in this group. If the event has no sequence number, StateOf looks it up by key
+// and ID, as [Group.Wait] does. StateOf returns [ErrNotFound] if the stream never contained the event, or no longer
 // remembers its ID.
 func (g *Group) StateOf(ctx context.Context, event Event) (EventState, error) {
 	state, err := g.readState(ctx, &event)

@@ -26,9 +26,10 @@ type Transactor[X any] interface {
 	// Run calls work in a new transaction. It commits if work returns nil, and rolls back if work returns an error or
 	// panics. Do not commit or roll back in work.
 	//
-	// If you pass deliveries, Run acknowledges them in the transaction and protects the pool, as [InTx] does. Use that
-	// in a [BatchHandler], with a [Receiver], or in a handler that has slow work to do before its transaction. Any error
-	// from work, including [BatchErrors], applies to all of the deliveries.
+	// If you pass deliveries, Run acknowledges them in the transaction and keeps handlers from taking every connection
+	// in the pool, as [InTx] does. Pass deliveries in a [BatchHandler], with a [Receiver], or in a handler that has
+	// slow work to do before its transaction. Any error from work, including [BatchErrors], applies to all of the
+	// deliveries.
 	Run(ctx context.Context, work func(tx X) error, deliveries ...*Delivery) error
 
 	// Tx converts a transaction for [Stream.AppendTx], [Stream.ScheduleTx] and [Stream.CancelTx]. It accepts any
@@ -45,10 +46,12 @@ type Transactor[X any] interface {
 //	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, bill)))
 //
 // The transaction rolls back if handle returns an error or panics, or if another consumer has taken over the event.
-// Errors mean the same as in any [Handler], except that [Continue] rejects the event, because its step was rolled back.
+// Errors mean the same as in any [Handler], except for [Continue]. Returning Continue rolls back the step's work like
+// any other error, so the event is rejected.
 //
-// Together, the handlers on a pool leave one connection free, which their consumers need to renew leases. On SQLite
-// they run one at a time, and pause regularly during a backlog so that your application can write too.
+// Consumers need a connection to renew leases, so the InTx handlers that share a pool leave one of its connections
+// free. On SQLite, these handlers run one at a time, and pause regularly during a backlog so that your application can
+// write too.
 func InTx[X, T any](
 	txs Transactor[X], handle func(ctx context.Context, tx X, d *Delivery, payload T) error,
 ) func(ctx context.Context, d *Delivery, payload T) error {

@@ -38,10 +38,10 @@ type SQLExecutor interface {
 //	}
 //	txs := rheo.NewTransactor(pool, begin, func(tx *gorm.DB) rheo.SQLExecutor { return tx.Statement.ConnPool })
 //
-// Rheo calls begin with nil options. To choose an isolation level, write a begin function that passes its own.
+// Rheo calls begin with nil options. To choose an isolation level, write a begin function that passes its own options.
 //
 // The pool must connect to the store's own PostgreSQL, MySQL or SQLite database. With any other store, publishing and
-// acknowledging return [ErrUnsupported]; use package inbox there.
+// acknowledging return [ErrUnsupported], so use package inbox instead.
 func NewTransactor[X any](
 	pool *sql.DB, begin func(ctx context.Context, options *sql.TxOptions) (X, error), unwrap func(tx X) SQLExecutor,
 ) Transactor[X] {

@@ -149,8 +149,8 @@ func Codec[T any](encode func(T) ([]byte, error), decode func(payload []byte) (T
 // Name returns the type name under which new events are stored.
 func (t *Type[T]) Name() string { return t.name }
 
-// Names returns the name of the type, and those of the older types that it upgrades. Use it for [Filter].Types in a query.
-// For the filter of a group, prefer [FilterFor].
+// Names returns the name of the type, and those of the older types that it upgrades. Use it for [Filter].Types in a
+// query. For the filter of a group, prefer [FilterFor].
 func (t *Type[T]) Names() []string {
 	names := make([]string, len(t.readers))
 	for i := range t.readers {
@@ -222,8 +222,8 @@ func (t *Type[T]) Handle(handle func(ctx context.Context, d *Delivery, payload T
 //
 //	Placed.HandleWith(inbox.HandleSQLTx(db, writeInvoice))
 //
-// If the handler is built on [HandleJSON] or [HandleDecoded], it receives the payload as decoded and upgraded by
-// this type. If it expects a Go type other than T, every event fails with [ErrInvalid]. On a SQL store, prefer
+// If the handler is built on [HandleJSON] or [HandleDecoded], it receives the payload as decoded and upgraded by this
+// type. If the handler expects a Go type other than T, every event fails with [ErrInvalid]. On a SQL store, prefer
 // [Type.Handle] with [InTx], which catches that mistake at compile time.
 func (t *Type[T]) HandleWith(handler Handler) TypeHandler {
 	return t.Handle(func(ctx context.Context, d *Delivery, payload T) error {
@@ -275,9 +275,9 @@ func Route(handlers ...TypeHandler) Handler {
 //	...
 //	consumer := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)
 //
-// A group skips the events that its filter excludes, and a wider filter does not bring them back. Deploy the consumer of
-// a new type before its producer, and raise [GroupConfig].Revision whenever the types change. Without a revision, an old
-// process that restarts during a deploy would restore the old filter.
+// A group skips the events that its filter excludes, and a wider filter does not bring them back. Deploy the consumer
+// of a new type before its producer, and raise [GroupConfig].Revision whenever the types change. Without a revision, an
+// old process that restarts during a deploy would restore the old filter.
 func FilterFor(handlers ...TypeHandler) Filter {
 	var names []string
 	for _, h := range handlers {

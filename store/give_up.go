@@ -6,10 +6,12 @@ import "errors"
 // package ledger has the rules.
 
 // GiveUpInFlight is like [GiveUp], but also covers leased events. An event whose lease has expired becomes a dead
-// letter immediately. A valid lease is left in place, so that no later event with the same key starts while the
-// handler is running. From then on, a renewal extends the lease but returns [ErrGivenUp], and an acknowledgement
-// returns that error without changing anything. Any other settlement makes the event a dead letter, as does a fetch
-// after the lease expires.
+// letter immediately. A valid lease is left in place, so that no later event with the same key starts while the handler
+// is running.
+//
+// From then on, renewing that lease extends it but returns [ErrGivenUp]. Acknowledging the event returns the same error
+// and changes nothing. The event becomes a dead letter when the lease is settled in any other way, or when a fetch
+// finds that the lease has expired.
 //
 // This action is optional; see [Capabilities].StopsHandlers.
 const GiveUpInFlight RepairAction = "give_up_in_flight"

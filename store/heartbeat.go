@@ -9,8 +9,8 @@ import (
 // rheo.GroupInfo can list the processes. Without it, a store knows only when KeepAlive was last called for each
 // group. The rules for rheo.Store's methods apply.
 type HeartbeatKeeper interface {
-	// SaveHeartbeat inserts or replaces the record with the given positive ID. The value is at most
-	// [MaxHeartbeatBytes] long. It also removes records older than [HeartbeatRetention], but may stop after 100.
+	// SaveHeartbeat inserts or replaces the record with the given positive ID. The value is at most [MaxHeartbeatBytes]
+	// long. SaveHeartbeat also removes records older than [HeartbeatRetention], but may stop after removing 100.
 	SaveHeartbeat(ctx context.Context, id int64, value string) error
 	// Heartbeats returns the records in any order, along with the store's current time. It may limit the result to
 	// the newest [MaxHeartbeats], and may include records older than [HeartbeatRetention].

@@ -8,8 +8,8 @@ import (
 // History records which events a group has skipped or discarded. To keep its size constant, it stores only the
 // first and last such event in each partition, so it cannot tell whether the events in between were handled.
 type History struct {
-	// IsComplete is false if the group was created by a copy, or by a release that kept no history. It then lacks
-	// the start position and anything that happened before the first entry.
+	// IsComplete is false if the group was created by copying a stream, or by a version of Rheo that kept no history.
+	// The history then lacks the start position and anything that happened before the first entry.
 	IsComplete bool `json:"complete,omitempty"`
 	// Start is the sequence number after which the group started in each partition. It is empty if the group
 	// started at the beginning.

@@ -13,10 +13,12 @@ import (
 // block of consecutive events, which lets Rheo find an hour's events without scanning a year's. The store only
 // measures and saves the marks; Rheo decides which blocks to mark, and when. See rheo.Searcher.
 type TimeMarks interface {
-	// ReadMarks returns the saved marks of the blocks, in any order. It leaves out blocks that have none, or returns estimates for them.
+	// ReadMarks returns the saved marks of the blocks, in any order. If a block has no saved mark, ReadMarks either
+	// omits the block or returns an estimate for it.
 	ReadMarks(ctx context.Context, blocks []Block) ([]TimeMark, error)
-	// MeasureMarks reads the events of the blocks, and returns their marks, in any order. It leaves out blocks that end after the last
-	// event of their partition. Erased events may count only if [Block.CountsErased] says so.
+	// MeasureMarks reads the events of the blocks, and returns their marks, in any order. It leaves out blocks that end
+	// after the last event of their partition. A mark may include the timestamps of erased events only if
+	// [Block.CountsErased] is true for its block.
 	MeasureMarks(ctx context.Context, blocks []Block) ([]TimeMark, error)
 	// SaveMarks saves the marks, except those of blocks that end after the last event of their partition. It need
 	// not wait for them to reach the disk. In the same partitions, it also removes the marks of blocks that Trim
@@ -30,9 +32,9 @@ type Block struct {
 	First, Last int64
 }
 
-// CountsErased reports whether the block's mark should include the timestamps of erased events, which an export
-// relies on to find them. It is false for small blocks, which are measured to locate a single event that must not
-// be an erased one.
+// CountsErased reports whether the block's mark should include the timestamps of erased events. An export relies on
+// those timestamps to find the erased events. The result is false for a small block, because Rheo measures small blocks
+// to locate a single event, and that event must not be an erased one.
 func (b Block) CountsErased() bool {
 	const smallestSaved = 256
 	return b.Last-b.First+1 >= smallestSaved

@@ -25,23 +25,24 @@ type Capabilities struct {
 	// client what has changed. Otherwise the client reads the settings before and after a call.
 	RecordsChanges bool `json:"-"`
 	// WakesHeld is true if the store marks events deferred by the circuit breaker, and supports the [Wake] action.
-	// Otherwise consumers never request it, and deferred events are redelivered when their delay expires.
+	// Otherwise consumers never request that action, and deferred events are redelivered when their delay expires.
 	WakesHeld bool `json:"-"`
 	// StopsHandlers is true if the store supports the [GiveUpInFlight] action.
 	StopsHandlers bool `json:"-"`
 	// KeepsProgress is true if the store supports [Settlement].Continues. Otherwise rheo.Continue rejects the event.
 	KeepsProgress bool `json:"-"`
-	// KeepsOpen is true if a pending event still behaves normally after Trim removes it from the log: it counts
-	// towards OldestUnfinished, can be replayed, and stays pending after a Seek to an earlier position. Trim must
-	// also check [TrimRequest].Retention. If KeepsOpen is false, retention stops at the first unfinished event.
+	// KeepsOpen is true if a pending event still behaves normally after Trim removes it from the log. Such an event
+	// counts towards OldestUnfinished, can be replayed, and stays pending after a Seek to an earlier position. A store
+	// that sets KeepsOpen must also make Trim check [TrimRequest].Retention. If KeepsOpen is false, retention stops at
+	// the first unfinished event.
 	KeepsOpen bool `json:"-"`
-	// MarksErased is true if the [TimeMarks] of the store follow [Block.CountsErased]. Otherwise an export by time looks for erased events in
-	// the whole log.
+	// MarksErased is true if the [TimeMarks] of the store follow [Block.CountsErased]. Otherwise an export by time
+	// looks for erased events in the whole log.
 	MarksErased bool `json:"-"`
 	// ForgetsIDs is true if FindIDs may miss an old event that the log still has. A trace then also searches the log.
 	ForgetsIDs bool `json:"-"`
-	// NotifiesByType is true if the store's [GroupNotifier] wakes a group only for the event types of its filter. Otherwise
-	// a client with several groups reads the new events to find out which groups want them.
+	// NotifiesByType is true if the store's [GroupNotifier] wakes a group only for the event types of its filter.
+	// Otherwise a client with several groups reads the new events to find out which groups want them.
 	NotifiesByType bool `json:"-"`
 }
 
@@ -78,7 +79,7 @@ type Lease struct {
 	// ExpiresAt is the time after which the store may deliver the event to another consumer.
 	ExpiresAt time.Time `json:"expires_at"`
 	// Alone is true if the process is handling no other events. Fetch copies it from the request. A consumer that
-	// starts handling other events sets it to false and renews the lease.
+	// starts handling other events sets Alone to false and renews the lease.
 	Alone bool `json:"alone,omitempty"`
 	// WasHeld is true if the event was last settled with [Settlement].Held, and WasWoken is true if [Wake] or
 	// [RetryNow] then cut its delay short. Fetch sets both, or leaves them false if the store cannot mark events.
@@ -87,7 +88,7 @@ type Lease struct {
 }
 
 // ErrReceiptMismatch means that a lease's receipt does not match its ID. A store wraps it together with
-// rheo.ErrStaleLease. Consumers treat the two alike, but metrics distinguish them.
+// rheo.ErrStaleLease. Consumers treat a mismatch like any other stale lease, but metrics distinguish the two.
 var ErrReceiptMismatch = errors.New("receipt mismatch")
 
 // ErrEarlierOpen means that a settlement was rejected because the event named by [Settlement].After is unfinished.
@@ -95,14 +96,15 @@ var ErrReceiptMismatch = errors.New("receipt mismatch")
 // same result. The consumer responds by releasing the event.
 var ErrEarlierOpen = errors.New("an earlier event of its key or partition is not finished")
 
-// ErrOtherLast means that the last event of a partition is not the one that an append expects. A store wraps it together with rheo.ErrConflict.
+// ErrOtherLast means that the last event of a partition is not the one that an append expects. A store wraps it
+// together with rheo.ErrConflict.
 var ErrOtherLast = errors.New("there are other events")
 
 // AppendRequest says where to append events. Each event already has its ID, partition and timestamp.
 type AppendRequest struct {
 	Stream string
-	// Partitions is the partition count that the caller used to assign the events. If the stream has a different
-	// count, it has been recreated, so the store must return rheo.ErrNotFound and store nothing. Zero disables the
+	// Partitions is the partition count that the caller used to assign the events. If the stream has a different count,
+	// the stream has been recreated, so the store must return rheo.ErrNotFound and store nothing. Zero disables the
 	// check.
 	Partitions int `json:",omitzero"`
 	// NewIDs is true if Rheo has just generated every event's ID, so the store can skip checking for duplicates.
@@ -111,9 +113,8 @@ type AppendRequest struct {
 	// event to a partition that does not match, it stores nothing and returns an error that wraps rheo.ErrConflict
 	// and [ErrOtherLast]. Partitions missing from the map are not checked.
 	Expected map[int]int64
-	// OnlyKey relaxes Expected to allow later events as long as none has this key, so that writers of different
-	// keys do not conflict. A store may ignore it, in which case Rheo reads the later events and retries the
-	// append.
+	// OnlyKey relaxes Expected to allow later events as long as none has this key, so that writers of different keys do
+	// not conflict. A store may ignore OnlyKey, in which case Rheo reads the later events and retries the append.
 	OnlyKey string `json:",omitzero"`
 }
 
@@ -176,9 +177,9 @@ type FetchRequest struct {
 	// MaxBytes ends the fetch with the event that brings the total size of payloads, keys and metadata to this
 	// limit, so even an oversized event can be returned. Zero means no limit.
 	MaxBytes int `json:",omitzero"`
-	// OpenFirst gives due pending events strict priority over new ones, even when many are waiting. Package
-	// rheocopy uses it to fetch the events that it has replayed. Consumers set it only at the start of a drain,
-	// because waiting events could otherwise starve new ones.
+	// OpenFirst gives due pending events strict priority over new ones, even when many are waiting. Package rheocopy
+	// uses it to fetch the events that it has replayed. Strict priority could starve new events, so consumers set
+	// OpenFirst only at the start of a drain.
 	OpenFirst bool `json:",omitzero"`
 	// Turns serves keys round-robin. Consumers set it while the group has limits or its keys have backlogs, and only if
 	// the store is a [LimitKeeper].
@@ -187,20 +188,20 @@ type FetchRequest struct {
 
 // FetchReport describes what a fetch found in addition to the events that it returns.
 //
-// Fetches also detect poison messages. When a lease expires without a settlement, the process has probably crashed,
-// and any of its events may be to blame, so each one gets a strike. An event with two strikes is a suspect, which
-// only a fetch with Alone returns. Each crash while it is handled alone adds four strikes, and at ten it becomes a
-// dead letter. A retry clears the strikes, because it shows that the process survived. Package ledger implements
-// these rules.
+// Fetches also detect poison messages. When a lease expires without a settlement, the process has probably crashed. Any
+// of its events may be to blame, so each one gets a strike. An event with two strikes is a suspect, and is returned
+// only by a fetch that sets [FetchRequest].Alone. Each crash while a suspect is being handled alone adds four strikes,
+// and at ten strikes the event becomes a dead letter. A retry clears the strikes, because it shows that the process
+// survived. Package ledger implements these rules.
 type FetchReport struct {
-	// SuspectDue is true if the fetch found suspects. They are hidden from other processes for 30 seconds, so that
-	// this one can finish its current work and then fetch them one at a time with Alone. In an ordered group, a
-	// suspect is reported only once the events before it are finished.
+	// SuspectDue is true if the fetch found suspected poison messages. These suspects are hidden from other processes
+	// for 30 seconds, so that the calling process can finish its current work and then fetch them one at a time with
+	// Alone. In an ordered group, a suspect is reported only once the events before it are finished.
 	SuspectDue bool
 	// Dead lists the events that the fetch moved to the dead-letter queue.
 	Dead []DeadRange
-	// KeyWaits is true if an event is waiting only for an unfinished event with the same key. The caller should
-	// fetch again when that one finishes.
+	// KeyWaits is true if an event is waiting only for an unfinished event with the same key. The caller should fetch
+	// again when the unfinished event is done.
 	KeyWaits bool
 	// Skipped is the number of events that the fetch moved past without delivering them, because they do not match
 	// the filter, are no longer in the log, or are queued behind others with the same key. If a fetch returns no
@@ -220,13 +221,15 @@ type FetchReport struct {
 	// IsShared is true if other processes are fetching from the same partitions and may contend with this one. If
 	// calls are slow, the consumer then makes fewer, larger ones.
 	IsShared bool
-	// Others is the number of those processes, if known. The consumer uses it to pace its calls.
+	// Others is the number of other processes that are fetching from the same partitions, if known. The consumer uses
+	// it to pace its calls.
 	Others int `json:",omitzero"`
-	// HasHotKeys is true if so many events are queued behind busy keys that every process is probably holding one
-	// up. The consumer then sends its acknowledgements sooner.
+	// HasHotKeys is true if so many events are queued behind busy keys that every process is probably holding up a
+	// queued event. The consumer then sends its acknowledgements sooner.
 	HasHotKeys bool `json:",omitzero"`
-	// IsNearEnd is true if the fetch returned redeliveries and no new events remain. The consumer then prefetches
-	// less. It applies only together with IsShared, for stores that report neither IsCaughtUp nor HasBacklog.
+	// IsNearEnd is true if the fetch returned redeliveries and no new events remain. The consumer then prefetches less.
+	// IsNearEnd takes effect only if IsShared is also true, and is meant for stores that report neither IsCaughtUp nor
+	// HasBacklog.
 	IsNearEnd bool
 	// IsCaughtUp is true if few or no events remain after the fetch. The consumer then prefetches less, leaving the
 	// rest to idle processes.
@@ -234,14 +237,14 @@ type FetchReport struct {
 	// HasBacklog is true if many events remain after the fetch. Because there is enough work for every process, the
 	// consumer makes fewer, larger fetches.
 	HasBacklog bool `json:",omitzero"`
-	// LeavesNothing is true if the same fetch would find nothing now, and the store is a [Notifier]. The consumer then waits as it does after an
-	// empty fetch, which saves a round trip.
+	// LeavesNothing is true if the store is a [Notifier] and repeating the fetch now would find nothing. The consumer
+	// then waits as it does after an empty fetch, which saves a round trip.
 	LeavesNothing bool `json:",omitzero"`
-	// OthersKeepUp is true if another process has recently fetched the last new event. Consumers do not need it: a
-	// [GroupNotifier] chooses which of them fetch.
+	// OthersKeepUp is true if another process has recently fetched the last new event. Consumers do not need this
+	// field, because a [GroupNotifier] chooses which consumers fetch.
 	OthersKeepUp bool `json:",omitzero"`
-	// Err is an error that cut the fetch short after it had already leased or skipped events. Fetch returns nil in that case, so
-	// that the caller does not discard the result, and the client passes Err to its observer.
+	// Err is an error that cut the fetch short after it had already leased or skipped events. Fetch itself returns a
+	// nil error in that case, so that the caller does not discard the result. The client passes Err to its observer.
 	Err error `json:"-"`
 	// Limits describes the group's limits. A [LimitKeeper] sets it even if the fetch finds nothing.
 	Limits Limits `json:",omitzero"`
@@ -278,17 +281,17 @@ type Settlement struct {
 	// the event so that [Wake] can cut the delay short, and may extend the delay by up to a second. The mark lasts
 	// until the event is next fetched.
 	Held bool `json:",omitzero"`
-	// Continues marks a release that saves a handler's progress. Reason then replaces the text stored for the
-	// event, and its strikes are cleared; an ordinary release does neither. Support is optional; see
-	// [Capabilities].KeepsProgress.
+	// Continues marks a release that saves a handler's progress. Reason then replaces the text stored for the event,
+	// and the event's strikes (see [FetchReport]) are cleared. An ordinary release does neither. Support is optional;
+	// see [Capabilities].KeepsProgress.
 	Continues bool `json:",omitzero"`
-	// InTx is true if rheo.AckTx was called for the lease. That transaction may have committed, or may still be
-	// open. If the store settles the lease, it must prevent the transaction from committing afterwards.
+	// InTx is true if rheo.AckTx was called for the lease. The transaction passed to AckTx may have committed, or may
+	// still be open. If the store settles the lease, it must prevent the transaction from committing afterwards.
 	InTx bool
-	// After is the sequence number of an earlier event from the same fetch that must be finished before this one,
-	// or 0 if there is none. The caller has already finished that event, or does so in this request. If it is still
-	// pending, its settlement or lease was lost, and the store must leave this event unchanged and return
-	// [ErrEarlierOpen]. A release ignores After unless Continues is set.
+	// After is the sequence number of an earlier event from the same fetch that must be finished before this one, or 0
+	// if there is none. The caller has already finished that event, or does so in this request. If the earlier event is
+	// nevertheless still pending, its settlement or lease was lost, and the store must leave this event unchanged and
+	// return [ErrEarlierOpen]. A release ignores After unless Continues is set.
 	After int64 `json:",omitzero"`
 }
 
@@ -310,7 +313,8 @@ type RepairRequest struct {
 	// Ranges selects events, keyed by partition. Each partition's ranges are sorted, and neither overlap nor
 	// adjoin. A nil map selects all events.
 	Ranges map[int][]Range
-	// Keys is only for [Wake] and [OpenKeys]. If it is not empty, only the events with these keys need to be woken. The store may wake a few others, too.
+	// Keys is only for [Wake] and [OpenKeys]. If it is not empty, only the events with these keys need to be woken. The
+	// store may wake a few others, too.
 	Keys []string `json:",omitzero"`
 }
 
@@ -356,15 +360,15 @@ type PendingEvent struct {
 	GivenUp   bool      `json:",omitzero"` // see [GiveUpInFlight]
 }
 
-// TrimRequest asks to remove a stream's oldest events, up to the sequence number that Through gives for each
-// partition, and at most Limit in total.
+// TrimRequest asks to remove a stream's oldest events. Through gives the highest sequence number to remove in each
+// partition, and Limit is the maximum number of events to remove in total.
 type TrimRequest struct {
 	Stream   string
 	StreamID string `json:",omitzero"` // as in ReadRequest
 	Through  []int64
 	Limit    int64
-	// Retention contains the settings from which the caller computed Through. Because that plan may be stale by the
-	// time it arrives, for example after a seek, the store makes two checks atomically with the removal:
+	// Retention contains the settings from which the caller computed Through. Because Through may be out of date by the
+	// time the request arrives, for example after a seek, the store makes two checks atomically with the removal:
 	//   - If the stream's settings have changed, it removes nothing.
 	//   - It stops before the first event that some group has not reached, unless that group is abandoned.
 	//
@@ -393,7 +397,8 @@ type ScheduleRequest struct {
 	Partitions int
 }
 
-// ScheduledRequest asks for one page of scheduled events that are due at or before Until, sorted by their time and version.
+// ScheduledRequest asks for one page of scheduled events that are due at or before Until, sorted by their time and
+// version.
 type ScheduledRequest struct {
 	Stream string
 	Until  time.Time
@@ -412,7 +417,7 @@ type GroupName struct{ Stream, Group string }
 // Range is an inclusive range of sequence numbers.
 type Range struct{ From, To int64 }
 
-// ExtendRanges adds a sequence number to ranges. It must be higher than any that they already contain.
+// ExtendRanges adds a sequence number to ranges. The number must be higher than any that the ranges already contain.
 func ExtendRanges(ranges []Range, sequence int64) []Range {
 	if last := len(ranges) - 1; last >= 0 && ranges[last].To == sequence-1 {
 		ranges[last].To = sequence
@@ -440,25 +445,26 @@ type GroupNotifier interface {
 // DueFinder is an optional interface for a store that can poll many groups at once. Without it, each idle consumer
 // polls separately.
 type DueFinder interface {
-	// FindDue returns the given groups for which a fetch might now find something, including groups that do not
-	// exist, so that their fetch can report the error. False positives are allowed. A [GroupNotifier] may ignore
-	// new events for which it is already waking a process.
+	// FindDue returns those of the given groups for which a fetch might now find something. It also returns groups that
+	// do not exist, so that a fetch can report the error. False positives are allowed. A [GroupNotifier] may ignore new
+	// events for which it is already waking a process.
 	FindDue(ctx context.Context, groups []GroupName) ([]GroupName, error)
 }
 
 // TxFinisher is an optional interface for a store in which users' transactions only record their acknowledgements
-// instead of ending the leases, so that they do not block each other.
+// instead of ending the leases. This keeps the transactions from blocking each other.
 type TxFinisher interface {
-	// FinishTx ends the leases of events that committed transactions have acknowledged. Rheo calls it after the handlers of these events
-	// have returned. Leases whose transaction has not committed stay as they are.
+	// FinishTx ends the leases of events that committed transactions have acknowledged. Rheo calls it after the
+	// handlers of these events have returned. Leases whose transaction has not committed stay as they are.
 	FinishTx(ctx context.Context, stream, group string, leases []Lease) error
 }
 
 // Confirmer is an optional interface for a store whose reads can show a change before it is durable or complete,
 // for example while its commit waits for a replica.
 type Confirmer interface {
-	// Confirm blocks until every visible change to the stream is complete and as durable as a new write. Rheo calls
-	// it before reporting that there is nothing to erase, because an interrupted call may have erased the events.
+	// Confirm blocks until every visible change to the stream is complete and as durable as a new write. Rheo calls it
+	// before reporting that there is nothing to erase, because an earlier, interrupted erasure may have erased the
+	// events.
 	Confirm(ctx context.Context, stream string) error
 }
 
