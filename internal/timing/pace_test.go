@@ -44,6 +44,21 @@ func TestPaceFollowsTheReport(t *testing.T) {
 	}
 }
 
+func TestTransactionsSpaceOnlyLiveFetchesFurther(t *testing.T) {
+	t.Parallel()
+	for hasBacklog, want := range map[bool]time.Duration{false: 270 * ms, true: 180 * ms} {
+		var pace Pace
+		pace.NoteAckInTx()
+		report := store.FetchReport{IsShared: true, Others: 9, HasBacklog: hasBacklog, IsCaughtUp: !hasBacklog, Ordering: "key"}
+		for range 2 { // a single call counts half
+			pace.NoteFetch(20, 10, &report, 60*ms)
+		}
+		if pace.spacing != want {
+			t.Errorf("backlog %v: the spacing is %v, want %v", hasBacklog, pace.spacing, want)
+		}
+	}
+}
+
 func TestSpacingAfterAStall(t *testing.T) {
 	t.Parallel()
 	var pace Pace
