@@ -74,6 +74,10 @@ BEGIN
     -- If many wait for their keys, new events get half of the first round, or enough backlogs would starve all other keys.
     spares_for_new := progress.queued_count > {few_events}() AND {keys_can_block}(progress, request) AND progress.cursor < last_sequence
                       AND NOT (request.ordering = 'partition' OR request.is_open_first OR request.for_suspect OR {has_rate_limits}(request));
+    IF spares_for_new AND progress.queued_count < 4000 THEN -- a few events per key are no backlogs, and soon give way by themselves
+        spares_for_new := NOT EXISTS (
+            SELECT FROM {queues_by_turn}(progress, false, progress.first_ready_turn, request.now) OFFSET progress.queued_count / 16);
+    END IF;
     with_delayed := request.ordering = 'partition' OR NOT {spares_half}(progress, request);
     LOOP
         IF request.ordering = 'partition' THEN -- a valid lease blocks all other events
