@@ -109,7 +109,7 @@ func (m *Member) reportIfDue() {
 		m.reportAlarm.ringBy(dueAt)
 		return
 	}
-	m.share = max(m.room/3, 1) // its handlers may be busy when it is called, and to pass events on takes time
+	m.share = max(m.room/2, 1) // its handlers may be busy when it is called, but each needless fetch costs CPU time
 	m.room = 0
 	m.mustReport = false
 	m.reportedAt = time.Now()

@@ -7,7 +7,7 @@
 // ticket, from which all members compute the same order. So they agree on who is called without a round trip:
 //
 //	ticket 41, 1 event    order B C A    B fetches
-//	ticket 42, 5 events   order A B C    A and B fetch, because each has a share of 3
+//	ticket 42, 7 events   order A B C    A and B fetch, because each has a share of 5
 //	ticket 43, 1 event    order C A B    C has no free handler. It says so, which calls A or B
 //
 // Members know each other from their reports. One that was called sends a report, at most once a second. If that is
@@ -116,13 +116,18 @@ func (m *Member) call(ticket uint64, events int) {
 		m.wake()
 		return
 	}
-	for _, id := range m.sortMembers(ticket) {
+	order := m.sortMembers(ticket)
+	for _, id := range order {
 		if events <= 0 {
 			return
 		}
 		if id == m.self.ID {
 			m.accept(min(events, m.share))
 			events -= m.share
+			callsAnother := events > 0 && id != order[len(order)-1]
+			if callsAnother && m.share > 0 { // it is enough that the last one polls for blocked events
+				m.blockedSince = time.Time{}
+			}
 		} else {
 			m.expectReport(m.peers[id], 0)
 			events -= m.peers[id].share

@@ -201,7 +201,7 @@ func TestBurstCallsEnoughProcessesAtOnce(t *testing.T) {
 		events := 1 + f.random.IntN(100)
 		f.append(events, 0)
 		fetches, _ := f.takeCounts()
-		if fetches > 1+events/(handlers/3) {
+		if fetches > 1+events/(handlers/2) {
 			f.Errorf("%d events wake %d processes", events, fetches)
 		}
 	})
@@ -233,6 +233,19 @@ func TestBlockedEventIsFetchedWhenItsKeyIsFree(t *testing.T) {
 			f.waiting = 1
 		})
 		f.expectFetched(wait/2 + 2*minBlockedDelay)
+	})
+}
+
+func TestOneMemberOfABurstPollsForABlockedEvent(t *testing.T) {
+	withFleets(t, 8, func(f *fleet) {
+		f.locked(func() { f.blocked = 1 })
+		f.append(25, 10*time.Second)
+		f.takeCounts()
+		time.Sleep(10 * MaxDelay)
+		fetches, _ := f.takeCounts()
+		if fetches < 9 || fetches > 11 {
+			f.Errorf("%d fetches in ten seconds, want about one per second", fetches)
+		}
 	})
 }
 
