@@ -30,7 +30,7 @@ func archive(ctx context.Context, group *rheo.Group, write func([]*rheo.Delivery
 			return err
 		}
 		if err := receiver.Settle(ctx, write(events), events...); err != nil {
-			log.Printf("these events will come again: %v", err)
+			log.Printf("these events will be redelivered: %v", err)
 		}
 	}
 }
