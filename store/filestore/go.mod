@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261231083344-ac5b9fb29b29
+	github.com/rheo-go/rheo v0.0.0-20261231112712-b6faf4a993cb
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
