@@ -264,7 +264,11 @@ func (a *assignment) collectNotes(ctx context.Context) (notes []scheduleNote, er
 		for letter, errLetter := range stream.Group(groups[0]).DeadLetters(ctx, rheo.Filter{}) { // after many kills
 			notes, err = append(notes, noteOfEvent(&letter.Event)), errors.Join(err, errLetter)
 		}
-		return errors.Join(err, errQuery)
+		pending, errPending := rheo.Collect(stream.Group(groups[0]).Pending(ctx))
+		for i := range pending { // retention may have trimmed past them, and Query does not return retained copies
+			notes = append(notes, noteOfEvent(&pending[i].Event))
+		}
+		return errors.Join(err, errQuery, errPending)
 	})
 	return notes, err
 }
