@@ -103,9 +103,9 @@ type Store interface {
 	// The delivery order is relaxed when many events are pending, which means started but not finished:
 	//   - While more than 64 events in a partition are delayed, Fetch returns those events in the order in which they
 	//     became due, and may serve their keys round-robin. New events then get half of each fetch.
-	//   - While more than 64 events are pending, Fetch may also serve keys round-robin.
-	//   - If more than 64 leases have expired, their events may be returned in any order that the group's ordering
-	//     allows.
+	//   - While more than 64 events in a partition are pending, Fetch may also serve keys round-robin.
+	//   - If more than 64 leases in a partition have expired, their events may be returned in any order that the
+	//     group's ordering allows.
 	//   - While many events are queued behind earlier events with the same key, new events still get a share of each
 	//     fetch.
 	//

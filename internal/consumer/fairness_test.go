@@ -5,19 +5,23 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/store"
 )
 
 func TestOnlyBacklogsOfKeysNeedRoundRobin(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		keys, distinctEvents, wanted, fetched int
+		report                                store.FetchReport
 		want                                  bool
 	}{
-		"fifty imports":            {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 10, want: true},
-		"two events per key":       {keys: 500, distinctEvents: 1000, wanted: 10, fetched: 10},
-		"fifty jobs in many steps": {keys: 50, distinctEvents: 50, wanted: 10, fetched: 10},
-		"a consumer that keeps up": {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 9},
-		"very fast handlers":       {keys: 50, distinctEvents: 1000, wanted: 200, fetched: 200},
+		"fifty imports":             {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 10, want: true},
+		"two events per key":        {keys: 500, distinctEvents: 1000, wanted: 10, fetched: 10},
+		"fifty jobs in many steps":  {keys: 50, distinctEvents: 50, wanted: 10, fetched: 10},
+		"a consumer that keeps up":  {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 9},
+		"imports with a slow key":   {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 9, report: store.FetchReport{Skipped: 1}, want: true},
+		"live events with a filter": {keys: 50, distinctEvents: 1000, wanted: 10, fetched: 9, report: store.FetchReport{Skipped: 1, LeavesNothing: true}},
+		"very fast handlers":        {keys: 50, distinctEvents: 1000, wanted: 200, fetched: 200},
 	} {
 		var backlogs keyBacklogs
 		var batches [][]*lease.Lease
@@ -26,7 +30,7 @@ func TestOnlyBacklogsOfKeysNeedRoundRobin(t *testing.T) {
 			l.Event.Sequence = int64(1 + i%test.distinctEvents)
 			batches = append(batches, []*lease.Lease{l})
 			if len(batches) == test.fetched {
-				backlogs.noteFetch(test.wanted, batches)
+				backlogs.noteFetch(test.wanted, &fetchResult{batches: batches, report: test.report})
 				batches = nil
 			}
 		}

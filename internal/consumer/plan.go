@@ -107,7 +107,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	}
 
 	if isFair {
-		l.backlogs.noteFetch(wanted, fetched.batches)
+		l.backlogs.noteFetch(wanted, &fetched)
 	}
 	l.slots.noteFetch(fetched)
 	l.schedule.beginSpacing(began)

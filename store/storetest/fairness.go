@@ -180,7 +180,8 @@ func serveSmallKeys(s *subject, config rheo.GroupConfig) {
 	equal(s, fmt.Sprintf("small keys served after %d of %d imported events", large, backlog), small, smallKeys)
 }
 
-// More keys are importing than the consumer has events in flight, so none of them reaches its limit.
+// More keys are importing than the consumer has events in flight, so they do not reach their limits. One handler is
+// stuck on the first event. The other takes all the rest, which makes their order independent of the Go scheduler.
 func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
 	const largeKeys, backlog = 32, 1600
 	s.createStream(1)
@@ -197,6 +198,10 @@ func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
 	var calls atomic.Int64
 	var isServed atomic.Bool
 	handler := func(_ context.Context, d *rheo.Delivery) error {
+		if d.Sequence == 1 {
+			<-ctx.Done()
+			return nil
+		}
 		s.clock.Advance(time.Millisecond) // keys take their turns by the time at which they were last served
 		if d.Key == "small" {
 			isServed.Store(true)
@@ -206,7 +211,7 @@ func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
 		}
 		return nil
 	}
-	options := &rheo.ConsumerOptions{Concurrency: 8, MaxInFlight: 8, LeaseDuration: 24 * time.Hour}
+	options := &rheo.ConsumerOptions{Concurrency: 2, MaxInFlight: 8, LeaseDuration: 24 * time.Hour}
 	s.noError(rheo.NewConsumer(s.stream.Group("g"), handler, options).Run(ctx))
 	equal(s, fmt.Sprintf("the small key is served after %d of %d imported events", calls.Load(), backlog), isServed.Load(), true)
 }
