@@ -1,9 +1,14 @@
 package consumer
 
+import "time"
+
 // A store skips ahead in the log when a key is at its limit. But if fifty tenants import at once and their events
 // alternate, no key ever reaches its limit, and a small tenant would have to wait for all the imports. A single fetch
 // cannot see that, so the fetch loop watches for it. While it is behind and the same keys keep coming back, it asks the
 // store to serve the keys round-robin, just as under a rate limit.
+//
+// Round-robin moves the whole backlog through per-key queues, which costs the store several times as much per event.
+// So the loop switches only if the store has time to spare. Otherwise, the group might never catch up.
 //
 // This affects only fairness and cost. The "fairness" topic of package storetest checks it on every store.
 
@@ -13,25 +18,37 @@ const (
 	minEventsPerKey  = 4
 	// maxBacklogKeys bounds the memory that it takes to find that out.
 	maxBacklogKeys = 10_000
-	// Handlers that want more than maxRoundRobinFetch events at once are so fast that queueing would slow them down.
-	maxRoundRobinFetch = 100
+	// The store has time to spare if the group gets through at most maxEventsPerFetchTime in the time of one fetch.
+	maxEventsPerFetchTime = 4
+	// Processes that share a ledger need more room, because a slow fetch keeps losing the race to update it.
+	maxSharedEventsPerFetchTime = 1
 )
 
-// keyBacklogs describes the events fetched since the loop last caught up. The zero value is ready to use.
+// keyBacklogs describes the fetches since the loop last caught up. The zero value is ready to use.
 type keyBacklogs struct {
-	events int
-	keys   map[string]int64 // the highest sequence of each, so that a redelivered event counts only once
+	since     time.Time
+	fetches   int
+	fetchTime time.Duration // of all these fetches
+	others    int           // the most other processes that a fetch has met on its ledger
+	events    int
+	keys      map[string]int64 // the highest sequence of each, so that a redelivered event counts only once
+
+	needRoundRobin bool // stays true until the loop catches up
 }
 
-// noteFetch takes the result of a fetch for which the handlers wanted so many events.
-func (b *keyBacklogs) noteFetch(wanted int, fetched *fetchResult) {
-	if !fetched.isBehind(wanted) || wanted > maxRoundRobinFetch || len(b.keys) > maxBacklogKeys {
+// noteFetch takes the result of a fetch that has just ended, and for which the handlers wanted so many events.
+func (b *keyBacklogs) noteFetch(began time.Time, wanted int, fetched *fetchResult) {
+	if !fetched.isBehind(wanted) || len(b.keys) > maxBacklogKeys {
 		*b = keyBacklogs{}
 		return
 	}
-	if b.keys == nil {
+	if b.fetches == 0 {
+		b.since = began
 		b.keys = make(map[string]int64)
 	}
+	b.fetches++
+	b.others = max(b.others, fetched.report.Others)
+	b.fetchTime += time.Since(began)
 	for _, batch := range fetched.batches {
 		last := batch[len(batch)-1] // the whole batch has the same key
 		if last.Key != "" && last.Event.Sequence > b.keys[last.Key] {
@@ -39,6 +56,21 @@ func (b *keyBacklogs) noteFetch(wanted int, fetched *fetchResult) {
 			b.events += len(batch)
 		}
 	}
+	haveBacklogs := b.events >= max(minBacklogEvents, minEventsPerKey*len(b.keys))
+	if haveBacklogs && b.hasStoreTimeToSpare() {
+		b.needRoundRobin = true
+	}
+}
+
+// hasStoreTimeToSpare assumes that all processes are as fast as this one.
+func (b *keyBacklogs) hasStoreTimeToSpare() bool {
+	processes := 1 + b.others
+	perFetch := b.fetchTime / time.Duration(b.fetches)
+	perEvent := time.Since(b.since) / time.Duration(b.events*processes)
+	if processes > 1 {
+		return perFetch <= maxSharedEventsPerFetchTime*perEvent
+	}
+	return perFetch <= maxEventsPerFetchTime*perEvent
 }
 
 // isBehind reports whether more events are probably waiting. A fetch that has skipped events, such as those of a slow
@@ -50,11 +82,6 @@ func (f *fetchResult) isBehind(wanted int) bool {
 	}
 	isAtEnd := f.report.LeavesNothing || f.report.IsCaughtUp
 	return events >= wanted || (f.report.Skipped > 0 && !isAtEnd)
-}
-
-// needRoundRobin reports whether the next fetch should serve the keys round-robin.
-func (b *keyBacklogs) needRoundRobin(wanted int) bool {
-	return wanted <= maxRoundRobinFetch && b.events >= max(minBacklogEvents, minEventsPerKey*len(b.keys))
 }
 
 // isFairToKeys reports whether the group promises fairness between keys, and its store can serve them round-robin.

@@ -85,7 +85,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	wanted := plan.Max
 	plan.Max = l.breaker.ChooseFetchSize(wanted, pace)
 	isFair := l.from.isFairToKeys()
-	if isFair && l.backlogs.needRoundRobin(wanted) {
+	if isFair && l.backlogs.needRoundRobin {
 		plan = plan.WithRoundRobin()
 	}
 	began := time.Now()
@@ -107,7 +107,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	}
 
 	if isFair {
-		l.backlogs.noteFetch(wanted, &fetched)
+		l.backlogs.noteFetch(began, wanted, &fetched)
 	}
 	l.slots.noteFetch(fetched)
 	l.schedule.beginSpacing(began)

@@ -211,7 +211,8 @@ func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
 		}
 		return nil
 	}
-	options := &rheo.ConsumerOptions{Concurrency: 2, MaxInFlight: 8, LeaseDuration: 24 * time.Hour}
+	// With so few events in flight, even a slow store has time to spare for round-robin.
+	options := &rheo.ConsumerOptions{Concurrency: 2, MaxInFlight: 4, LeaseDuration: 24 * time.Hour}
 	s.noError(rheo.NewConsumer(s.stream.Group("g"), handler, options).Run(ctx))
 	equal(s, fmt.Sprintf("the small key is served after %d of %d imported events", calls.Load(), backlog), isServed.Load(), true)
 }

@@ -95,19 +95,24 @@ type Plan struct {
 	Retry timing.Deadline
 	// HasNoPlace is true if the run has no share of MaxConcurrent. [SemaphoreConfig].Events says when it gets one.
 	HasNoPlace bool
+	// HasBacklog is true if the run has found that its keys have backlogs; see [Plan.WithRoundRobin].
+	HasBacklog bool
 }
 
 // LeasesNothing reports whether the fetch only puts new events into the queues of their keys.
 func (p Plan) LeasesNothing() bool { return p.Turns != nil && p.Turns.PerKey == 0 }
 
-// WithRoundRobin returns a plan that looks as far ahead for other keys as a fetch can, and serves all keys in turn.
+// WithRoundRobin returns a plan that serves all keys in turn. It queues new events much faster than it leases
+// them, which finds a small key early, but does not make the handlers wait until the whole backlog is queued.
 func (p Plan) WithRoundRobin() Plan {
+	const queuedPerLease = 20
 	turns := store.Turns{PerKey: store.MaxBatch}
 	if p.Turns != nil {
 		turns = *p.Turns
 	}
-	turns.New = maxQueuedNew
+	turns.New = max(turns.New, min(queuedPerLease*p.Max, maxQueuedNew))
 	p.Turns = &turns
+	p.HasBacklog = true
 	return p
 }
 

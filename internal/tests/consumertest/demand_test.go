@@ -249,3 +249,22 @@ func TestTwoConsumersShareEvents(t *testing.T) {
 		}
 	})
 }
+
+func TestRoundRobinKeepsHandlersBusy(t *testing.T) {
+	t.Parallel()
+	const handlers, rounds, keys = 5, 100, 50
+	withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+		b.store.Inject(faultstore.Delay(150*time.Millisecond), faultstore.Fetch)
+		b.appendEach("e", 1500, withKeys("customer", keys))
+		handled := newCalls()
+		run := b.start(handled.of(callOf(usualCall)), &rheo.ConsumerOptions{Concurrency: handlers})
+		b.pass(rounds * usualCall) // it has switched to round-robin by now
+		before := len(handled.list())
+		b.pass(rounds * usualCall)
+		calls := len(handled.list()) - before
+		run.stop()
+		if calls < handlers*rounds*9/10 {
+			t.Errorf("the handlers made %d of %d possible calls", calls, handlers*rounds)
+		}
+	})
+}
