@@ -66,7 +66,7 @@ func tableOfNames(events []rheo.ScheduledEvent) list {
 	for i := range events {
 		rows[i] = newClause("SELECT $1 AS number, $2 AS event_key, $3 AS name, $4 AS version", i, &events[i].Key, &events[i].Name, &events[i].Version)
 	}
-	return joinList(" UNION ALL ", rows)
+	return uniteRows(rows)
 }
 
 // takeScheduled removes those of the events that still wait, and returns them with their IDs. If an open transaction has changed one, it

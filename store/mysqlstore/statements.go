@@ -111,7 +111,21 @@ func newTable[Number int | int64](column string, numbers []Number) list {
 	for i, n := range numbers {
 		rows[i] = newClause(text, n)
 	}
-	return joinList(" UNION ALL ", rows)
+	return uniteRows(rows)
+}
+
+// uniteRows returns the union of queries that each select one row of constants. It nests a long union, because
+// MySQL 8.4 runs out of stack on one with thousands of parts.
+func uniteRows(rows []clause) list {
+	const maxParts = 1024
+	if len(rows) <= maxParts {
+		return joinList(" UNION ALL ", rows)
+	}
+	var nested []clause
+	for some := range slices.Chunk(rows, maxParts) {
+		nested = append(nested, newClause("SELECT * FROM ($1) some_rows", uniteRows(some)))
+	}
+	return uniteRows(nested)
 }
 
 // byPartition returns an expression that has the value with index i in the row of partitions[i].

@@ -117,7 +117,7 @@ func (a *txAck) sendUpdate(ctx context.Context) (updated int64, err error) {
 	for i, item := range a.items {
 		given[i] = m.newStatement("id-and-claim", item.id, item.claim)
 	}
-	return a.tx.exec(ctx, "acknowledge-many", m.newStatement("given-lease-rows", -a.group.id, joinList(" UNION ALL ", given)), a.state)
+	return a.tx.exec(ctx, "acknowledge-many", m.newStatement("given-lease-rows", -a.group.id, uniteRows(given)), a.state)
 }
 
 // checkEarlier returns errNeedsLedger unless the transaction sees that the earlier events are finished. Its snapshot may
