@@ -77,7 +77,7 @@ func TestAbandonedStatementEndsAfterAnOutage(t *testing.T) {
 			network.isDown.Store(true)
 			network.forEachConn((*net.TCPConn).CloseRead)
 			if call == "Append" {
-				checkError(t, <-result, rheo.ErrAmbiguous, "") // the server has got the commit, too
+				checkError(t, <-result, onServer(rheo.ErrAmbiguous, rheo.ErrUnavailable), "") // MariaDB has got the commit, too
 			} else {
 				checkError(t, <-result, rheo.ErrUnavailable, "")
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -16,10 +17,19 @@ import (
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
+// onServer returns the value for the server that the tests use.
+func onServer[T any](mariaDB, mySQL T) T {
+	if os.Getenv("RHEO_TEST_MYSQLD") != "" {
+		return mySQL
+	}
+	return mariaDB
+}
+
 // In the mode ORACLE, the store sends MariaDB the same as it sends MySQL.
-const (
-	oneByOne       = "?sql_mode='ORACLE'"
-	withSemicolons = "?sql_mode='ORACLE'&multiStatements=true"
+var (
+	oneByOne       = onServer("?sql_mode='ORACLE'", "?multiStatements=false")
+	withSemicolons = onServer("?sql_mode='ORACLE'&multiStatements=true", "?multiStatements=true")
+	inOneTrip      = onServer("", withSemicolons) // only MariaDB has blocks
 )
 
 func forEachForm(t *testing.T, forms map[string]string, run func(t *testing.T, dsn string)) {
@@ -30,7 +40,7 @@ func forEachForm(t *testing.T, forms map[string]string, run func(t *testing.T, d
 }
 
 var (
-	oneTripForms = map[string]string{"block": "", "semicolons": withSemicolons}
+	oneTripForms = map[string]string{"block": inOneTrip, "semicolons": withSemicolons}
 	allForms     = map[string]string{"block": "", "semicolons": withSemicolons, "one by one": oneByOne}
 )
 
@@ -195,7 +205,7 @@ func TestRoundTripsOneByOne(t *testing.T) {
 func TestLargeAppendIsAScriptOnlyBesideOtherWriters(t *testing.T) {
 	tier.Ordinary(t)
 	dsn := newDatabase(t)
-	p, proxy := newProxiedProcess(t, dsn)
+	p, proxy := newProxiedProcess(t, dsn+inOneTrip)
 	countTrips := func() int64 {
 		before := proxy.Trips()
 		p.appendTo(make([]int, 2000)...)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestRoundTrips(t *testing.T) {
-	p, proxy := newProxiedProcess(t, newDatabase(t))
+	p, proxy := newProxiedProcess(t, newDatabase(t)+inOneTrip)
 	checkTrips := func(what string, want int64, call func()) {
 		t.Helper()
 		before := proxy.Trips()
@@ -27,7 +27,8 @@ func TestRoundTrips(t *testing.T) {
 	fetchNothing() // finds the group
 	var leases []store.Lease
 	checkTrips("fetch nothing", 1, fetchNothing)
-	checkTrips("append", 1, func() { p.appendTo(make([]int, 100)...) })
+	// On MySQL, the first append also finds out whether the connection allows several statements.
+	checkTrips("append", onServer[int64](1, 2), func() { p.appendTo(make([]int, 100)...) })
 	checkTrips("fetch", 3, func() { leases = p.fetchLeases(100) })
 	checkTrips("renew", 1, func() {
 		_, err := p.store.Renew(t.Context(), store.RenewRequest{Stream: "orders", Group: "g", Leases: leases, LeaseDuration: time.Hour})
