@@ -148,7 +148,7 @@ func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksM
 		log := storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.leasesBeforeKeys(), Skim: int64(f.countAhead())}
 		if plan.HasFilter() && !f.wantsSuspect() {
 			newAfter := max(c.Ledger.Cursor(), c.First-1)
-			hasNewEvents := newAfter < c.Last
+			hasNewEvents := newAfter < f.matches.findEnd(&c.Row)
 			log.Selection = f.matches.find(s.config, c.Partition, newAfter, c.Last)
 			lacksMatches = lacksMatches || (hasNewEvents && log.Selection == nil)
 		}
@@ -218,7 +218,7 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 	}
 	plan.Took(c.Partition, c.claimed)
 	c.cursorAfter = c.Ledger.Cursor()
-	c.isExhausted = c.cursorAfter >= c.Last && c.Ledger.Due() > s.now.UnixMicro()
+	c.isExhausted = c.cursorAfter >= f.matches.findEnd(&c.Row) && c.Ledger.Due() > s.now.UnixMicro()
 	c.Rejected = c.claimed.Dead // the new dead letters
 	c.isChanged = c.isChanged || c.claimed.Changed()
 	if c.claimed.Unselected > 0 { // the cursor has passed filtered-out events, which nobody reads, so the store must check that the log has them

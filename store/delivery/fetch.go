@@ -40,6 +40,7 @@ const (
 type fetchHistory struct {
 	fetchCount atomic.Uint64               // chooses the partition with which a fetch begins
 	isIdle     atomic.Bool                 // the last fetch has found nothing
+	onlySkips  atomic.Bool                 // the last fetch that has made progress has leased nothing
 	lastPoll   storekit.LastLook           // limits how long fetches rely on cached ledgers without a poll
 	sizes      storekit.EventSizes         // the mean size of events, to turn a limit in bytes into a number of events
 	unreturned storeparts.UnreturnedLeases // no consumer has got them, so the next fetch ends them
@@ -145,6 +146,9 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 		clear(f.keysRead)
 		f.withWork = nil
 		result, err := f.runPass(ctx, f.chooseStrategy(), partitions)
+		if result.hasProgress() {
+			f.onlySkips.Store(result.batch == nil)
+		}
 		if err != nil || result.hasProgress() || !result.isIncomplete {
 			f.isIdle.Store(!result.hasProgress())
 			return result.batch, err
@@ -190,6 +194,7 @@ func (f *fetch) wantsSuspect() bool { return f.request.Alone }
 
 func (f *fetch) newQuery(partitions []int) *Query {
 	due := &Due{Start: f.start, Max: f.request.Max, HasFilter: f.hasFilter(f.config.Load())}
+	due.expectsToSkip = due.HasFilter && f.onlySkips.Load()
 	if f.wantsSuspect() {
 		due.Ahead = ledger.SuspectDelay // an earlier fetch has delayed the suspect by so much, to hide it from other processes
 	}

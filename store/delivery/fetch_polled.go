@@ -71,7 +71,7 @@ func (f *fetch) pollPartitions(ctx context.Context, partitions []int) (p poll, e
 // claimRows runs steps on the rows of a poll, until one makes progress.
 func (f *fetch) claimRows(ctx context.Context, p *poll) (result found, err error) {
 	for remaining := p.Rows; len(remaining) > 0; {
-		rows := firstRowsWith(remaining, f.request.Max)
+		rows := firstRowsWith(remaining, p.query.Due.stepSize())
 		remaining = remaining[len(rows):]
 		if err := f.matchFilter(ctx, p.config, rows); err != nil {
 			return found{}, err

@@ -21,6 +21,7 @@ import (
 type filterMatches struct {
 	config      string // the encoded configuration whose filter they match
 	byPartition map[int]*ledger.Selection
+	ends        map[int]int64 // the last sequence of each partition, as the poll has found it
 }
 
 func (f *fetch) hasFilter(c *config) bool { return len(storekit.FilterOf(f.request, c.where)) > 0 }
@@ -48,10 +49,13 @@ func (f *fetch) matchFilter(ctx context.Context, config *config, rows []Row) err
 		return err
 	}
 	if f.matches.byPartition == nil || f.matches.config != config.encoded {
-		f.matches = filterMatches{config: config.encoded, byPartition: make(map[int]*ledger.Selection, len(ranges))}
+		f.matches = filterMatches{config: config.encoded, byPartition: make(map[int]*ledger.Selection), ends: make(map[int]int64)}
 	}
 	for i, r := range ranges {
 		f.matches.byPartition[r.Partition] = selections[i]
+	}
+	for i := range rows {
+		f.matches.ends[rows[i].Partition] = rows[i].Last
 	}
 	return nil
 }
@@ -68,4 +72,14 @@ func (m *filterMatches) find(config *config, partition int, newAfter, last int64
 		return nil
 	}
 	return s
+}
+
+// findEnd returns the last sequence that the fetch must reach in a partition. Events that have arrived since the poll have their own
+// notification. If the fetch polled again for them, processes that skip the same events would chase each other along a live stream.
+func (m *filterMatches) findEnd(r *Row) int64 {
+	polled, ok := m.ends[r.Partition]
+	if !ok {
+		return r.Last
+	}
+	return min(polled, r.Last)
 }

@@ -137,6 +137,17 @@ type Due struct {
 	// Cached lists the versions of large ledgers in the engine's cache. Load need not send them again; see
 	// [Row].IsOmitted.
 	Cached []int64
+
+	expectsToSkip bool // the filter will probably exclude all new events
+}
+
+// stepSize returns how many new events are enough for one step. A fetch that only skips them takes many partitions
+// together. If it took them one at a time, the first would have new events again before the last was done.
+func (d *Due) stepSize() int {
+	if d.expectsToSkip {
+		return storekit.MaxSelected
+	}
+	return d.Max
 }
 
 // MaxDue limits how many partitions a fetch works on at once, because other calls that need those partitions must
@@ -190,7 +201,7 @@ type Snapshot struct {
 func (s *Snapshot) Add(q *Query, r Row) (wantsMore bool) {
 	s.Rows = append(s.Rows, r)
 	s.likely += r.countLikely()
-	s.More = q.Due != nil && (s.likely >= int64(q.Due.Max) || len(s.Rows) == MaxDue)
+	s.More = q.Due != nil && (s.likely >= int64(q.Due.stepSize()) || len(s.Rows) == MaxDue)
 	return !s.More
 }
 

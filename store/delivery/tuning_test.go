@@ -189,3 +189,32 @@ func TestLockingFetchReportsTheEndOfTheLog(t *testing.T) {
 		t.Errorf("LeavesNothing is %v before the end of the log, and %v at the end", first.LeavesNothing, second.LeavesNothing)
 	}
 }
+
+func TestOneFetchSkipsInAllPartitions(t *testing.T) {
+	forEachKind(t, groups["filter"], func(t *testing.T, d *database, p, _ process) {
+		t.Helper()
+		d.appendEvents(0, "A")
+		mustFetch(t, p, 2, 0) // the process learns that its group skips events
+		d.appendEvents(0, "ABC")
+		d.appendEvents(1, "ABC")
+		_, report := mustFetch(t, p, 2, 0)
+		if report.Skipped != 6 || !report.LeavesNothing {
+			t.Errorf("skipped %d of 6 events, and LeavesNothing is %v", report.Skipped, report.LeavesNothing)
+		}
+	})
+}
+
+func TestFetchDoesNotChaseAnotherProcess(t *testing.T) {
+	forEachKind(t, groups["filter"], func(t *testing.T, d *database, p, other process) {
+		t.Helper()
+		d.appendEvents(0, "A")
+		mustFetch(t, p, 2, 0) // the process learns that its group skips events
+		d.appendEvents(0, "ABC")
+		d.afterLoad = func() {
+			mustFetch(t, other, 10, 0)
+			d.appendEvents(0, "Da")
+		}
+		mustFetch(t, p, 10, 0)
+		mustFetch(t, p, 10, 1) // as after the notification for the new events
+	})
+}

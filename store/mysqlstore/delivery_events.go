@@ -25,7 +25,7 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 		statement = "query"
 	}
 	request := store.QueryRequest{Where: where, Limit: limit}
-	if len(ranges) > 1 { // a fetch adds partitions until it has enough, so all but one have fewer than limit events together
+	if len(ranges) > 1 { // a fetch adds partitions until it has enough, so all but one usually have fewer than limit matches together
 		request.Limit = 2 * limit
 	}
 	byPartition := make(map[int]store.Range, len(ranges))
