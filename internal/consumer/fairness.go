@@ -62,7 +62,8 @@ func (b *keyBacklogs) noteFetch(began time.Time, wanted int, fetched *fetchResul
 	}
 }
 
-// hasStoreTimeToSpare assumes that all processes are as fast as this one.
+// hasStoreTimeToSpare reports whether fetches are quick enough, compared with the handlers, to afford round-robin. It
+// assumes that all processes are as fast as this one.
 func (b *keyBacklogs) hasStoreTimeToSpare() bool {
 	processes := 1 + b.others
 	perFetch := b.fetchTime / time.Duration(b.fetches)

@@ -68,7 +68,7 @@ func pollIdleGroups(ctx context.Context, c *Config) {
 }
 
 func (p *poller) poll(ctx context.Context) {
-	waiting := slices.DeleteFunc(p.config.Client.ListRuns(), func(r *consumer.Run) bool { return !r.IsWaiting() })
+	waiting := slices.DeleteFunc(p.config.Client.ListRuns(), func(r *consumer.Run) bool { return !r.NeedsPoll() })
 	if len(waiting) == 0 {
 		return
 	}

@@ -125,3 +125,17 @@ func TestQuickHandlersCauseNoRenewals(t *testing.T) {
 		run.stop()
 	})
 }
+
+func TestBusyGroupIsNotPolled(t *testing.T) {
+	t.Parallel()
+	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
+		defer b.start(newCalls().of(nil), nil).stop()
+		b.appendLive(350, "frequent")
+		whileBusy := b.store.Count(faultstore.FindDue)
+		b.pass(3 * time.Second)
+		whileIdle := b.store.Count(faultstore.FindDue) - whileBusy
+		if whileBusy != 0 || whileIdle != 3 {
+			t.Errorf("%d polls while busy and %d while idle, want 0 and 3", whileBusy, whileIdle)
+		}
+	})
+}

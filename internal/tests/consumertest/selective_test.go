@@ -57,6 +57,28 @@ func TestGroupsAreNotWokenForOtherTypes(t *testing.T) {
 	})
 }
 
+func TestSkipsAreLargerWithMorePartitions(t *testing.T) {
+	t.Parallel()
+	withStore(t, likePostgres, 8, rheo.GroupConfig{}, func(b *testbed) {
+		defer b.startForType("rare", newCalls().of(nil)).stop()
+		defer b.startForType("other", newCalls().of(nil)).stop()
+		b.appendLive(20, "frequent")
+		before := b.store.Count(faultstore.Fetch)
+		b.appendLive(900, "frequent")
+		fetches := b.store.Count(faultstore.Fetch) - before
+		if fetches != 2*3 {
+			t.Errorf("%d fetches in nine seconds, want three for each group", fetches)
+		}
+
+		b.pass(3 * time.Second)
+		info, err := b.group.Stream().Group("rare").Info(b.t.Context())
+		b.must(err)
+		if info.Unfinished != 0 {
+			t.Errorf("%d events were not skipped", info.Unfinished)
+		}
+	})
+}
+
 func TestLoneGroupFetchesOnceForEachEvent(t *testing.T) {
 	t.Parallel()
 	withPlainStore(t, func(b *testbed) {
