@@ -30,13 +30,18 @@ type campaign struct {
 	reorderingAt, reorderedAt int64
 	// confirmed has the positions that appends have returned, by event ID.
 	confirmed map[string]place
+	// stallLimit is how long the campaign may go without progress. Its total time depends on the machine.
+	stallLimit time.Duration
 }
 
-func newCampaign(t *testing.T, at site, events int, limit time.Duration) *campaign {
+// orphanFactor times the stall limit is when a process ends by itself, in case the test was killed.
+const orphanFactor = 10
+
+func newCampaign(t *testing.T, at site, events int, stallLimit time.Duration) *campaign {
 	t.Helper()
-	c := &campaign{site: at, confirmed: make(map[string]place), assignment: assignment{
+	c := &campaign{site: at, confirmed: make(map[string]place), stallLimit: stallLimit, assignment: assignment{
 		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: chooseSeed(), Events: events, Processes: scale(3, *processesFlag),
-		Delay: *delayFlag, Deadline: time.Now().Add(limit),
+		Delay: *delayFlag, Deadline: time.Now().Add(orphanFactor * stallLimit),
 	}}
 	if at.kind == fileStore {
 		c.Processes = 1 // the store allows no more
@@ -103,6 +108,9 @@ func (c *campaign) runProcesses(ctx context.Context, steps []step, countDone fun
 	c.running = make([]*exec.Cmd, c.Processes)
 	ctx, stop := context.WithDeadline(ctx, c.Deadline)
 	defer stop()
+	stalled := time.AfterFunc(c.stallLimit, stop)
+	defer stalled.Stop()
+	progress := 0
 	ended := make(chan error, c.Processes)
 	for number := range c.Processes {
 		go func() { ended <- c.superviseProcess(ctx, number) }()
@@ -121,6 +129,10 @@ func (c *campaign) runProcesses(ctx context.Context, steps []step, countDone fun
 			}
 		case <-tick.C:
 			done := countDone()
+			if progress < done && done <= c.Events { // countDone may include retries, which can go on forever
+				progress = done
+				stalled.Reset(c.stallLimit)
+			}
 			for ; len(steps) > 0 && steps[0].after <= done; steps = steps[1:] {
 				c.takeStep(steps[0])
 			}
@@ -131,7 +143,7 @@ func (c *campaign) runProcesses(ctx context.Context, steps []step, countDone fun
 		}
 	}
 	if failure != nil {
-		return fmt.Errorf("%w\n%s", failure, c.readLogs())
+		return fmt.Errorf("after about %d of %d events: %w\n%s", countDone(), c.Events, failure, c.readLogs())
 	}
 	if len(steps) > 0 && steps[len(steps)-1].after > countDone() {
 		return fmt.Errorf("%d steps of the plan have not happened", len(steps))
@@ -164,7 +176,7 @@ func (c *campaign) superviseProcess(ctx context.Context, number int) error {
 			return fmt.Errorf("process %d has ended with code %d", number, code)
 		}
 	}
-	return errors.New("the time is over, or another process has failed")
+	return errors.New("the campaign has stalled, or another process has failed")
 }
 
 func (c *campaign) setRunning(number int, cmd *exec.Cmd) {
