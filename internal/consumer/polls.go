@@ -12,7 +12,8 @@ import (
 
 const (
 	// longestPoll is how long a run that ignores notifications may take to notice other work, such as a replay.
-	longestPoll = 3 * time.Second
+	// If it took longer, it would miss the retries that other processes hand over.
+	longestPoll = headStart
 	// maxPollsPerSkip keeps that time short for users who have chosen a short poll interval.
 	maxPollsPerSkip = 3
 )
@@ -42,9 +43,10 @@ func (r *Run) postponePoll(fetchBegan time.Time, leased int) {
 	interval := PollInterval(r.Client.store)
 	delay := interval / 4 // an idle run is polled at most this much later than usual
 	if leased == 0 && !r.subscription.WantsNotifications() {
-		pollsPerSkip := min(r.partitionCount, maxPollsPerSkip, int(longestPoll/interval))
+		pollsPerSkip := min(r.partitionCount, maxPollsPerSkip)
 		delay += time.Duration(pollsPerSkip-1) * interval
 	}
+	delay = min(delay, longestPoll-interval) // the next poll can come a whole interval later
 	until := fetchBegan.Add(delay)
 	r.noPollUntil.Store(&until)
 }
@@ -52,7 +54,7 @@ func (r *Run) postponePoll(fetchBegan time.Time, leased int) {
 // NeedsPoll reports whether the client's poll should look for events of this run.
 func (r *Run) NeedsPoll() bool {
 	until := r.noPollUntil.Load()
-	isPostponed := until != nil && time.Now().Before(*until)
+	isPostponed := until != nil && !time.Now().After(*until)
 	isFailing := r.Health.Status(nil).Err != nil // only a poll clears some errors; see recordPoll
 	return r.wakeups.isIdle.Load() && (isFailing || !isPostponed)
 }

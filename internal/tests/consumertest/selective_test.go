@@ -70,8 +70,12 @@ func TestSkipsAreLargerWithMorePartitions(t *testing.T) {
 			t.Errorf("%d fetches in nine seconds, want three for each group", fetches)
 		}
 
+		rare := b.group.Stream().Group("rare")
+		last := b.appendLive(60, "frequent")
+		b.must(rare.Wait(b.t.Context(), last)) // a fetch between two polls must not lengthen the next step
+		b.appendLive(1, "frequent")
 		b.pass(3 * time.Second)
-		info, err := b.group.Stream().Group("rare").Info(b.t.Context())
+		info, err := rare.Info(b.t.Context())
 		b.must(err)
 		if info.Unfinished != 0 {
 			t.Errorf("%d events were not skipped", info.Unfinished)
