@@ -268,16 +268,33 @@ func TestRetryNowEndsHold(t *testing.T) {
 		b.appendEach("bad", 500, withKeys("down", 500))
 		c, run := b.startCustomers()
 		b.pass(10 * time.Minute)
+		probes := b.waitForFewProbes()
 		c.isDown.Store(false)
 		n, err := b.direct.RetryNow(t.Context())
 		b.must(err)
-		if n < 490 { // the consumer keeps a few for its tries
-			t.Errorf("RetryNow has ended the wait of %d of 500 events", n)
+		if n != 500-probes {
+			t.Errorf("RetryNow has ended the wait of %d of 500 events, with %d in flight", n, probes)
 		}
 		b.pass(15 * time.Second)
 		run.stop()
 		b.expectLag(0)
 	})
+}
+
+// waitForFewProbes returns how many events the breaker has leased to try them, once these are at most ten. Deferred
+// events become due at random, so there can briefly be more.
+func (b *testbed) waitForFewProbes() int64 {
+	b.t.Helper()
+	for range 30 {
+		synctest.Wait()
+		probes := b.info().InFlight
+		if probes <= 10 {
+			return probes
+		}
+		b.pass(time.Second)
+	}
+	b.t.Fatal("the breaker keeps more than ten events in flight")
+	return 0
 }
 
 // plainStore is a store of somebody else, which can neither mark nor wake events.
