@@ -139,3 +139,22 @@ func TestBusyGroupIsNotPolled(t *testing.T) {
 		}
 	})
 }
+
+// A fetch that only skips events does not clear the error of a poll, so the group must still be polled.
+func TestSkippingGroupRecoversFromFailedPoll(t *testing.T) {
+	t.Parallel()
+	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
+		b.store.Inject(faultstore.Times(1, faultstore.Fail(rheo.ErrUnavailable)), faultstore.FindDue)
+		run := b.startForType("rare", newCalls().of(nil))
+		defer run.stop()
+		b.pass(time.Second + time.Millisecond)
+		if run.Health().Err == nil {
+			t.Fatal("the first poll has not failed")
+		}
+		b.appendLive(300, "frequent")
+		err := run.Health().Err
+		if err != nil {
+			t.Errorf("three seconds later, the consumer still reports: %v", err)
+		}
+	})
+}
