@@ -48,6 +48,12 @@ func (g *groupStorage) readWithEnds(ctx context.Context, q *delivery.Query, part
 	}
 	s, documents, err := g.readDocuments(ctx, q, partitions)
 	reading.Wait()
+	if isPoolCleared(err) {
+		s, documents, err = g.readDocuments(ctx, q, partitions)
+	}
+	if isPoolCleared(endsErr) {
+		endsErr = g.updateLasts(ctx, g.group.stream)
+	}
 	hasLostRace := slices.ContainsFunc(documents, func(d *ledgerDocument) bool {
 		return f.versions[d.ID] != 0 && f.versions[d.ID] != d.Version
 	})

@@ -95,8 +95,13 @@ func isDriverError(err error) bool {
 // hasRefusedLogin reports whether the driver has sent no command because the server had just refused the login of another connection. The
 // driver then closes all connections, and returns the reason only as text until it has heard of the server again.
 func hasRefusedLogin(err error) bool {
-	text := err.Error()
-	return strings.Contains(text, "was cleared because another operation failed") && strings.Contains(text, "(AuthenticationFailed)")
+	return isPoolCleared(err) && strings.Contains(err.Error(), "(AuthenticationFailed)")
+}
+
+// isPoolCleared reports whether the driver has sent no command because another one had just lost its connection. The
+// driver retries that other read, but not always this one. So a call that reads concurrently repeats it afterwards.
+func isPoolCleared(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "was cleared because another operation failed")
 }
 
 func refusedLogin(err error) error {

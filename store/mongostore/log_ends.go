@@ -1,7 +1,6 @@
 package mongostore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -93,7 +92,15 @@ func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 		})
 	}
 	wg.Wait()
-	return cmp.Or(errs...)
+	for p, err := range errs {
+		if isPoolCleared(err) {
+			err = m.readLast(ctx, s, p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int) error {
