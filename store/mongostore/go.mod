@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/mongostore
 go 1.26.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261231192644-7a8483b8d7dc
+	github.com/rheo-go/rheo v0.0.0-20261231224915-24a15d65c2ed
 	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 )
