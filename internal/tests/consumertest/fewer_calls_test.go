@@ -158,3 +158,25 @@ func TestSkippingGroupRecoversFromFailedPoll(t *testing.T) {
 		}
 	})
 }
+
+// A peer's handover wakes the consumer before the event is due, just ahead of the poll that has to find it.
+func TestEmptyFetchDoesNotPostponePoll(t *testing.T) {
+	t.Parallel()
+	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
+		b.append("handed over")
+		fetch := store.FetchRequest{Stream: "stream", Group: "group", Consumer: "peer", Max: 1, LeaseDuration: time.Minute}
+		deliveries, _, err := b.store.Fetch(b.t.Context(), fetch)
+		b.must(err)
+		seen := newCalls()
+		defer b.start(seen.of(nil), nil).stop()
+
+		b.pass(900 * time.Millisecond)
+		release := store.Settlement{Lease: deliveries[0].Lease, Outcome: store.Release, Delay: 50 * time.Millisecond}
+		_, err = b.store.Settle(b.t.Context(), store.SettleRequest{Stream: "stream", Group: "group", Settlements: []store.Settlement{release}})
+		b.must(err)
+		b.pass(200 * time.Millisecond)
+		if len(seen.list()) != 1 {
+			t.Errorf("calls after the first poll: %v, want one", seen.list())
+		}
+	})
+}
