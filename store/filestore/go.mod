@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261231224915-24a15d65c2ed
+	github.com/rheo-go/rheo v0.0.0-20261231232103-efe8946ec2a3
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
