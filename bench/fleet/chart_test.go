@@ -26,7 +26,7 @@ var chartSystems = []struct{ name, label, class string }{{service, "Rheo", "post
 
 // drawChart returns an SVG of the service beside River, with a row for each shape and a panel for each quantity.
 func drawChart(results map[scene][]result) []byte {
-	const title = "100 transactions a second publish an order each, and a handler finishes it in a transaction"
+	const title = "100 orders per second, each published in one transaction and handled in another"
 	c := &chart{results: results}
 	fmt.Fprintf(&c.svg, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n",
 		chartWidth, chartHeight)
