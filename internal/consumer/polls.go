@@ -36,19 +36,20 @@ func (r *Run) SkipNow() {
 	}
 }
 
-// postponePoll follows each successful fetch. That fetch has seen all that a poll would, so a busy run needs no polls
-// (TestBusyGroupIsNotPolled). A run that only skips events sits out further ones, because each skip costs a write in
-// every partition (TestSkipsAreLargerWithMorePartitions).
+// postponePoll delays the run's next poll after a successful fetch, which has seen all that a poll would. So a busy run
+// needs no polls (TestBusyGroupIsNotPolled). A run that only skips events sits out further ones, because each skip costs
+// a write in every partition (TestSkipsAreLargerWithMorePartitions).
 //
 // A notification for which the run finds nothing postpones no poll. It may be about a retry that a peer has just handed
 // over, which only the next poll will find (TestEmptyFetchDoesNotPostponePoll).
 func (r *Run) postponePoll(fetchBegan time.Time, leased int, skipped int64) {
-	if leased == 0 && skipped == 0 && r.subscription.WantsNotifications() {
+	wantsNotifications := r.subscription.WantsNotifications()
+	if leased == 0 && skipped == 0 && wantsNotifications {
 		return
 	}
 	interval := PollInterval(r.Client.store)
 	delay := interval / 4 // an idle run is polled at most this much later than usual
-	if leased == 0 && !r.subscription.WantsNotifications() {
+	if leased == 0 && !wantsNotifications {
 		pollsPerSkip := min(r.partitionCount, maxPollsPerSkip)
 		delay += time.Duration(pollsPerSkip-1) * interval
 	}

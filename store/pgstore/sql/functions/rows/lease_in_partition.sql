@@ -8,6 +8,8 @@ CREATE OR REPLACE FUNCTION {lease_in_partition}(
     OUT key_waits boolean, OUT suspect_due boolean, OUT dead {queued}[])
 LANGUAGE plpgsql AS $$
 DECLARE
+    long_queue     CONSTANT integer := 16;   -- events per key from which its queue counts as a backlog
+    max_examined   CONSTANT integer := 4000; -- with more queued events, counting their keys would cost too much
     progress       {cursors} := before;
     expired        {queued}[];       -- the events of expired leases that it may still take over, or null
     has_expired    boolean := false; -- it has found any
@@ -74,9 +76,9 @@ BEGIN
     -- If many wait for their keys, new events get half of the first round, or enough backlogs would starve all other keys.
     spares_for_new := progress.queued_count > {few_events}() AND {keys_can_block}(progress, request) AND progress.cursor < last_sequence
                       AND NOT (request.ordering = 'partition' OR request.is_open_first OR request.for_suspect OR {has_rate_limits}(request));
-    IF spares_for_new AND progress.queued_count < 4000 THEN -- a few events per key are no backlogs, and soon give way by themselves
+    IF spares_for_new AND progress.queued_count < max_examined THEN -- short queues soon give way by themselves
         spares_for_new := NOT EXISTS (
-            SELECT FROM {queues_by_turn}(progress, false, progress.first_ready_turn, request.now) OFFSET progress.queued_count / 16);
+            SELECT FROM {queues_by_turn}(progress, false, progress.first_ready_turn, request.now) OFFSET progress.queued_count / long_queue);
     END IF;
     with_delayed := request.ordering = 'partition' OR NOT {spares_half}(progress, request);
     LOOP
