@@ -16,6 +16,8 @@ DECLARE
     has_more_open  boolean := false; -- it has not seen all open events that are due, so new ones must wait
     with_delayed   boolean;
     goal           integer;          -- the value of leased at which a round of step 4 ends
+    many_wait      boolean;          -- many events wait for their keys
+    are_spread     boolean := false; -- and they do so in short queues, which soon give way by themselves
     spares_for_new boolean;
     spared         integer;          -- how much of that goal the open events leave to new ones
     expired_page   record;
@@ -73,13 +75,14 @@ BEGIN
     END IF;
 
     -- 4. Lease open events, and then new ones. If many are delayed, a first round offers half of the fetch to the others.
-    -- If many wait for their keys, new events get half of the first round, or enough backlogs would starve all other keys.
-    spares_for_new := progress.queued_count > {few_events}() AND {keys_can_block}(progress, request) AND progress.cursor < last_sequence
-                      AND NOT (request.ordering = 'partition' OR request.is_open_first OR request.for_suspect OR {has_rate_limits}(request));
-    IF spares_for_new AND progress.queued_count < max_examined THEN -- short queues soon give way by themselves
-        spares_for_new := NOT EXISTS (
+    -- If many wait in long queues, new events get half of the first round, or enough backlogs would starve all other keys.
+    many_wait := progress.queued_count > {few_events}() AND {keys_can_block}(progress, request)
+                 AND NOT (request.ordering = 'partition' OR request.is_open_first OR request.for_suspect OR {has_rate_limits}(request));
+    IF many_wait AND progress.queued_count < max_examined THEN
+        are_spread := EXISTS (
             SELECT FROM {queues_by_turn}(progress, false, progress.first_ready_turn, request.now) OFFSET progress.queued_count / long_queue);
     END IF;
+    spares_for_new := many_wait AND NOT are_spread AND progress.cursor < last_sequence;
     with_delayed := request.ordering = 'partition' OR NOT {spares_half}(progress, request);
     LOOP
         IF request.ordering = 'partition' THEN -- a valid lease blocks all other events
@@ -136,6 +139,11 @@ BEGIN
         key_waits := {keys_can_block}(progress, request) AND {has_due_queue}(progress, request.now);
         IF left_over = 0 AND (has_expired OR has_more_open OR {leaves_queued}(progress, request, before.queued_count, is_full => leased = wanted)) THEN
             left_over := 1;
+        END IF;
+        -- Short queues are part of the backlog, for which consumers make larger fetches. A few long ones are not,
+        -- because larger fetches would not get through them any sooner.
+        IF are_spread AND left_over > 0 AND leased = wanted THEN
+            left_over := left_over + progress.queued_count;
         END IF;
     END IF;
 END $$;
