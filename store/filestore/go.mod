@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261231232103-efe8946ec2a3
+	github.com/rheo-go/rheo v0.0.0-20270101023621-096b1d6771cc
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20261231232103-efe8946ec2a3
+	github.com/rheo-go/rheo v0.0.0-20270101023621-096b1d6771cc
 	go.uber.org/goleak v1.3.0
 )
 
