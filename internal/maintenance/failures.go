@@ -70,5 +70,5 @@ func (c *Config) isOutage(ctx context.Context, err error) bool {
 	ctx, cancel := context.WithTimeout(ctx, timing.MinCallTime)
 	defer cancel()
 	_, err = c.Client.DescribeStreams(ctx)
-	return err != nil
+	return err != nil || c.Client.HasOutage() // a consumer may have logged it during that call
 }
