@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20270101023621-096b1d6771cc
+	github.com/rheo-go/rheo v0.0.0-20270101032854-3ac7c4e7742f
 	go.uber.org/goleak v1.3.0
 )
 
