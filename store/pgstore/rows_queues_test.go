@@ -23,6 +23,7 @@ func TestShortQueuesAreABacklog(t *testing.T) {
 		"few events":        {keys: 100, events: 100},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			ctx := t.Context()
 			d := newDatabase(t, pgstore.Options{WithoutNotify: true, Clock: storetest.NewClock()})
 			orders := d.createStream(t, "orders", 1)
