@@ -166,7 +166,7 @@ CREATE OR REPLACE FUNCTION {lease_in_partition}(
     OUT key_waits boolean, OUT suspect_due boolean, OUT dead {queued}[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    long_queue     CONSTANT integer := 16;   -- events per key from which its queue counts as a backlog
+    long_queue     CONSTANT integer := 16;   -- queues count as long from this average number of events
     max_examined   CONSTANT integer := 4000; -- with more queued events, counting their keys would cost too much
     progress       {cursors} := before;
     expired        {queued}[];       -- the events of expired leases that it may still take over, or null
@@ -429,7 +429,7 @@ BEGIN
     IF progress.failed_count + progress.put_off_count = 0 AND progress.first_delayed_turn IS NULL
        AND NOT EXISTS (SELECT FROM unnest(changes) change WHERE change.waits_since <> now) THEN
         -- Events wait only for their keys, so every lane is ready. This writes the same rows as the general statement
-        -- below, in about half the time. A group with few keys needs that to catch up after a burst.
+        -- below, but with a smaller plan, so the cursor is unlocked sooner.
         WITH fresh AS MATERIALIZED (
             SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count,
                    (SELECT sequence FROM {events_in_lane}(progress, change.lane, least(change.first_sequence, old.first_sequence))

@@ -8,7 +8,7 @@ CREATE OR REPLACE FUNCTION {lease_in_partition}(
     OUT key_waits boolean, OUT suspect_due boolean, OUT dead {queued}[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    long_queue     CONSTANT integer := 16;   -- events per key from which its queue counts as a backlog
+    long_queue     CONSTANT integer := 16;   -- queues count as long from this average number of events
     max_examined   CONSTANT integer := 4000; -- with more queued events, counting their keys would cost too much
     progress       {cursors} := before;
     expired        {queued}[];       -- the events of expired leases that it may still take over, or null

@@ -24,7 +24,7 @@ BEGIN
     IF progress.failed_count + progress.put_off_count = 0 AND progress.first_delayed_turn IS NULL
        AND NOT EXISTS (SELECT FROM unnest(changes) change WHERE change.waits_since <> now) THEN
         -- Events wait only for their keys, so every lane is ready. This writes the same rows as the general statement
-        -- below, in about half the time. A group with few keys needs that to catch up after a burst.
+        -- below, but with a smaller plan, so the cursor is unlocked sooner.
         WITH fresh AS MATERIALIZED (
             SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count,
                    (SELECT sequence FROM {events_in_lane}(progress, change.lane, least(change.first_sequence, old.first_sequence))
