@@ -317,11 +317,21 @@ func giveUpBeforeAckTx(s *subject) {
 	tx := s.beginTx()
 	s.appendTx(tx, "effect")
 	await := s.beginGiveUp(d)
+	results, err := s.trySettleTx(tx, store.Acknowledge, d)
+	if errors.Is(err, rheo.ErrUnavailable) {
+		// A store without row locks reports a conflict while the give-up is under way. The transaction is then retried.
+		s.noError(tx.Rollback())
+		equal(s, "the event is given up after the conflict", await(), true)
+		tx = s.beginTx()
+		results, err = s.trySettleTx(tx, store.Acknowledge, d)
+	}
+	s.noError(err)
+	equal(s, "number of results", len(results), 1)
 	hasCommitted := false
-	if err := s.settleTx(tx, store.Acknowledge, d)[0]; err == nil {
+	if results[0] == nil {
 		hasCommitted = tx.Commit() == nil
 	} else {
-		s.checkError("the acknowledgement", err, rheo.ErrStaleLease)
+		s.checkError("the acknowledgement", results[0], rheo.ErrStaleLease)
 		s.noError(tx.Rollback())
 	}
 	s.checkOneOutcome(d, hasCommitted, await())

@@ -49,14 +49,19 @@ func (s *subject) appendTx(tx Transaction, ids ...string) {
 // settleTx returns the result for each delivery.
 func (s *subject) settleTx(tx Transaction, outcome store.Outcome, deliveries ...*rheo.Delivery) []error {
 	s.Helper()
-	bound, err := tx.Tx.Bind(s.store)
-	s.noError(err)
-	results, err := bound.Settle(s.Context(), store.SettleRequest{
-		Stream: s.stream.Name(), Group: "g", Settlements: settlementsAs(outcome, deliveries...),
-	})
+	results, err := s.trySettleTx(tx, outcome, deliveries...)
 	s.noError(err)
 	equal(s, "number of results", len(results), len(deliveries))
 	return results
+}
+
+func (s *subject) trySettleTx(tx Transaction, outcome store.Outcome, deliveries ...*rheo.Delivery) ([]error, error) {
+	s.Helper()
+	bound, err := tx.Tx.Bind(s.store)
+	s.noError(err)
+	return bound.Settle(s.Context(), store.SettleRequest{
+		Stream: s.stream.Name(), Group: "g", Settlements: settlementsAs(outcome, deliveries...),
+	})
 }
 
 func appendInTransaction(s *subject) {
