@@ -38,9 +38,9 @@ type writer struct {
 	isConnecting atomic.Bool // the goroutine that writes waits for a connection
 
 	// Only the goroutine that writes uses these.
-	ledgers   ledgerCache
-	lockedAt  time.Time // when another process had the write lock last
-	yieldedAt time.Time // when yieldLock waited last
+	ledgers  ledgerCache
+	lockedAt time.Time // when another process had the write lock last
+	rests    rests
 }
 
 // writeCall is one call of write.

@@ -140,6 +140,7 @@ func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 	}
 	b := w.takeBatch()
 	tx := newTransaction(s, w.ledgers)
+	defer w.noteWork(tx, time.Now())
 	err = tx.runCalls(ctx, b.calls)
 	committed := false
 	if err == nil && tx.changes > 0 {
@@ -173,20 +174,21 @@ func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) err
 	return w.files.check(ctx, s, rheo.ErrRefused)
 }
 
-// yieldLock waits a moment now and then while other processes write, so that they get the write lock. Without a gap
-// between two transactions, they would hardly ever find it free.
+// yieldLock gives other connections a chance to take the write lock; see writer_rest.go.
 func (w *writer) yieldLock(ctx context.Context) {
-	const (
-		gap      = 2 * time.Millisecond
-		interval = 20 * time.Millisecond
-		memory   = time.Second // for so long after a conflict, another process is assumed to write
-	)
-	now := time.Now()
-	if now.Sub(w.lockedAt) > memory || now.Sub(w.yieldedAt) < interval {
-		return
+	rest := w.rests.due(time.Now())
+	if rest > 0 {
+		_ = sleep(ctx, rest) // if ctx ends, beginTransaction notices
 	}
-	_ = sleep(ctx, gap) // if ctx ends, beginTransaction notices
-	w.yieldedAt = time.Now()
+}
+
+// noteWork counts a transaction towards the next rest. The application decides for itself how much it appends, so
+// appends alone count only while another connection is known to write.
+func (w *writer) noteWork(tx *transaction, start time.Time) {
+	const memory = time.Second // for so long after a conflict, the other connection is assumed to write
+	if len(tx.ledgers) > 0 || start.Sub(w.lockedAt) < memory {
+		w.rests.addWork(start, time.Now())
+	}
 }
 
 // beginTransaction begins a transaction with the write lock of the database. If another connection has the lock, it waits. If no
