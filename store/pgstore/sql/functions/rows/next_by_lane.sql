@@ -36,20 +36,6 @@ BEGIN
         RETURN '{}';
     END IF;
     per_lane := CASE WHEN takes_turns THEN (wanted - 1) / cardinality(lanes) + 1 ELSE max_listed END; -- the division rounds up
-    IF expired IS NULL AND progress.failed_count + progress.put_off_count = 0 THEN
-        -- There is only one kind of event, so a much smaller plan gives the same list.
-        RETURN ARRAY(
-            SELECT candidate.event
-            FROM unnest(lanes) AS due_lane(lane, first_queued, turn, room)
-            CROSS JOIN LATERAL (
-                SELECT front.event, front.sequence, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place_in_lane
-                FROM (
-                    SELECT event, event.sequence FROM {events_in_lane}(progress, due_lane.lane, due_lane.first_queued) event
-                    LIMIT least(per_lane, due_lane.room)
-                ) front
-            ) candidate
-            ORDER BY CASE WHEN takes_turns THEN candidate.place_in_lane END, CASE WHEN takes_turns THEN due_lane.turn END, candidate.sequence);
-    END IF;
     RETURN ARRAY(
         SELECT candidate.event
         FROM unnest(lanes) AS due_lane(lane, first_queued, turn, room) -- turn is the time since which the lane has waited to be served

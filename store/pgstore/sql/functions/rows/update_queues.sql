@@ -21,76 +21,50 @@ CREATE OR REPLACE FUNCTION {update_queues}(
     INOUT progress {cursors}, now bigint, changes {queue_change}[], added_undelayed bigint[] DEFAULT NULL, added_due bigint[] DEFAULT NULL)
 LANGUAGE plpgsql AS $$
 BEGIN
-    IF progress.failed_count + progress.put_off_count = 0 AND progress.first_delayed_turn IS NULL
-       AND NOT EXISTS (SELECT FROM unnest(changes) change WHERE change.waits_since <> now) THEN
-        -- Events wait only for their keys, so every lane is ready. This writes the same rows as the general statement
-        -- below, but with a smaller plan, so the cursor is unlocked sooner.
-        WITH fresh AS MATERIALIZED (
-            SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count,
-                   (SELECT sequence FROM {events_in_lane}(progress, change.lane, least(change.first_sequence, old.first_sequence))
-                    LIMIT 1) AS first_sequence,
-                   coalesce(change.waits_since, old.turn, now) AS turn, coalesce(old.version - 1, 0) AS version, old.location AS old_location
-            FROM unnest(changes) change
-            LEFT JOIN LATERAL ( -- see find_queue
-                SELECT stored.ctid AS location, stored.event_count, stored.first_sequence, stored.turn, stored.version FROM {queues} stored
-                WHERE stored.group_id = progress.group_id AND stored.partition = progress.partition AND stored.lane = change.lane
-                  AND NOT stored.is_delayed AND stored.turn >= progress.first_ready_turn
-                LIMIT 1
-            ) old ON true
-        ), removed AS (
-            DELETE FROM {queues} queue WHERE queue.group_id + 0 = progress.group_id AND queue.ctid = ANY (ARRAY(SELECT old_location FROM fresh))
-            RETURNING true
-        )
-        INSERT INTO {queues} (group_id, partition, lane, event_count, first_sequence, first_undelayed, waits_since, turn, is_delayed, version)
-        SELECT progress.group_id, progress.partition, lane, event_count, first_sequence, first_sequence, 0, turn, false, version
-        FROM fresh WHERE first_sequence IS NOT NULL AND (SELECT count(*) FROM removed) >= 0;
-        progress.first_ready_turn := least(progress.first_ready_turn, now);
-    ELSE
-        WITH fresh AS MATERIALIZED (
-            SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count, lowest.sequence AS first_sequence,
-                   undelayed.sequence AS first_undelayed, delayed.due AS first_due, closed.until AS waits_since, kind.is_delayed,
-                   CASE WHEN change.waits_since IS NOT NULL THEN greatest(change.waits_since, head.due)
-                        WHEN NOT kind.is_delayed AND NOT old.is_delayed THEN old.turn
-                        ELSE greatest(least(old.turn, now), closed.until, head.due) END AS turn,
-                   coalesce(old.version - 1, 0) AS version,
-                   (SELECT match.ctid FROM {queues} match
-                    WHERE (match.group_id, match.partition, match.lane, match.is_delayed, match.turn, match.version)
-                          = (old.group_id, old.partition, old.lane, old.is_delayed, old.turn, old.version) LIMIT 1) AS old_location
-            FROM unnest(changes, added_undelayed, added_due) AS change(lane, first_sequence, count_change, waits_since, first_undelayed, first_due)
-            LEFT JOIN LATERAL {find_queue}(progress, change.lane) old ON true
-            LEFT JOIN LATERAL (
-                SELECT sequence, due FROM {events_in_lane}(progress, change.lane, least(change.first_sequence, old.first_sequence)) LIMIT 1
-            ) lowest ON true
-            LEFT JOIN LATERAL (
-                SELECT sequence FROM {undelayed_in_lane}(progress, change.lane, least(change.first_undelayed, old.first_undelayed)) LIMIT 1
-            ) undelayed ON true
-            LEFT JOIN LATERAL (
-                SELECT due FROM {delayed_in_lane}(progress, change.lane, least(change.first_due, old.first_due)) LIMIT 1
-            ) delayed ON true
-            CROSS JOIN LATERAL (
-                SELECT CASE WHEN {is_ordered_lane}(progress, change.lane) THEN lowest.due WHEN undelayed.sequence IS NULL THEN delayed.due ELSE 0 END AS due
-            ) head
-            CROSS JOIN LATERAL (SELECT coalesce(change.waits_since, old.waits_since) AS since) waits
-            CROSS JOIN LATERAL (SELECT CASE WHEN waits.since > now THEN waits.since ELSE 0 END AS until) closed
-            CROSS JOIN LATERAL (SELECT head.due > 0 OR closed.until > 0 AS is_delayed) kind
-        ), removed AS (
-            -- A search by ctid is fast even with wrong statistics. A partitioned table repeats ctids, so the group is
-            -- compared, too; "+ 0" rules out its index.
-            DELETE FROM {queues} queue WHERE queue.group_id + 0 = progress.group_id AND queue.ctid = ANY (ARRAY(SELECT old_location FROM fresh))
-            RETURNING true
-        ), written AS (
-            INSERT INTO {queues} (group_id, partition, lane, event_count, first_sequence, first_undelayed, first_due, waits_since, turn, is_delayed, version)
-            SELECT progress.group_id, progress.partition, lane, event_count, first_sequence, first_undelayed, first_due, waits_since, turn, is_delayed, version
-            FROM fresh
-            WHERE first_sequence IS NOT NULL AND (SELECT count(*) FROM removed) >= 0 -- delete first: before migration 29, lanes are unique
-            RETURNING turn, is_delayed
-        )
-        SELECT least(progress.first_ready_turn, min(turn) FILTER (WHERE NOT is_delayed)),
-               least(progress.first_delayed_turn, min(turn) FILTER (WHERE is_delayed))
-        INTO progress.first_ready_turn, progress.first_delayed_turn FROM written;
-    END IF;
+    WITH fresh AS MATERIALIZED (
+        SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count, lowest.sequence AS first_sequence,
+               undelayed.sequence AS first_undelayed, delayed.due AS first_due, closed.until AS waits_since, kind.is_delayed,
+               CASE WHEN change.waits_since IS NOT NULL THEN greatest(change.waits_since, head.due)
+                    WHEN NOT kind.is_delayed AND NOT old.is_delayed THEN old.turn
+                    ELSE greatest(least(old.turn, now), closed.until, head.due) END AS turn,
+               coalesce(old.version - 1, 0) AS version,
+               (SELECT match.ctid FROM {queues} match
+                WHERE (match.group_id, match.partition, match.lane, match.is_delayed, match.turn, match.version)
+                      = (old.group_id, old.partition, old.lane, old.is_delayed, old.turn, old.version) LIMIT 1) AS old_location
+        FROM unnest(changes, added_undelayed, added_due) AS change(lane, first_sequence, count_change, waits_since, first_undelayed, first_due)
+        LEFT JOIN LATERAL {find_queue}(progress, change.lane) old ON true
+        LEFT JOIN LATERAL (
+            SELECT sequence, due FROM {events_in_lane}(progress, change.lane, least(change.first_sequence, old.first_sequence)) LIMIT 1
+        ) lowest ON true
+        LEFT JOIN LATERAL (
+            SELECT sequence FROM {undelayed_in_lane}(progress, change.lane, least(change.first_undelayed, old.first_undelayed)) LIMIT 1
+        ) undelayed ON true
+        LEFT JOIN LATERAL (
+            SELECT due FROM {delayed_in_lane}(progress, change.lane, least(change.first_due, old.first_due)) LIMIT 1
+        ) delayed ON true
+        CROSS JOIN LATERAL (
+            SELECT CASE WHEN {is_ordered_lane}(progress, change.lane) THEN lowest.due WHEN undelayed.sequence IS NULL THEN delayed.due ELSE 0 END AS due
+        ) head
+        CROSS JOIN LATERAL (SELECT coalesce(change.waits_since, old.waits_since) AS since) waits
+        CROSS JOIN LATERAL (SELECT CASE WHEN waits.since > now THEN waits.since ELSE 0 END AS until) closed
+        CROSS JOIN LATERAL (SELECT head.due > 0 OR closed.until > 0 AS is_delayed) kind
+    ), removed AS (
+        -- A search by ctid is fast even with wrong statistics. A partitioned table repeats ctids, so the group is
+        -- compared, too; "+ 0" rules out its index.
+        DELETE FROM {queues} queue WHERE queue.group_id + 0 = progress.group_id AND queue.ctid = ANY (ARRAY(SELECT old_location FROM fresh))
+        RETURNING true
+    ), written AS (
+        INSERT INTO {queues} (group_id, partition, lane, event_count, first_sequence, first_undelayed, first_due, waits_since, turn, is_delayed, version)
+        SELECT progress.group_id, progress.partition, lane, event_count, first_sequence, first_undelayed, first_due, waits_since, turn, is_delayed, version
+        FROM fresh
+        WHERE first_sequence IS NOT NULL AND (SELECT count(*) FROM removed) >= 0 -- delete first: before migration 29, lanes are unique
+        RETURNING turn, is_delayed
+    )
+    SELECT least(progress.first_ready_turn, min(turn) FILTER (WHERE NOT is_delayed)),
+           least(progress.first_delayed_turn, min(turn) FILTER (WHERE is_delayed))
+    INTO progress.first_ready_turn, progress.first_delayed_turn FROM written;
 
-    -- These are statements of their own, because those above do not see their own writes.
+    -- These are statements of their own, because the one above does not see its own writes.
     SELECT (SELECT turn FROM {queues_by_turn}(progress, delayed => false, from_turn => progress.first_ready_turn) LIMIT 1),
            (SELECT queued.sequence FROM {queued} queued
             WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition AND queued.sequence >= progress.first_queued
