@@ -266,6 +266,9 @@ func (s *sqliteStore) Groups(ctx context.Context, stream string, names ...string
 		if err != nil {
 			return nil, err
 		}
+		if len(info.Partitions) == 0 {
+			continue // somebody has deleted the group since it was read
+		}
 		infos = append(infos, info)
 	}
 	return infos, nil

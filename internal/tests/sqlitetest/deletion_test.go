@@ -3,6 +3,7 @@ package sqlitetest_test
 import (
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -57,5 +58,31 @@ func TestInterruptedDeletion(t *testing.T) {
 		if n := count(table); n != want {
 			t.Errorf("table %s has %d rows, want %d", table, n, want)
 		}
+	}
+}
+
+// The group is deleted after Groups has found it, but before its progress is read.
+func TestGroupsLeavesOutAGroupThatIsBeingDeleted(t *testing.T) {
+	t.Parallel()
+	path := newPath(t)
+	db, faults := openFaulty(t, path)
+	r := createReader(t, db, rheo.GroupConfig{})
+	otherDB, _ := openFaulty(t, path)
+	other := newStore(t, otherDB, nil)
+	ctx := t.Context()
+	groups, err := r.store.Groups(ctx, r.stream.Name())
+	if err != nil || len(groups) != 1 {
+		t.Fatalf("got %d groups and the error %v, want one group", len(groups), err)
+	}
+	deleteGroup := sync.OnceValue(func() error { return newReader(other).group.Delete(ctx) })
+	faults.observe(func(query string, ran bool) error {
+		if !ran && strings.Contains(query, `"rheo_ledgers"`) {
+			return deleteGroup()
+		}
+		return nil
+	})
+	groups, err = r.store.Groups(ctx, r.stream.Name())
+	if err != nil || len(groups) != 0 {
+		t.Errorf("got %+v and the error %v, want no group", groups, err)
 	}
 }
