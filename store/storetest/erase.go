@@ -17,6 +17,7 @@ func eraseCases() []testCase {
 		{name: "an erased ID stores nothing when it is appended again", run: erasedIDIsKnown},
 		{name: "erased IDs can be listed", needs: []ability{erasedReader}, run: erasedIDsAreListed},
 		{name: "for every group an erased event is finished", run: erasedEventIsFinished},
+		{name: "an erased event's delay no longer blocks its key", run: erasedDelayIsDropped},
 		{name: "a dead letter that only its group has is erased, too", run: keptEventIsErased},
 		{name: "erased events stay erased after a restart", needs: []ability{durable}, run: erasedAfterRestart},
 	}
@@ -127,6 +128,21 @@ func erasedEventIsFinished(s *subject) {
 	s.repair("g", store.Replay, map[int][]store.Range{0: {{From: 1, To: 5}}})
 	equalList(s, "events after a replay", s.finishAll("g"), []string{"e4"})
 	s.checkFinished("g")
+}
+
+func erasedDelayIsDropped(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendPeople("alice", "alice")
+	d := s.fetchNext("g", 1, 2)
+	s.retry("alice was not at home", time.Hour, d[0])
+	s.retry("alice was busy", time.Minute, d[1])
+	erased, err := s.stream.Erase(s.Context(), rheo.Filter{IDs: []string{"e1"}})
+	s.noError(err)
+	equal(s, "events erased", erased, 1)
+	equal(s, "events before the remaining delay has elapsed", len(s.fetchEvents("g", 1)), 0)
+	s.clock.Advance(2 * time.Minute)
+	s.fetchNext("g", 2)
 }
 
 func keptEventIsErased(s *subject) {

@@ -9,6 +9,8 @@
 --   2. DELETE from kept (copies of events that outlive retention). This trigger needs that setting, so other deletions from kept finish nothing.
 -- The setting also turns off guard_stand_in, the trigger that refuses changes to the ledgers of a group in_rows.
 --
+-- A statement cannot pass arguments to its triggers, so a store with a test clock puts its time into rheo.test_time.
+--
 -- The fixed order of the loop keeps two erasures from locking cursors in opposite orders. OFFSET 0 makes PostgreSQL
 -- look up the groups by their stream, even with old statistics.
 --
@@ -18,8 +20,9 @@
 CREATE OR REPLACE FUNCTION {finish_erased}() RETURNS trigger LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
-    part     record;
-    progress {cursors};
+    test_time CONSTANT bigint := nullif(current_setting('rheo.test_time', true), '')::bigint;
+    part      record;
+    progress  {cursors};
 BEGIN
     PERFORM set_config('rheo.is_erasing', 'on', true);
     FOR part IN
@@ -35,7 +38,7 @@ BEGIN
         CONTINUE WHEN progress.group_id IS NULL; -- the group has no cursor any more
         DELETE FROM {in_flight} lease WHERE lease.sequence = ANY (part.sequences) AND lease.group_id = progress.group_id AND lease.partition = progress.partition;
         IF progress.queued_count > 0 THEN
-            PERFORM {save_cursor}({change_queued}(progress, {store_time}(NULL), removed => part.sequences, added => NULL));
+            PERFORM {save_cursor}({change_queued}(progress, {store_time}(test_time), removed => part.sequences, added => NULL));
         END IF;
     END LOOP;
     RETURN NULL;
