@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270101071549-6c3da08659f8
+	github.com/rheo-go/rheo v0.0.0-20270101095016-877ceca8f451
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

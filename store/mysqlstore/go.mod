@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20270101071549-6c3da08659f8
+	github.com/rheo-go/rheo v0.0.0-20270101095016-877ceca8f451
 	go.uber.org/goleak v1.3.0
 )
 
