@@ -38,6 +38,9 @@ type placesFleet struct {
 	history  []string
 	appended int
 
+	longestDelay time.Duration // of the store's calls during an outage
+	killedUntil  time.Time     // when the lengthened leases of killed processes expire
+
 	callsMu  sync.Mutex
 	chance   *rand.Rand // of handlers and calls of the store
 	isRough  bool       // some handlers and calls of the store are slow, or fail
@@ -186,6 +189,8 @@ func (f *placesFleet) replaceMember(kills bool) {
 	f.note("replace process %d, killed: %t", i, kills)
 	if kills {
 		f.members[i].crash()
+		lengthenedLease := min(6*f.longestDelay, time.Minute) // see LeaseDuration in docs/options.md
+		f.killedUntil = time.Now().Add(lengthenedLease)
 	}
 	f.members[i].cancel()
 	f.members[i] = f.startMember()
@@ -230,8 +235,14 @@ func (f *placesFleet) takeStep() {
 		cut := pick(f.random, f.store, pick(f.random, f.members...).store)
 		calls := pick(f.random, nil, []faultstore.Op{faultstore.Limits})
 		length := pick(f.random, time.Second, f.lease*3/2)
-		f.note("outage of %v, for all: %t, calls: %v", length, cut == f.store, calls)
-		end := cut.Inject(pick(f.random, faultstore.Fail(rheo.ErrUnavailable), faultstore.Delay(length)), calls...)
+		fault := faultstore.Fail(rheo.ErrUnavailable)
+		isSlow := pick(f.random, false, true)
+		if isSlow {
+			fault = faultstore.Delay(length)
+			f.longestDelay = max(f.longestDelay, length)
+		}
+		f.note("outage of %v, for all: %t, slow: %t, calls: %v", length, cut == f.store, isSlow, calls)
+		end := cut.Inject(fault, calls...)
 		f.pass(length)
 		end()
 	}
@@ -256,7 +267,7 @@ func (f *placesFleet) checkAllHandled() {
 // checkUse checks that a backlog uses nine tenths of a new limit. So nothing is left of the trouble before.
 func (f *placesFleet) checkUse() {
 	const span = 15 * time.Second
-	f.pass(2 * f.lease)
+	f.pass(max(2*f.lease, time.Until(f.killedUntil)))
 	limit := pick(f.random, 1, 2, 5)
 	f.setLimit(limit)
 	f.addEvents(2 * limit * int((2*limitDelay+span)/usualCall))
