@@ -93,6 +93,45 @@ func TestBacklogUsesMaxConcurrentDespiteSlowFetches(t *testing.T) {
 	}
 }
 
+// A prefetched batch blocks its partition, so a deep prefetch would leave the other processes without work.
+func TestOrderedBatchesLeavePartitionsToOtherProcesses(t *testing.T) {
+	t.Parallel()
+	const (
+		limit = 4
+		call  = 50 * time.Millisecond
+		span  = 20 * time.Second // long enough for each process to get a place
+	)
+	withConfig(t, 2*limit, rheo.GroupConfig{MaxConcurrent: limit, Ordering: rheo.OrderingPartition}, func(b *testbed) {
+		b.store.Inject(faultstore.Delay(time.Millisecond))
+		b.appendFor(10, numbered("customer", 600)...)
+		var calls atomic.Int64
+		handler := func(ctx context.Context, _ []*rheo.Delivery) error {
+			calls.Add(1)
+			return workFor(ctx, call)
+		}
+		ctx, cancel := context.WithCancel(b.t.Context())
+		var consumers sync.WaitGroup
+		defer consumers.Wait()
+		defer cancel()
+		for range limit {
+			p := b.newProcess(func(*process) {})
+			consumer := rheo.NewBatchConsumer(groupOf(p.client), handler, &rheo.ConsumerOptions{Concurrency: 10, BatchSize: 2})
+			consumers.Go(func() {
+				err := consumer.Run(ctx)
+				if err != nil {
+					b.t.Errorf("a consumer has ended: %v", err)
+				}
+			})
+		}
+		b.pass(span)
+		possible := int64(limit * span / call)
+		b.t.Logf("%d of %d possible calls", calls.Load(), possible)
+		if calls.Load() < possible*9/10 {
+			b.t.Error("the backlog uses less than nine tenths of the limit")
+		}
+	})
+}
+
 func TestKeysTakeTurnsUnderMaxConcurrent(t *testing.T) {
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
