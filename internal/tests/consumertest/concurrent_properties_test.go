@@ -81,22 +81,24 @@ func (f *placesFleet) countAllowed() int {
 	return f.limit
 }
 
-// beginCall checks the limit. A call that begins while there is none does not count.
+// beginCall checks the limit. A call that has run while there was none does not count, because a new limit interrupts
+// no handler.
 func (f *placesFleet) beginCall(p *process) (end func()) {
 	f.callsMu.Lock()
 	defer f.callsMu.Unlock()
 	if f.countAllowed() == noLimit {
 		return func() {}
 	}
-	f.running[p]++
+	running := f.running // setLimit replaces it
+	running[p]++
 	total := 0
-	for _, n := range f.running {
+	for _, n := range running {
 		total += n
 	}
 	if total > f.countAllowed() && !f.t.Failed() {
 		f.t.Errorf("%d calls run at %v, and the limit is %d", total, time.Since(f.began), f.countAllowed())
 	}
-	return func() { f.withLock(func() { f.running[p]-- }) }
+	return func() { f.withLock(func() { running[p]-- }) }
 }
 
 // call is the handler. It goes on in a killed process, which then stands for one that has lost its network.
@@ -202,6 +204,9 @@ func (f *placesFleet) setLimit(limit int) {
 		f.oldLimit = f.countAllowed()
 		f.limit = limit
 		f.changed = time.Now()
+		if limit == noLimit {
+			f.running = make(map[*process]int)
+		}
 	})
 	if limit == noLimit {
 		limit = -1
