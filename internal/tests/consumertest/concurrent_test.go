@@ -109,19 +109,12 @@ func TestOrderedBatchesLeavePartitionsToOtherProcesses(t *testing.T) {
 			calls.Add(1)
 			return workFor(ctx, call)
 		}
-		ctx, cancel := context.WithCancel(b.t.Context())
-		var consumers sync.WaitGroup
-		defer consumers.Wait()
-		defer cancel()
+		var all process
+		defer all.stop()
+		options := &rheo.ConsumerOptions{Concurrency: 10, BatchSize: 2}
 		for range limit {
-			p := b.newProcess(func(*process) {})
-			consumer := rheo.NewBatchConsumer(groupOf(p.client), handler, &rheo.ConsumerOptions{Concurrency: 10, BatchSize: 2})
-			consumers.Go(func() {
-				err := consumer.Run(ctx)
-				if err != nil {
-					b.t.Errorf("a consumer has ended: %v", err)
-				}
-			})
+			consumer := rheo.NewBatchConsumer(groupOf(b.newClient(nil)), handler, options)
+			all.running = append(all.running, b.run(consumer))
 		}
 		b.pass(span)
 		possible := int64(limit * span / call)
