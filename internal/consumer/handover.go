@@ -21,10 +21,8 @@ import (
 // Both rules only delay a run for a few seconds, so retries continue if the peers are busy, broken or gone.
 
 const (
-	// headStart is how long a run keeps handing over the same attempt. Peers poll once per second by default.
-	headStart = 3 * time.Second
-	// handoverDelay hides a released event from the fetches that the release itself causes in this process.
-	handoverDelay = 50 * time.Millisecond
+	// minHeadStart is how long a run keeps handing over the same attempt if peers poll once per second, or more often.
+	minHeadStart = 3 * time.Second
 
 	// A run counts as failing after so many failures in a row, spread over at least so much time. The count alone would
 	// often be reached by chance in a busy group.
@@ -36,9 +34,10 @@ const (
 
 // failures remembers what has failed in one run. It is safe for concurrent use.
 type failures struct {
-	mu           sync.Mutex
-	events       map[store.Place]failedEvent // at most maxRetries
-	handedOverAt time.Time
+	mu          sync.Mutex
+	events      map[store.Place]failedEvent // at most maxRetries
+	offersEndAt time.Time
+	visibleAt   time.Time // when the latest released events can be fetched again
 
 	// The failures since the last success.
 	inRow           int
@@ -103,7 +102,7 @@ func (f *failures) hasFailed(l *lease.Lease) bool {
 }
 
 // offer reports whether this attempt at a failed event is still the turn of one of so many peers, and notes the handover.
-func (f *failures) offer(l *lease.Lease, peers int) bool {
+func (f *failures) offer(l *lease.Lease, peers int, headStart time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	event, ok := f.events[l.Place()]
@@ -119,15 +118,41 @@ func (f *failures) offer(l *lease.Lease, peers int) bool {
 	if now.Sub(event.offeredAt) >= headStart {
 		return false
 	}
-	f.handedOverAt = now
+	f.offersEndAt = now.Add(headStart)
 	return true
+}
+
+// planRelease returns the delay for an event that is handed over. Each release makes this process fetch again, which
+// must not take back an offered event. So the delay outlasts those fetches, and events that are released close together
+// become visible together (TestRetriesGoToOtherProcessesOnSlowStore).
+func (f *failures) planRelease(fetchTime time.Duration) time.Duration {
+	const (
+		shortest = 50 * time.Millisecond
+		longest  = minHeadStart / 6 // the peers need most of their head start for a poll and a fetch
+		fetches  = 4
+	)
+	quietTime := min(max(fetches*fetchTime, shortest), longest)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	if f.visibleAt.Sub(now) < quietTime {
+		f.visibleAt = now.Add(2 * quietTime)
+	}
+	return f.visibleAt.Sub(now)
 }
 
 // isHandingOver reports whether the peers still have their head start after the last handover.
 func (f *failures) isHandingOver() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return time.Since(f.handedOverAt) < headStart
+	return time.Now().Before(f.offersEndAt)
+}
+
+// headStart returns how long the peers have to take a retry. It includes one of their polls, unless these are rare.
+func (r *Run) headStart() time.Duration {
+	const margin = 2 * time.Second // for the delay of the release, and a peer's calls to the store
+	poll := min(PollInterval(r.Client.store), longestPoll)
+	return max(poll+margin, minHeadStart)
 }
 
 // countPeers returns how many other processes could take the events of this run. That is none for a run with its own
@@ -144,12 +169,13 @@ func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][
 	kept := batches[:0]
 	for _, batch := range batches {
 		first := batch[0]
-		if first.Token.Alone || !r.failures.hasFailed(first) || !r.failures.offer(first, r.countPeers(ctx)) {
+		if first.Token.Alone || !r.failures.hasFailed(first) || !r.failures.offer(first, r.countPeers(ctx), r.headStart()) {
 			kept = append(kept, batch)
 			continue
 		}
 		if first.GiveBack() {
-			decision := lease.Decision{Outcome: store.Release, Delay: handoverDelay, IsHandover: true, IsDeferred: first.Token.WasHeld}
+			delay := r.failures.planRelease(r.pace.FetchTime())
+			decision := lease.Decision{Outcome: store.Release, Delay: delay, IsHandover: true, IsDeferred: first.Token.WasHeld}
 			r.leases.Submit(lease.Settlement{Lease: first, Decision: decision})
 		}
 		r.leases.ReleaseUnstarted(batch[1:])

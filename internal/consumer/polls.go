@@ -13,7 +13,7 @@ import (
 const (
 	// longestPoll is how long a run that ignores notifications may take to notice other work, such as a replay.
 	// If it took longer, it would miss the retries that other processes hand over.
-	longestPoll = headStart
+	longestPoll = minHeadStart
 	// maxPollsPerSkip keeps that time short for users who have chosen a short poll interval.
 	maxPollsPerSkip = 3
 )

@@ -3,12 +3,14 @@ package consumertest
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/faultstore"
 )
 
 func failAlways(context.Context, *rheo.Delivery) error { return errHandler }
@@ -121,4 +123,41 @@ func TestBrokenProcessYieldsLimits(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Releasing an event makes its process fetch again. Even on a slow store, that fetch must not take the event back, or a
+// peer that only polls would never find it.
+func TestRetriesGoToOtherProcessesOnSlowStore(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(24) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		latency := time.Duration(10+random.IntN(200)) * time.Millisecond
+		config := rheo.GroupConfig{Ordering: allOrderings[seed%3], MaxAttempts: 2}
+		withStore(t, likePostgres, 1, config, func(b *testbed) {
+			b.timing.PollInterval = pick(random, time.Second, 3*time.Second) // MongoDB's default is the longer one
+			b.store.Inject(faultstore.All(faultstore.Delay(latency/2), faultstore.DelayReply(latency/2)))
+			broken := b.startAnother(failAlways, nil)
+			b.pass(time.Duration(random.Int64N(int64(b.timing.PollInterval))))
+			peer := inOwnProcess(rheo.New(unnotifiedStore{b.connect(b.store)}, &rheo.Options{Logger: slog.New(b.logs)}))
+			healthy := b.run(rheo.NewConsumer(groupOf(peer), newCalls().of(nil), nil))
+			b.pass(5 * time.Second)
+			b.appendEach("e", 6, withKeys("k", 3))
+			b.pass(time.Minute)
+			stopAll([]*running{broken, healthy})
+			b.expectLag(0)
+			dead := b.deadLetters()
+			if len(dead) > 0 {
+				t.Errorf("seed %d, ordering %s, latency %v: dead letters beside a healthy process: %v", seed, config.Ordering, latency, dead)
+			}
+		})
+	}
+}
+
+// unnotifiedStore never sends a notification, so its consumers find events only by polling.
+type unnotifiedStore struct{ rheo.Store }
+
+func (s unnotifiedStore) Unwrap() rheo.Store { return s.Store }
+
+func (unnotifiedStore) Notify(string) (hints <-chan struct{}, stop func()) {
+	return make(chan struct{}), func() {}
 }
