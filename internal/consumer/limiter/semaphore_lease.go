@@ -15,8 +15,10 @@ import (
 // The order of its steps keeps the limit, even if a write fails: a smaller share applies before the write, and a larger
 // one only after it (TestConcurrencyProperties).
 
-// requestInterval is the time between the reads of the one process that is next, and has no place yet.
-const requestInterval = 200 * time.Millisecond
+// requestInterval is the time between the reads of the one process that is next, and has no place yet. A place can be
+// unused for this long in each turn. A process that gives up its last place reads as often until that is taken, because
+// the request may be withdrawn.
+const requestInterval = 100 * time.Millisecond
 
 // leaser reads and writes the table, the stored record of who has the places and whose request for more is next.
 type leaser struct {
@@ -24,6 +26,7 @@ type leaser struct {
 	expiry    *time.Timer // fires when the share ends, unless it is renewed
 	isListed  bool        // the table has an entry or a request of this run
 	isNext    bool        // it has the request, and no place
+	isGiving  bool        // it has given up its last place, and nobody has taken it yet
 	isInDoubt bool        // a write has failed, and may still arrive
 	failures  int         // in a row
 	readTime  timing.RecentTime
@@ -70,7 +73,7 @@ func (l *leaser) chooseDelay() time.Duration {
 	switch {
 	case l.failures > 0:
 		delay = timing.StoreBackoff.Delay(l.failures)
-	case l.isNext:
+	case l.isNext, l.isGiving:
 		delay = requestInterval
 	case !l.isListed: // many may wait, and none of them is next
 		delay *= 2
@@ -108,6 +111,7 @@ func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 	}
 	l.readTime.Add(time.Since(began))
 
+	hadPlace := table.Find(l.semaphore.id).Places > 0
 	demand, share, isChanged := l.semaphore.planUpdate(table, l.readTime.Estimate)
 	if isChanged || l.isInDoubt { // a new version makes the doubtful write fail
 		timed, end := l.semaphore.config.Calls.WithTimeout(ctx, timeout)
@@ -122,6 +126,7 @@ func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 	entry := table.Find(l.semaphore.id)
 	l.isListed = entry.Places > 0 || table.Request.ID == l.semaphore.id
 	l.isNext = entry.Places == 0 && table.Request.ID == l.semaphore.id
+	l.isGiving = (hadPlace || l.isGiving) && entry.Places == 0 && share.Others < demand.Limit
 	left := entry.Expires.Sub(table.Now) - demand.Lease/10 // cancelled handlers have the last tenth to return
 	return l.semaphore.adoptShare(share, entry.Places, demand.Limit, began.Add(left), l.expiry), nil
 }

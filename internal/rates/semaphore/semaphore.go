@@ -185,7 +185,9 @@ func (t *Table) updateRequest(d *Demand, before, after Holder, now rates.Time) {
 	hasGrown := after.Places > before.Places || after.ForSlow > before.ForSlow
 	canUseMore := after.Places < d.Wanted || has == 0 && d.Wanted > 0
 	needsMore := d.ShortSince != 0 && !hasGrown && canUseMore && !d.Yields
-	goesFirst := r.ID == "" || has < r.Has || has == r.Has && d.ShortSince < r.Since
+	hasPriority := has < r.Has || has == r.Has && d.ShortSince < r.Since
+	hasShrunk := after.Places < before.Places // it must not claim the place that it is handing over
+	goesFirst := r.ID == "" || hasPriority && !hasShrunk
 	switch {
 	case isOwn && needsMore:
 		r.Has = has

@@ -120,3 +120,20 @@ func TestPlacesLookLikeAKeyWithoutWait(t *testing.T) {
 		t.Errorf("an earlier release reads %+v: %v", state, err)
 	}
 }
+
+func TestHolderDoesNotOvertakeTheRequestThatItServes(t *testing.T) {
+	now := rates.Time(0).Add(time.Hour)
+	expires := now.Add(time.Minute)
+	table := Table{
+		Holders: []Holder{{ID: "holder", Places: 2, ForSlow: 1, Expires: expires}},
+		Request: Request{ID: "next", Since: now.Add(-time.Second), Expires: expires},
+	}
+	demand := Demand{
+		ID: "holder", Limit: 2, Lease: time.Minute, Turn: time.Second, Capacity: 10, Wanted: 2, Running: 1, Used: 2,
+		KnowsSlow: true, ShortSince: now.Add(-time.Minute),
+	}
+	share, _ := table.Update(&demand, now)
+	if share.Places != 1 || table.Request.ID != "next" {
+		t.Errorf("the holder keeps %d places and %q has the request, want 1 and \"next\"", share.Places, table.Request.ID)
+	}
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/rates/ratestate"
+	"github.com/rheo-go/rheo/internal/rates/semaphore"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -366,6 +367,38 @@ func TestLimitsListKeysBesidePlaces(t *testing.T) {
 		limits, err := b.direct.Limits(b.t.Context(), 1)
 		if err != nil || len(limits) != 1 || limits[0].Key != "ann" {
 			t.Errorf("limits %v, want the pause of ann: %v", limits, err)
+		}
+	})
+}
+
+// A drain or a stopping process can withdraw its request just when the place has become free.
+func TestPlaceReturnsWhenRequestIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	withStore(t, likePostgres, 1, rheo.GroupConfig{MaxConcurrent: 1}, func(b *testbed) {
+		records := ratestate.Records{Keeper: b.inner, Group: store.LimitGroup{Stream: "stream", Group: "group"}}
+		requestFor := func(lease time.Duration) {
+			for isStored := false; !isStored; {
+				table, err := records.ReadPlaces(t.Context())
+				b.must(err)
+				table.Request = semaphore.Request{ID: "peer", Expires: table.Now.Add(lease)}
+				isStored, err = records.SwapPlaces(t.Context(), table)
+				b.must(err)
+			}
+		}
+		b.appendEach("e", 200, withKeys("k", 200))
+		stop := b.startProcesses(1, callOf(usualCall), nil)
+		defer stop()
+		for range 5 {
+			b.pass(time.Second)
+			requestFor(time.Minute)
+			b.pass(1500 * time.Millisecond)
+			during := b.countLeasedPlaces()
+			requestFor(time.Millisecond)
+			b.pass(150 * time.Millisecond)
+			after := b.countLeasedPlaces()
+			if during != 0 || after != 1 {
+				t.Errorf("the process has %d places during the request and %d after it, want 0 and 1", during, after)
+			}
 		}
 	})
 }
