@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270101142129-c734ebf22d20
+	github.com/rheo-go/rheo v0.0.0-20270101163017-34de95c264a8
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20270101142129-c734ebf22d20
+	github.com/rheo-go/rheo v0.0.0-20270101163017-34de95c264a8
 	go.uber.org/goleak v1.3.0
 )
 
