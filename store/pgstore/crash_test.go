@@ -123,8 +123,8 @@ func TestLostConnection(t *testing.T) {
 			t.Errorf("%s whose answer was lost: %v, want %v", c.name, err, want)
 		}
 		proxy.Swallow(false)
-		proxy.Cut()
 		proxy.Refuse(true)
+		proxy.Cut()
 		d.pool.Reset()
 		if err := c.do(); !errors.Is(err, rheo.ErrUnavailable) {
 			t.Errorf("%s without a server: %v", c.name, err)

@@ -103,8 +103,8 @@ func TestConnectionLostDuringACall(t *testing.T) {
 		if n := s.countScripts(t) - before; c.changes && n != 1 {
 			t.Errorf("%s was sent %d times", c.name, n)
 		}
+		proxy.Refuse(true) // first, because the store may reconnect in the background
 		proxy.Cut()
-		proxy.Refuse(true)
 		if err := c.do(); !errors.Is(err, rheo.ErrUnavailable) && !(c.changes && errors.Is(err, rheo.ErrAmbiguous)) {
 			t.Errorf("%s, without a server: %v", c.name, err)
 		}

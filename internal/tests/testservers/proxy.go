@@ -164,7 +164,7 @@ func (p *Proxy) addConn(conn net.Conn, silent *atomic.Bool) (restored <-chan str
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.conns[conn] = silent
-	if p.closed {
+	if p.closed || p.refuse.Load() { // a Cut may have missed it since it was accepted
 		_ = conn.Close()
 	}
 	return p.restored
