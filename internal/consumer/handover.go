@@ -152,6 +152,9 @@ func (f *failures) isHandingOver() bool {
 func (r *Run) headStart() time.Duration {
 	const margin = 2 * time.Second // for the delay of the release, and a peer's calls to the store
 	poll := min(PollInterval(r.Client.store), longestPoll)
+	if r.maySitOutPolls() { // the peers have the same filter
+		poll = longestPoll
+	}
 	return max(poll+margin, minHeadStart)
 }
 

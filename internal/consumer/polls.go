@@ -30,10 +30,19 @@ func (r *Run) subscribe() *selective.Subscription {
 
 // SkipNow makes a run with a filter fetch, for a caller that waits until the group has skipped an event.
 func (r *Run) SkipNow() {
-	config := r.config.Load()
-	if config != nil && len(config.Filter.Where) > 0 {
+	if r.hasFilter() {
 		timing.TrySend(r.wakeups.events)
 	}
+}
+
+func (r *Run) hasFilter() bool {
+	config := r.config.Load()
+	return config != nil && len(config.Filter.Where) > 0
+}
+
+// maySitOutPolls reports whether a run of this group can go for longestPoll without a poll; see postponePoll.
+func (r *Run) maySitOutPolls() bool {
+	return r.hasFilter() && !r.Client.store.Capabilities().NotifiesByType
 }
 
 // postponePoll delays the run's next poll after a successful fetch, which has seen all that a poll would. So a busy run

@@ -153,6 +153,43 @@ func TestRetriesGoToOtherProcessesOnSlowStore(t *testing.T) {
 	}
 }
 
+// While a group skips most events, it ignores notifications and sits out some polls. An offer must outlast that gap.
+func TestRetriesGoToOtherProcessesWithFilter(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(24) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		latency := time.Duration(60+random.IntN(80)) * time.Millisecond
+		config := rheo.GroupConfig{MaxAttempts: 2, Filter: rheo.Filter{Types: []string{"rare"}}}
+		config.MinRetryDelay = time.Duration(1000+random.IntN(4000)) * time.Millisecond
+		withStore(t, likePostgres, 4, config, func(b *testbed) {
+			b.store.Inject(faultstore.Delay(latency))
+			var runs []*running
+			for _, handler := range []rheo.Handler{failAlways, newCalls().of(nil)} {
+				group := groupOf(b.newClient(nil))
+				other, err := group.Stream().EnsureGroup(b.t.Context(), "other", &config) // a lone group follows all notifications
+				b.must(err)
+				runs = append(runs, b.run(rheo.NewConsumer(group, handler, nil)))
+				runs = append(runs, b.run(rheo.NewConsumer(other, newCalls().of(nil), nil)))
+				b.pass(time.Duration(random.IntN(1000)) * time.Millisecond)
+			}
+			for range 5 {
+				for range 30 {
+					b.appendLive(1, "frequent")
+					b.pass(500 * time.Millisecond)
+				}
+				b.appendLive(1, "rare")
+			}
+			b.pass(time.Minute)
+			stopAll(runs)
+			b.expectLag(0)
+			dead := b.deadLetters()
+			if len(dead) > 0 {
+				t.Errorf("seed %d, latency %v: dead letters beside a healthy process: %v", seed, latency, dead)
+			}
+		})
+	}
+}
+
 // unnotifiedStore never sends a notification, so its consumers find events only by polling.
 type unnotifiedStore struct{ rheo.Store }
 
