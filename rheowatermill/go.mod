@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20270101163017-34de95c264a8
+	github.com/rheo-go/rheo v0.0.0-20270101193048-07b5e6df547d
 	go.uber.org/goleak v1.3.0
 )
 

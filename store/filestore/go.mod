@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270101163017-34de95c264a8
+	github.com/rheo-go/rheo v0.0.0-20270101193048-07b5e6df547d
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

@@ -5,7 +5,7 @@ go 1.25.0
 require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/jackc/puddle/v2 v2.2.3
-	github.com/rheo-go/rheo v0.0.0-20270101163017-34de95c264a8
+	github.com/rheo-go/rheo v0.0.0-20270101193048-07b5e6df547d
 	go.uber.org/goleak v1.3.0
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/rheo-go/rheo v0.0.0-20270101163017-34de95c264a8
+	github.com/rheo-go/rheo v0.0.0-20270101193048-07b5e6df547d
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.62.0
 )
