@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,11 +27,11 @@ func (b *testbed) rejectEvent(stream string) {
 // letterCounter counts the calls that read dead letters.
 type letterCounter struct {
 	rheo.Store
-	reads int
+	reads atomic.Int64
 }
 
 func (s *letterCounter) DeadLetters(ctx context.Context, stream, group string, after *rheo.DeadLetter, limit int) ([]rheo.DeadLetter, error) {
-	s.reads++
+	s.reads.Add(1)
 	return s.Store.DeadLetters(ctx, stream, group, after, limit)
 }
 
@@ -52,16 +53,16 @@ func TestOverviewOfManyStreams(t *testing.T) {
 		if n := strings.Count(html, `<tr class="stream">`); n != maxTables {
 			t.Errorf("the page lists %d streams", n)
 		}
-		if letters.reads != maxProblems {
-			t.Errorf("the page has read the dead letters of %d groups, and explains %d", letters.reads, maxProblems)
+		if letters.reads.Load() != maxProblems {
+			t.Errorf("the page has read the dead letters of %d groups, and explains %d", letters.reads.Load(), maxProblems)
 		}
 		b.dashboard.Close() // it would read the store every minute
 		b.pass(recently)
 		b.dashboard = New(rheo.New(letters, nil), nil)
 		defer b.dashboard.Close()
 		b.see("")
-		if letters.reads != maxProblems {
-			t.Errorf("the page has read the dead letters of %d groups that have only old ones", letters.reads-maxProblems)
+		if letters.reads.Load() != maxProblems {
+			t.Errorf("the page has read the dead letters of %d groups that have only old ones", letters.reads.Load()-maxProblems)
 		}
 	})
 }
