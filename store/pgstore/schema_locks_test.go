@@ -22,8 +22,9 @@ func TestUpgradeTakesItsLocksFirst(t *testing.T) {
 	url := testservers.Postgres(t).Database(t)
 	runMigrations(t, url, 1, 23)
 	pool := newPool(t, url, nil)
+	// Only the session of the migration counts, because autovacuum takes locks too.
 	const locks = ` FROM pg_locks l JOIN pg_class c ON c.oid = l.relation
-		WHERE l.database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND c.relkind IN ('r', 'v')
+		WHERE l.pid = $1 AND c.relkind IN ('r', 'v')
 		  AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')`
 	const listLocked = "SELECT coalesce(string_agg(DISTINCT relname, ' '), '')" + locks // another session sees no new tables
 	for name, sql := range pgstore.Migrations(nil) {
@@ -38,10 +39,11 @@ func TestUpgradeTakesItsLocksFirst(t *testing.T) {
 					_, block, _ := strings.Cut(first, "DO $lock$")
 					failOn(t, errorOf(tx.Exec(ctx, "DO $lock$"+block+"END $lock$")))
 				}
-				before = queryValue[string](t, pool, listLocked)
+				pid := tx.Conn().PgConn().PID()
+				before = queryValue[string](t, pool, listLocked, pid)
 				_, err := tx.Exec(ctx, part)
-				after = queryValue[string](t, pool, listLocked)
-				unreadable = queryValue[string](t, pool, listLocked+" AND relkind = 'r' AND mode = 'AccessExclusiveLock'")
+				after = queryValue[string](t, pool, listLocked, pid)
+				unreadable = queryValue[string](t, pool, listLocked+" AND relkind = 'r' AND mode = 'AccessExclusiveLock'", pid)
 				return err
 			}))
 			if after != before || unreadable != "" && strings.Contains(after, " ") {
