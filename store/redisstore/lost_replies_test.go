@@ -91,6 +91,8 @@ func TestConnectionLostDuringACall(t *testing.T) {
 		if c.changes {
 			want = rheo.ErrAmbiguous
 		}
+		// If the proxy swallowed the reply to a background PING, the call would have no connection to be sent on.
+		waitUntil(t, "the store has checked its connections", func() bool { return !s.IsRenewingConnections() })
 		if _, err := s.Renew(ctx, renewRequest(time.Minute, held[3])); err != nil { // this opens a connection
 			t.Fatal(err)
 		}
