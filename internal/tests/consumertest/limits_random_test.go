@@ -27,6 +27,8 @@ const (
 	wholeGroup = "*" // as a key of keyCalls
 	// limitDelay is the promised time within which a pause, a resume or a new rate counts.
 	limitDelay = 5 * time.Second
+	// suspectDelay is the documented exception to limitDelay, for a suspected poison message.
+	suspectDelay = time.Minute
 	// slowestHandler is the longest time that a handler of a limitedFleet works.
 	slowestHandler = 12 * time.Second
 	fleetLease     = 3 * time.Second
@@ -244,11 +246,46 @@ func (f *limitedFleet) calmDown() {
 	f.pass(slowestHandler + fleetLease)
 }
 
-// expectBegin waits until an event of the key begins. Under a rate of the group, any key may have the turn.
-func (f *limitedFleet) expectBegin(property, key string, from, deadline time.Time) {
+// findSuspectDue returns until when a suspect that was released with a delay holds up the other events of its key.
+// It returns the zero time if there has been no such suspect.
+func (f *limitedFleet) findSuspectDue(key string) (due time.Time) {
+	if f.config.Ordering != rheo.OrderingKey {
+		return time.Time{}
+	}
+	isSuspect := make(map[string]bool) // by lease ID
+	for _, fetch := range f.store.Calls(faultstore.Fetch) {
+		for _, d := range fetch.Deliveries {
+			if fetch.Alone && d.Key == key {
+				isSuspect[d.Lease.ID] = true
+			}
+		}
+	}
+	for _, settle := range f.store.Calls(faultstore.Settle) {
+		for _, s := range settle.Settlements {
+			if isSuspect[s.Lease.ID] && s.Outcome == store.Release && s.Delay == suspectDelay {
+				due = settle.At.Add(suspectDelay)
+			}
+		}
+	}
+	return due
+}
+
+// waitForBegin reports whether an event of the key begins in time. Under a rate of the group, any key may have the turn.
+func (f *limitedFleet) waitForBegin(key string, from, deadline time.Time) bool {
 	if f.config.Rate.Events > 0 {
 		key = wholeGroup
 	}
+	for f.countBegun(key, from, deadline) == 0 {
+		if time.Now().After(deadline) {
+			return false
+		}
+		f.pass(time.Second)
+	}
+	return true
+}
+
+// expectBegin waits until an event of the key begins. Behind a delayed suspect, the time counts from when that is due.
+func (f *limitedFleet) expectBegin(property, key string, from, deadline time.Time) {
 	if f.isBatched {
 		deadline = deadline.Add(fleetBatchWait)
 	}
@@ -258,12 +295,15 @@ func (f *limitedFleet) expectBegin(property, key string, from, deadline time.Tim
 		}
 		f.hasWaitedOut = true
 	}
-	for f.countBegun(key, from, deadline) == 0 {
-		if time.Now().After(deadline) {
-			f.t.Errorf("%s: no event of %s has begun from %v to %v", property, key, from.Sub(f.began), deadline.Sub(f.began))
-			return
-		}
-		f.pass(time.Second)
+	if f.waitForBegin(key, from, deadline) {
+		return
+	}
+	due := f.findSuspectDue(key)
+	if due.After(from) {
+		deadline = deadline.Add(due.Sub(from))
+	}
+	if !f.waitForBegin(key, from, deadline) {
+		f.t.Errorf("%s: no event of %s has begun from %v to %v", property, key, from.Sub(f.began), deadline.Sub(f.began))
 	}
 }
 
