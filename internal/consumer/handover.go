@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -13,22 +14,24 @@ import (
 // process is the first to know when a retry is due, so it would use up all attempts of a good event. Two rules give the
 // group's other processes, its peers, their chance:
 //
-//   - Processes take turns at the attempts of an event. If a fetch returns an event that failed here, and not every peer
-//     can have tried it since, the run hands it over: it releases the event, which the peers find when they next poll.
+//   - When a run fetches an event that has failed here and has reason to doubt itself (see mayBeAtFault), it hands the
+//     event over: it releases the event, which the peers find when they next poll. Other retries stay where they are,
+//     because a handover takes up to a poll interval, during which an ordered key is blocked.
 //   - While all its calls fail, a run gets only the rate and the concurrency slots that its peers leave unused. Package
 //     limiter applies that.
 //
-// Both rules only delay a run for a few seconds, so retries continue if the peers are busy, broken or gone.
+// Both rules expire by themselves, so that retries continue if the peers are busy, broken or gone, and so that a run
+// that gets no more events still finds out that it has recovered.
 
 const (
 	// minHeadStart is how long a run keeps handing over the same attempt if peers poll once per second, or more often.
 	minHeadStart = 3 * time.Second
 
-	// A run counts as failing after so many failures in a row, spread over at least so much time. The count alone would
-	// often be reached by chance in a busy group.
+	// A run counts as failing after failingCalls failures in a row, spread over at least failingTime. The count alone
+	// would often be reached by chance in a busy group.
 	failingCalls = 3
 	failingTime  = 5 * time.Second
-	// After failingMemory without a call, a failing run competes for concurrency slots again, because it may have recovered.
+	// After failingMemory without a call, a failing run competes with its peers again, because it may have recovered.
 	failingMemory = 30 * time.Second
 )
 
@@ -36,8 +39,10 @@ const (
 type failures struct {
 	mu          sync.Mutex
 	events      map[store.Place]failedEvent // at most maxRetries
-	offersEndAt time.Time
-	visibleAt   time.Time // when the latest released events can be fetched again
+	succeededAt time.Time
+
+	visibleAt     time.Time // when the latest released events can be fetched again
+	pollsResumeAt time.Time // when each peer has had time to poll for those events
 
 	// The failures since the last success.
 	inRow           int
@@ -45,6 +50,7 @@ type failures struct {
 }
 
 type failedEvent struct {
+	firstFailedAt time.Time
 	failedAttempt int
 	// The run has been handing over offeredAttempt since offeredAt.
 	offeredAttempt int
@@ -60,6 +66,8 @@ func (f *failures) noteResults(batch []lease.Settlement) {
 		switch {
 		case s.Decision.Outcome == store.Acknowledge, s.Decision.Continues:
 			f.inRow = 0
+			f.succeededAt = time.Now()
+			delete(f.events, s.Lease.Place())
 		case s.Decision.Outcome == store.Retry:
 			f.addFailure(s.Lease)
 		}
@@ -73,35 +81,46 @@ func (f *failures) addFailure(l *lease.Lease) {
 	}
 	f.inRow++
 
-	// A run does not learn which events its peers have finished, so it forgets all of them when it has too many.
+	// A run does not learn which events its peers have finished, so it forgets all events when it has too many.
 	if f.events == nil || len(f.events) >= maxRetries {
 		f.events = make(map[store.Place]failedEvent)
 	}
-	f.events[l.Place()] = failedEvent{failedAttempt: l.Event.Attempt}
+	event := failedEvent{firstFailedAt: f.lastAt, failedAttempt: l.Event.Attempt}
+	earlier, ok := f.events[l.Place()]
+	if ok && earlier.failedAttempt < l.Event.Attempt { // otherwise the event has been redriven or replayed since
+		event.firstFailedAt = earlier.firstFailedAt
+	}
+	f.events[l.Place()] = event
 }
 
-// lastIfFailing returns the time of the last failure if all calls fail, and otherwise the zero time.
-func (f *failures) lastIfFailing() time.Time {
+// isFailing reports whether all recent calls of the run have failed.
+func (f *failures) isFailing() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.inRow < failingCalls || f.lastAt.Sub(f.firstAt) < failingTime {
-		return time.Time{}
-	}
-	return f.lastAt
+	return f.inRow >= failingCalls && f.lastAt.Sub(f.firstAt) >= failingTime && time.Since(f.lastAt) < failingMemory
 }
 
-// hasFailed reports whether an earlier attempt at the event failed in this run.
-func (f *failures) hasFailed(l *lease.Lease) bool {
+// mayBeAtFault reports whether an earlier attempt at the event failed in this run, and a peer should try it next.
+//
+// A run without a recent success may be broken altogether. A run that succeeds otherwise may still be unable to handle
+// this kind of event, so it also hands over an event that keeps failing, for which the delay no longer matters much,
+// and an event that is about to become a dead letter.
+func (f *failures) mayBeAtFault(l *lease.Lease, maxAttempts int) bool {
 	if l.Event.Attempt <= 1 {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	event, ok := f.events[l.Place()]
-	return ok && event.failedAttempt < l.Event.Attempt
+	if !ok || event.failedAttempt >= l.Event.Attempt {
+		return false
+	}
+	lacksSuccess := time.Since(f.succeededAt) >= failingTime
+	keepsFailing := time.Since(event.firstFailedAt) >= failingTime
+	return lacksSuccess || keepsFailing || l.Event.Attempt == maxAttempts
 }
 
-// offer reports whether this attempt at a failed event is still the turn of one of so many peers, and notes the handover.
+// offer reports whether it is still a peer's turn to make this attempt at a failed event, and records the handover.
 func (f *failures) offer(l *lease.Lease, peers int, headStart time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,23 +128,18 @@ func (f *failures) offer(l *lease.Lease, peers int, headStart time.Duration) boo
 	if !ok || l.Event.Attempt > event.failedAttempt+peers {
 		return false
 	}
-	now := time.Now()
 	if event.offeredAttempt != l.Event.Attempt {
 		event.offeredAttempt = l.Event.Attempt
-		event.offeredAt = now
+		event.offeredAt = time.Now()
 		f.events[l.Place()] = event
 	}
-	if now.Sub(event.offeredAt) >= headStart {
-		return false
-	}
-	f.offersEndAt = now.Add(headStart)
-	return true
+	return time.Since(event.offeredAt) < headStart
 }
 
 // planRelease returns the delay for an event that is handed over. Each release makes this process fetch again, which
-// must not take back an offered event. So the delay outlasts those fetches, and events that are released close together
-// become visible together (TestRetriesGoToOtherProcessesOnSlowStore).
-func (f *failures) planRelease(fetchTime time.Duration) time.Duration {
+// must not take back an offered event. The delay therefore outlasts those fetches, and events that are released close
+// together become visible together (TestRetriesGoToOtherProcessesOnSlowStore).
+func (f *failures) planRelease(fetchTime, peerPoll time.Duration) time.Duration {
 	const (
 		shortest = 50 * time.Millisecond
 		longest  = minHeadStart / 6 // the peers need most of their head start for a poll and a fetch
@@ -138,28 +152,29 @@ func (f *failures) planRelease(fetchTime time.Duration) time.Duration {
 	if f.visibleAt.Sub(now) < quietTime {
 		f.visibleAt = now.Add(2 * quietTime)
 	}
+	f.pollsResumeAt = f.visibleAt.Add(peerPoll + quietTime)
 	return f.visibleAt.Sub(now)
 }
 
-// isHandingOver reports whether the peers still have their head start after the last handover.
-func (f *failures) isHandingOver() bool {
+// delayPoll returns the earliest time from the given one at which the run may poll. The run lets its peers poll first
+// after a handover, because its own poll would take the event back.
+func (f *failures) delayPoll(at time.Time) time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return time.Now().Before(f.offersEndAt)
+	return timing.Later(at, f.pollsResumeAt)
 }
 
-// headStart returns how long the peers have to take a retry. It includes one of their polls, unless these are rare.
+// peerPoll returns how long a handover waits for the peers' next poll.
+func (r *Run) peerPoll() time.Duration { return min(PollInterval(r.Client.store), longestPoll) }
+
+// headStart returns how long the peers have to take a retry.
 func (r *Run) headStart() time.Duration {
 	const margin = 2 * time.Second // for the delay of the release, and a peer's calls to the store
-	poll := min(PollInterval(r.Client.store), longestPoll)
-	if r.maySitOutPolls() { // the peers have the same filter
-		poll = longestPoll
-	}
-	return max(poll+margin, minHeadStart)
+	return max(r.peerPoll()+margin, minHeadStart)
 }
 
-// countPeers returns how many other processes could take the events of this run. That is none for a run with its own
-// partitions, and for a drain, which owes each event an attempt.
+// countPeers returns how many other processes could take the events of this run. It returns 0 for a run with its own
+// partitions, and for a drain, which has to attempt each event itself.
 func (r *Run) countPeers(ctx context.Context) int {
 	if r.drain != nil || len(r.partitions) > 0 {
 		return 0
@@ -169,15 +184,17 @@ func (r *Run) countPeers(ctx context.Context) int {
 
 // handOverRetries releases the batches that begin with a retry for a peer, and returns the others.
 func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][]*lease.Lease {
+	maxAttempts := r.config.Load().MaxAttempts
 	kept := batches[:0]
 	for _, batch := range batches {
 		first := batch[0]
-		if first.Token.Alone || !r.failures.hasFailed(first) || !r.failures.offer(first, r.countPeers(ctx), r.headStart()) {
+		isForPeer := !first.Token.Alone && r.failures.mayBeAtFault(first, maxAttempts)
+		if !isForPeer || !r.failures.offer(first, r.countPeers(ctx), r.headStart()) {
 			kept = append(kept, batch)
 			continue
 		}
 		if first.GiveBack() {
-			delay := r.failures.planRelease(r.pace.FetchTime())
+			delay := r.failures.planRelease(r.pace.FetchTime(), r.peerPoll())
 			decision := lease.Decision{Outcome: store.Release, Delay: delay, IsHandover: true, IsDeferred: first.Token.WasHeld}
 			r.leases.Submit(lease.Settlement{Lease: first, Decision: decision})
 		}
@@ -188,8 +205,5 @@ func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][
 
 // yieldsRate reports whether the run leaves the group's rate to its peers.
 func (r *Run) yieldsRate(ctx context.Context) bool {
-	return !r.failures.lastIfFailing().IsZero() && r.countPeers(ctx) > 0
+	return r.failures.isFailing() && r.countPeers(ctx) > 0
 }
-
-// yieldsSlots reports whether the run gives its concurrency slots to any peer that asks for one.
-func (r *Run) yieldsSlots() bool { return time.Since(r.failures.lastIfFailing()) < failingMemory }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/errkind"
-	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // Health tells a health endpoint whether a consumer or a receiver (a pull consumer) works. It has an error while the last store call of some
@@ -133,16 +132,5 @@ func (r *Run) recordPoll(ctx context.Context, err error) {
 		if r.leases.Len() == 0 { // no settlement is left that could succeed
 			r.Health.set(settleCall, nil)
 		}
-	}
-}
-
-// Polled takes the result of the poll that the client makes for all its idle groups together. It wakes the fetch loop if events are due.
-func (r *Run) Polled(ctx context.Context, isDue bool, err error) {
-	r.recordPoll(ctx, err)
-	if r.failures.isHandingOver() { // this poll must not beat those of the peers; a timer wakes the run afterwards
-		return
-	}
-	if err != nil || isDue { // a fetch may still work, or end the run
-		timing.TrySend(r.wakeups.events)
 	}
 }

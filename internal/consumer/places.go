@@ -16,7 +16,7 @@ import (
 
 func (r *Run) newSemaphore() *limiter.Semaphore {
 	return limiter.NewSemaphore(&limiter.SemaphoreConfig{
-		CountSlow: r.countSlow, CancelHandlers: r.cancelHandlers, Yields: r.yieldsSlots,
+		CountSlow: r.countSlow, CancelHandlers: r.cancelHandlers, Yields: r.failures.isFailing,
 		Leases: r.leases, Calls: r.calls.newStoreCalls("store.swap_limits", placeCall),
 		Room: r.wakeups.room, Events: r.wakeups.events, Stopping: r.stopping,
 	})

@@ -29,6 +29,7 @@ type schedule struct {
 	pollAt       time.Time // when it fetches at the latest, if it is idle
 	pollInterval time.Duration
 	retries      *retries
+	failures     *failures
 }
 
 // findWait returns what to wait for, or nil if it is time to fetch. If the wait of an idle loop is over, it ends the idle state.
@@ -38,7 +39,7 @@ func (s *schedule) findWait() *waitFor {
 		return &waitFor{until: earliest}
 	}
 	if s.isIdle {
-		wait := waitFor{events: true, until: s.pollAt}
+		wait := waitFor{events: true, until: s.failures.delayPoll(s.pollAt)}
 		wait.endBy(s.retries.findNext(s.checkedAt))
 		if now.Before(wait.until) {
 			return &wait

@@ -126,20 +126,6 @@ func TestQuickHandlersCauseNoRenewals(t *testing.T) {
 	})
 }
 
-func TestBusyGroupIsNotPolled(t *testing.T) {
-	t.Parallel()
-	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
-		defer b.start(newCalls().of(nil), nil).stop()
-		b.appendLive(350, "frequent")
-		whileBusy := b.store.Count(faultstore.FindDue)
-		b.pass(3 * time.Second)
-		whileIdle := b.store.Count(faultstore.FindDue) - whileBusy
-		if whileBusy != 0 || whileIdle != 3 {
-			t.Errorf("%d polls while busy and %d while idle, want 0 and 3", whileBusy, whileIdle)
-		}
-	})
-}
-
 // A fetch that only skips events does not clear the error of a poll, so the group must still be polled.
 func TestSkippingGroupRecoversFromFailedPoll(t *testing.T) {
 	t.Parallel()
@@ -160,7 +146,7 @@ func TestSkippingGroupRecoversFromFailedPoll(t *testing.T) {
 }
 
 // A peer's handover wakes the consumer before the event is due, just ahead of the poll that has to find it.
-func TestEmptyFetchDoesNotPostponePoll(t *testing.T) {
+func TestNextPollFindsHandedOverEvent(t *testing.T) {
 	t.Parallel()
 	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
 		b.append("handed over")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/store"
 )
 
 func failAlways(context.Context, *rheo.Delivery) error { return errHandler }
@@ -20,17 +21,25 @@ func failAlways(context.Context, *rheo.Delivery) error { return errHandler }
 func TestRetriesGoToOtherProcesses(t *testing.T) {
 	t.Parallel()
 	orderings := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}
-	for seed := range uint64(12) {
+	for seed := range uint64(18) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		broken := 1 + random.IntN(2)
+		pollsItself := seed >= 12
+		if pollsItself { // each release restarts all poll timers, so a second broken process would race with the healthy one
+			broken = 1
+		}
 		config := rheo.GroupConfig{MaxAttempts: broken + 1, Ordering: orderings[seed%3]}
 		withStore(t, likePostgres, 4, config, func(b *testbed) {
+			start := b.startAnother
+			if pollsItself {
+				start = b.startSelfPolling
+			}
 			var runs []*running
 			for range broken {
-				runs = append(runs, b.startAnother(failAlways, nil))
+				runs = append(runs, start(failAlways, nil))
 				b.pass(time.Duration(random.IntN(3)) * 300 * time.Millisecond)
 			}
-			runs = append(runs, b.startAnother(newCalls().of(nil), nil))
+			runs = append(runs, start(newCalls().of(nil), nil))
 			for i := range 15 {
 				b.pass(time.Duration(5000+random.IntN(5000)) * time.Millisecond)
 				b.appendEach(fmt.Sprint("e", i, "-"), 1, withKeys(fmt.Sprint(i, "-"), 1))
@@ -153,7 +162,7 @@ func TestRetriesGoToOtherProcessesOnSlowStore(t *testing.T) {
 	}
 }
 
-// While a group skips most events, it ignores notifications and sits out some polls. An offer must outlast that gap.
+// While a group skips most events, it ignores notifications, so that only its polls can find an offer.
 func TestRetriesGoToOtherProcessesWithFilter(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(24) {
@@ -188,6 +197,157 @@ func TestRetriesGoToOtherProcessesWithFilter(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A handover takes up to a poll interval, which would add up behind an ordered key.
+func TestHealthyProcessesKeepTheirRetries(t *testing.T) {
+	t.Parallel()
+	for _, failures := range []int{1, 2} {
+		finish := func(processes int) (took time.Duration) {
+			config := rheo.GroupConfig{Ordering: rheo.OrderingKey, MinRetryDelay: 100 * time.Millisecond, MaxAttempts: failures + 2}
+			withStore(t, likePostgres, 1, config, func(b *testbed) {
+				var runs []*running
+				for range processes {
+					runs = append(runs, b.startAnother(func(_ context.Context, d *rheo.Delivery) error {
+						b.pass(5 * time.Millisecond)
+						if d.Sequence%5 == 0 && d.Attempt <= failures {
+							return errHandler
+						}
+						return nil
+					}, nil))
+				}
+				b.pass(time.Minute)
+				began := time.Now()
+				b.appendEach("e", 600, withKeys("k", 3))
+				b.waitUntilFinished()
+				took = time.Since(began)
+				stopAll(runs)
+			})
+			return took
+		}
+		one := finish(1)
+		three := finish(3)
+		if three > one*3/2 {
+			t.Errorf("with %d failures of every fifth event, three processes need %v and one needs %v", failures, three, one)
+		}
+	}
+}
+
+// One process cannot handle refunds, although it succeeds all the time with other events.
+func TestPartlyBrokenProcessHandsOver(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]rheo.GroupConfig{
+		"before the last attempt":     {MaxAttempts: 3, MinRetryDelay: 100 * time.Millisecond},
+		"an event that keeps failing": {MaxAttempts: -1},
+	} {
+		withStore(t, likePostgres, 1, config, func(b *testbed) {
+			broken := b.startAnother(func(_ context.Context, d *rheo.Delivery) error {
+				if d.Type == "refund" {
+					return errHandler
+				}
+				return nil
+			}, nil)
+			b.pass(300 * time.Millisecond)
+			peer := inOwnProcess(rheo.New(unnotifiedStore{b.connect(b.store)}, &rheo.Options{Logger: slog.New(b.logs)}))
+			healthy := b.run(rheo.NewConsumer(groupOf(peer), newCalls().of(nil), nil))
+			for i := range 10 {
+				b.appendLive(1, "order")
+				b.appendLive(1, "refund")
+				for range 15 {
+					b.pass(990 * time.Millisecond)
+					b.appendLive(1, "order")
+				}
+				b.pass(100 * time.Millisecond)
+				info := b.info()
+				if info.Unfinished > 0 || info.DeadLetters > 0 {
+					t.Errorf("%s: refund %d: %d unfinished events and %d dead letters", name, i, info.Unfinished, info.DeadLetters)
+				}
+			}
+			stopAll([]*running{broken, healthy})
+		})
+	}
+}
+
+// Without notifications, only polls find new events, so a handover must not suspend them for long.
+func TestHandoverDelaysFewPolls(t *testing.T) {
+	t.Parallel()
+	config := rheo.GroupConfig{MaxAttempts: 2, MinRetryDelay: 100 * time.Millisecond} // every retry is a last attempt
+	withStore(t, likePostgres, 1, config, func(b *testbed) {
+		b.timing.PollInterval = 100 * time.Millisecond
+		var late atomic.Int64
+		handler := func(_ context.Context, d *rheo.Delivery) error {
+			if d.Type == "bad" {
+				return errHandler
+			}
+			if time.Since(d.Timestamp) > 5*b.timing.PollInterval {
+				late.Add(1)
+			}
+			return nil
+		}
+		var runs []*running
+		for range 2 {
+			client := inOwnProcess(rheo.New(unnotifiedStore{b.connect(b.store)}, &rheo.Options{Logger: slog.New(b.logs)}))
+			runs = append(runs, b.run(rheo.NewConsumer(groupOf(client), handler, nil)))
+			b.pass(333 * time.Millisecond)
+		}
+		random := rand.New(rand.NewPCG(1, 0))
+		for range 300 {
+			b.pass(time.Duration(random.IntN(400)) * time.Millisecond)
+			b.appendLive(1, pick(random, "bad", "good", "good", "good"))
+		}
+		b.pass(5 * time.Second)
+		stopAll(runs)
+		if late.Load() > 0 {
+			t.Errorf("%d good events waited for more than five polls", late.Load())
+		}
+	})
+}
+
+// A process that has yielded the limits gets no calls with which to prove that it works again.
+func TestRecoveredProcessGetsLimitsBack(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]rheo.GroupConfig{
+		"rate":  {Rate: rheo.Rate{Events: 20, Per: time.Second}},
+		"slots": {MaxConcurrent: 4},
+	} {
+		withStore(t, likePostgres, 1, config, func(b *testbed) {
+			b.appendEach("e", 1500, withKeys("k", 1500))
+			var isBroken atomic.Bool
+			isBroken.Store(true)
+			var finished atomic.Int64
+			options := &rheo.ConsumerOptions{Concurrency: 4, IgnoreOutages: true}
+			recovering := b.startAnother(func(context.Context, *rheo.Delivery) error {
+				b.pass(time.Second)
+				if isBroken.Load() {
+					return errHandler
+				}
+				finished.Add(1)
+				return nil
+			}, options)
+			healthy := b.startAnother(func(context.Context, *rheo.Delivery) error {
+				b.pass(900 * time.Millisecond)
+				return nil
+			}, options)
+			b.pass(30 * time.Second)
+			isBroken.Store(false)
+			b.pass(2 * time.Minute)
+			stopAll([]*running{recovering, healthy})
+			if finished.Load() < 100 {
+				t.Errorf("%s: the process finished %d events in the two minutes after its recovery", name, finished.Load())
+			}
+		})
+	}
+}
+
+// startSelfPolling starts a consumer whose store has heartbeats but no FindDue, so that it polls by fetching.
+func (b *testbed) startSelfPolling(handler rheo.Handler, options *rheo.ConsumerOptions) *running {
+	type selfPollingStore struct {
+		*faultstore.Store
+		store.HeartbeatKeeper
+	}
+	s := selfPollingStore{b.store, b.store.WithOptional().(store.HeartbeatKeeper)}
+	client := inOwnProcess(rheo.New(s, &rheo.Options{Logger: slog.New(b.logs)}))
+	return b.run(rheo.NewConsumer(groupOf(client), handler, options))
 }
 
 // unnotifiedStore never sends a notification, so its consumers find events only by polling.

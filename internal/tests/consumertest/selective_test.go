@@ -57,28 +57,19 @@ func TestGroupsAreNotWokenForOtherTypes(t *testing.T) {
 	})
 }
 
-func TestSkipsAreLargerWithMorePartitions(t *testing.T) {
+func TestUnwantedEventsAreSkippedAtTheNextPoll(t *testing.T) {
 	t.Parallel()
 	withStore(t, likePostgres, 8, rheo.GroupConfig{}, func(b *testbed) {
 		defer b.startForType("rare", newCalls().of(nil)).stop()
 		defer b.startForType("other", newCalls().of(nil)).stop()
-		b.appendLive(20, "frequent")
-		before := b.store.Count(faultstore.Fetch)
-		b.appendLive(900, "frequent")
-		fetches := b.store.Count(faultstore.Fetch) - before
-		if fetches != 2*3 {
-			t.Errorf("%d fetches in nine seconds, want three for each group", fetches)
-		}
-
-		rare := b.group.Stream().Group("rare")
-		last := b.appendLive(60, "frequent")
-		b.must(rare.Wait(b.t.Context(), last)) // a fetch between two polls must not lengthen the next step
-		b.appendLive(1, "frequent")
-		b.pass(3 * time.Second)
-		info, err := rare.Info(b.t.Context())
-		b.must(err)
-		if info.Unfinished != 0 {
-			t.Errorf("%d events were not skipped", info.Unfinished)
+		for range 5 {
+			b.appendLive(100, "frequent")
+			b.pass(time.Second + time.Millisecond)
+			info, err := b.group.Stream().Group("rare").Info(b.t.Context())
+			b.must(err)
+			if info.Unfinished != 0 {
+				t.Errorf("%d events were not skipped within a poll interval", info.Unfinished)
+			}
 		}
 	})
 }
