@@ -12,12 +12,12 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// All writes go through one goroutine, the committer, so an append does as much as it can before:
+// All writes go through a single goroutine, the committer, so an append does as much work as it can beforehand:
 //
-//  1. The caller's goroutine looks for duplicates among the events on disk, and encodes the new events.
-//  2. The committer checks that no event with one of the IDs has come meanwhile, and gives the events their sequences.
-//     They are now staged: part of the next commit, and not yet visible.
-//  3. The commit writes them as blocks; see block.go.
+//  1. The caller's goroutine checks the committed events for duplicate IDs, and encodes the new events.
+//  2. The committer checks that no other append has used one of the IDs in the meantime, and assigns sequence numbers.
+//     The events are now staged: part of the next commit, but not yet visible.
+//  3. The commit writes the events as blocks; see block.go.
 
 // Append implements [rheo.Store].
 func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
@@ -39,7 +39,9 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 	}
 	isLarge := bytes > maxCommitSize
 	if isLarge {
-		ctx = context.WithoutCancel(ctx) // the caller must not get its memory back before the commit has ended
+		// The committer reads a large append's payloads from the caller's memory, so we must not return before the
+		// commit has finished.
+		ctx = context.WithoutCancel(ctx)
 	}
 	for {
 		a := &appendCall{stream: s, request: r, events: events, isLarge: isLarge}
@@ -55,10 +57,11 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 		if len(a.parts) > 0 {
 			err = d.committer.commit(ctx, a.size, a.stageEvents)
 		} else {
-			err = d.db.checkName(rheo.ErrRefused) // the file has all events already
+			// Every event is a duplicate. Before confirming them, check that the file has not been removed.
+			err = d.db.checkName(rheo.ErrRefused)
 		}
 		if errors.Is(err, errStoredMeanwhile) {
-			continue // now the event can be compared
+			continue // the next attempt compares our event with the stored one
 		}
 		if err != nil {
 			return nil, 0, err
@@ -68,36 +71,34 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 	}
 }
 
-// errStoredMeanwhile means that another append has stored an event with the same ID since prepareParts.
+// errStoredMeanwhile means that another append has stored an event with the same ID since prepareParts ran.
 var errStoredMeanwhile = errors.New("an event with the same ID was stored meanwhile")
 
-// appendCall is an append under way. The caller's goroutine looks for duplicates among the events on disk, and encodes all
-// others. So the committer has little left to do.
+// appendCall is one attempt at an append, prepared by the caller's goroutine and then staged by the committer.
 type appendCall struct {
 	stream     *stream
 	request    store.AppendRequest
 	events     []rheo.Event
-	stored     []rheo.Event // the result
+	stored     []rheo.Event
 	duplicates int
 	repeated   []repeatedEvent
 	parts      []*appendPart
 	size       int  // in bytes
-	isLarge    bool // the committer reads the payloads from the memory of the caller
+	isLarge    bool // the payloads are not copied, and stay in the caller's memory
 }
 
-// repeatedEvent is an event whose ID an earlier event of the same append has. Both are indexes.
+// repeatedEvent is an event that has the same ID as an earlier event in the same append. Both fields are indexes into
+// appendCall.events.
 type repeatedEvent struct{ item, first int }
 
-// appendPart has the new events for one partition.
 type appendPart struct {
 	partition *partition
-	items     []int // the index of each event in the append
+	items     []int // indexes into appendCall.events
 	ids       []string
 	encoded   []*encodedEvents
 	check     idCheck
 }
 
-// prepareParts sorts the events by partition, finds duplicates, and encodes the others.
 func (a *appendCall) prepareParts(db *database) error {
 	a.stored = append(make([]rheo.Event, 0, len(a.events)), a.events...)
 	for _, part := range a.splitByPartition() {
@@ -126,7 +127,7 @@ func (a *appendCall) prepareParts(db *database) error {
 	return nil
 }
 
-// splitByPartition leaves out repeated events.
+// splitByPartition groups the events by partition. If several events share an ID, only the first is included.
 func (a *appendCall) splitByPartition() []*appendPart {
 	var parts []*appendPart
 	byPartition := make([]*appendPart, len(a.stream.partitions))
@@ -164,7 +165,6 @@ func (a *appendCall) dropRepeated(part *appendPart) {
 	part.items = kept
 }
 
-// copyRepeated returns repeated events like the first one with the same ID.
 func (a *appendCall) copyRepeated() {
 	for _, r := range a.repeated {
 		a.stored[r.item] = storekit.CloneEvent(&a.stored[r.first])
@@ -172,7 +172,8 @@ func (a *appendCall) copyRepeated() {
 	a.duplicates += len(a.repeated)
 }
 
-// copyIDs copies all IDs into one string, because the partition keeps them after the call.
+// copyIDs copies the IDs because the partition remembers them after the call has returned. The copies share a single
+// allocation.
 func (part *appendPart) copyIDs(events []rheo.Event) {
 	n := 0
 	for _, i := range part.items {
@@ -192,7 +193,8 @@ func (part *appendPart) copyIDs(events []rheo.Event) {
 	}
 }
 
-// dropDuplicates removes the events that have a sequence already, and returns them as they are on disk.
+// dropDuplicates removes the events that are already in the log from part, and puts the stored events in the result
+// instead. sequences has the sequence number for each of part's IDs, or 0 if the ID is new.
 func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []int64) error {
 	kept := 0
 	for at, i := range part.items {
@@ -207,7 +209,7 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 		if err != nil {
 			return err
 		}
-		if len(stored) == 0 { // it was removed meanwhile
+		if len(stored) == 0 { // trimmed since the lookup, so the ID is free again
 			part.items[kept] = i
 			part.ids[kept] = part.ids[at]
 			kept++
@@ -228,7 +230,7 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 }
 
 func (part *appendPart) encodeEvents(events []rheo.Event) {
-	const perHead = 48 // without the strings
+	const perHead = 48 // estimated bytes, not counting the strings
 	heads := 0
 	payloads := 0
 	for _, i := range part.items {
@@ -248,7 +250,8 @@ func (part *appendPart) encodeEvents(events []rheo.Event) {
 	part.encoded = []*encodedEvents{encoded}
 }
 
-// referToEvents is like encodeEvents, but does not copy the payloads. The blocks and the pages of bbolt are two copies already.
+// referToEvents is like encodeEvents, but does not copy the payloads, because writing the blocks and bbolt's pages
+// already copies them twice.
 func (part *appendPart) referToEvents(events []rheo.Event) {
 	for _, i := range part.items {
 		e := &events[i]
@@ -258,7 +261,8 @@ func (part *appendPart) referToEvents(events []rheo.Event) {
 	}
 }
 
-// stageEvents gives all events their sequences, or refuses all of them.
+// stageEvents assigns sequence numbers to the events and adds them to the batch. If it returns an error, it has staged
+// no event.
 func (a *appendCall) stageEvents(b *batch) error {
 	if err := a.stream.checkExists(); err != nil {
 		return err
@@ -289,7 +293,8 @@ func (a *appendCall) stageEvents(b *batch) error {
 	return nil
 }
 
-// checkExpected returns [rheo.ErrConflict] if the partition has other events than the request expects.
+// checkExpected returns [rheo.ErrConflict] if the partition does not end where the request expects. With OnlyKey, later
+// events are allowed as long as they have other keys.
 func (b *batch) checkExpected(p *partition, r store.AppendRequest) error {
 	want, isExpected := r.Expected[p.number]
 	last := p.ids.lastSequence()
@@ -308,7 +313,6 @@ func (b *batch) checkExpected(p *partition, r store.AppendRequest) error {
 	return storekit.UnexpectedLast(p.number, want, last)
 }
 
-// hasStoredID reports whether the partition has an event with one of the IDs, on disk or staged.
 func (part *appendPart) hasStoredID(tx *bbolt.Tx) (bool, error) {
 	p := part.partition
 	if !part.check.hasStaged && part.check.last == p.ids.lastSequence() && part.check.changes == p.ids.changes {
@@ -322,13 +326,12 @@ func (part *appendPart) hasStoredID(tx *bbolt.Tx) (bool, error) {
 	return false, nil
 }
 
-// writeEvents writes the staged events of a partition.
 func (b *batch) writeEvents(p *partition) error {
 	bucket, err := findBucket(b.tx, p.events)
 	if err != nil {
 		return fmt.Errorf("the log of stream %q, partition %d: %w", p.stream.name, p.number, err)
 	}
-	bucket.FillPercent = 1 // keys only go up, so pages can be full
+	bucket.FillPercent = 1 // keys are only ever appended, so pages need no spare room
 	size := 0
 	for _, events := range p.staged {
 		size += events.len()

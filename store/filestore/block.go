@@ -9,22 +9,23 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The log of a partition is a bucket of blocks. A block has the events that one commit has added to the partition, or some of
-// them. Its key is the sequence of its last event. All numbers are uvarints unless the list says something else.
+// A partition's log is a bucket of blocks. A block holds consecutive events from one commit, and its key is the
+// sequence number of its last event. In this layout, numbers are uvarints unless noted otherwise:
 //
 //	version   1 byte
 //	count     the number of events
 //	newest    the latest timestamp of these events, 8 bytes, little endian
-//	heads     their length, and then for each event:
+//	heads     their total length, and then for each event:
 //	            length of the head, length of the payload,
-//	            head: timestamp (8 bytes), ID, key, type, metadata (how many, then each name and value);
-//	            each string has its length before it
-//	payloads  one after the other
+//	            head: timestamp (8 bytes), ID, key, type, metadata (a count, then each name and value);
+//	            strings are prefixed with their length
+//	payloads  concatenated
 //
-// An erased event has no payload, and its head has only the timestamp, the ID and the type. The key of a block never changes. So after
-// a trim, the first block may still have some of the removed events.
+// An erased event has no payload, and its head retains only the timestamp, ID and type. Trim deletes only whole blocks,
+// so the first block may still contain trimmed events.
 //
-// Because the heads lie together, one string can hold all of them, and an event needs no allocation of its own.
+// The heads are stored together so that a reader can copy them into one string and slice it, instead of allocating for
+// each event.
 const (
 	blockVersion   = 1
 	maxBlockEvents = 256
@@ -32,28 +33,29 @@ const (
 	timeSize       = 8
 )
 
-// chooseBlockSize returns the size of the blocks for a commit that adds so many bytes to a partition. bbolt puts at least two
-// values into a page, and each commit writes the last page again. So two blocks should fill a page, or a group of pages. And the
-// more a commit adds, the larger the blocks can be: the page that is written again then matters less.
+// chooseBlockSize returns the block size for a commit that adds the given number of bytes to a partition. bbolt puts at
+// least two values in a page, so we size blocks so that two of them fill a whole number of pages. Every commit rewrites
+// the last page, which is why small commits get small blocks, while a large commit can afford large ones.
 func chooseBlockSize(added int) int {
 	const (
 		page     = 4 << 10
 		maxPages = 16
-		overhead = 64 // of the page, the key and the block, for each of the two
+		overhead = 64 // bytes per block for the page header, the key and the block header
 	)
 	pages := min(maxPages, max(1, added/(8*page)))
 	return pages*page/2 - overhead
 }
 
-// block is an encoded block with the right checksum.
+// block is a block whose checksum has been verified, but whose events are still encoded.
 type block struct {
-	first, last int64 // sequences
-	newest      int64 // timestamp in microseconds
+	first, last int64 // sequence numbers
+	newest      int64 // the latest timestamp, in Unix microseconds
 	heads       []byte
 	payloads    []byte
 }
 
-// parseBlock reads a block whose key ends with the sequence of its last event.
+// parseBlock verifies a block and decodes its header. The key must end with the sequence number of the block's last
+// event.
 func parseBlock(bucket, key, checksummed []byte) (block, error) {
 	if len(key) < sequenceSize {
 		return block{}, errMalformed
@@ -81,10 +83,10 @@ func parseBlock(bucket, key, checksummed []byte) (block, error) {
 	return b, nil
 }
 
-// offset is a place between two events: in their heads and in their payloads.
+// offset is where an event starts, as byte offsets into the heads and the payloads.
 type offset struct{ head, payload int }
 
-// findOffset returns where the event number n begins, counted from 0.
+// findOffset returns where the block's nth event starts, counting from 0.
 func (b *block) findOffset(n int64) (at offset, err error) {
 	f := fields{b: b.heads}
 	for range n {
@@ -100,7 +102,6 @@ func (b *block) findOffset(n int64) (at offset, err error) {
 	return at, nil
 }
 
-// sliceEvents returns the bytes of the events from first to last, which the block must have.
 func (b *block) sliceEvents(first, last int64) (blockPiece, error) {
 	from := offset{}
 	to := offset{len(b.heads), len(b.payloads)}
@@ -118,8 +119,8 @@ func (b *block) sliceEvents(first, last int64) (blockPiece, error) {
 	return blockPiece{b.heads[from.head:to.head], b.payloads[from.payload:to.payload]}, nil
 }
 
-// decodeEvents fills in the events from first to last, which the block must have. Place returns the memory of each event. The
-// events share no memory with the block.
+// decodeEvents decodes the events from first to last, which must all be in the block. It calls place to get the
+// destination for each event. The events share no memory with the block, so they outlive the transaction.
 func (b *block) decodeEvents(first, last int64, stream string, partition int, place func(sequence int64) *rheo.Event) error {
 	piece, err := b.sliceEvents(first, last)
 	if err != nil {
@@ -137,7 +138,6 @@ func (b *block) decodeEvents(first, last int64, stream string, partition int, pl
 	return nil
 }
 
-// appendIDs appends a copy of the ID of each event.
 func (b *block) appendIDs(ids [][]byte) ([][]byte, error) {
 	f := fields{b: b.heads}
 	for range b.last - b.first + 1 {
@@ -151,8 +151,8 @@ func (b *block) appendIDs(ids [][]byte) ([][]byte, error) {
 	return ids, f.checkEnd()
 }
 
-// eraseEvents returns the events of the block without the content of those that isErased selects, and how many these are. Events that have
-// no content do not count.
+// eraseEvents re-encodes all of the block's events, dropping the key, metadata and payload wherever isErased returns
+// true. The count that it returns excludes events that had already been erased.
 func (b *block) eraseEvents(isErased func(sequence int64) bool) (all blockPiece, erased int64, err error) {
 	f := fields{b: b.heads}
 	payloads := fields{b: b.payloads}
@@ -183,7 +183,7 @@ func (b *block) eraseEvents(isErased func(sequence int64) bool) (all blockPiece,
 	return all, erased, f.checkEnd()
 }
 
-// eventReader reads events. Their strings are parts of the string that holds all heads.
+// eventReader decodes consecutive events. The strings in a decoded event are substrings of heads.
 type eventReader struct {
 	heads    string
 	payloads []byte
@@ -240,7 +240,6 @@ func (r *eventReader) readEvent(e *rheo.Event) {
 	}
 }
 
-// readKey returns the key of the next event, and skips everything else.
 func (r *eventReader) readKey() string {
 	size := r.readUint()
 	r.readUint() // length of the payload
@@ -266,20 +265,19 @@ func (r *eventReader) readTime() int64 {
 
 func timeOf(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
 
-// encodedEvents has events in the form that blocks need. They are not split into blocks yet.
+// encodedEvents holds events that are encoded, but not yet split into blocks.
 type encodedEvents struct {
 	heads, payloads []byte
 	ends            []offset // where each event ends
 	times           []int64
 }
 
-// add encodes an event. It uses the memory of buffer, and returns it for the next event.
+// add encodes an event. buffer is scratch space, and is returned for reuse with the next event.
 func (p *encodedEvents) add(e *rheo.Event, buffer []byte) []byte {
 	p.payloads = append(p.payloads, e.Payload...)
 	return p.addHead(e, buffer)
 }
 
-// addHead is like add, for an event whose payload is at the end of the payloads already.
 func (p *encodedEvents) addHead(e *rheo.Event, buffer []byte) []byte {
 	head := binary.LittleEndian.AppendUint64(buffer[:0], uint64(e.Timestamp.UnixMicro()))
 	head = appendString(head, e.ID)
@@ -299,7 +297,7 @@ func (p *encodedEvents) addHead(e *rheo.Event, buffer []byte) []byte {
 
 func (p *encodedEvents) len() int { return len(p.heads) + len(p.payloads) }
 
-// sliceEvents returns the bytes of the events from..to-1.
+// sliceEvents returns the encoded events with indexes in [from, to).
 func (p *encodedEvents) sliceEvents(from, to int) blockPiece {
 	start := offset{}
 	if from > 0 {
@@ -309,20 +307,19 @@ func (p *encodedEvents) sliceEvents(from, to int) blockPiece {
 	return blockPiece{p.heads[start.head:end.head], p.payloads[start.payload:end.payload]}
 }
 
-// blockPiece has the bytes of neighbouring events.
 type blockPiece struct{ heads, payloads []byte }
 
 func (p *blockPiece) len() int { return len(p.heads) + len(p.payloads) }
 
-// blockWriter writes the events of one commit to the log of a partition, block by block.
+// blockWriter splits one commit's events into blocks, and writes them to a partition's log.
 type blockWriter struct {
 	bucket   *bbolt.Bucket
-	name     []byte // of the bucket
-	limit    int    // the size of a block in bytes
+	name     []byte // the name of the bucket
+	limit    int    // the maximum block size, in bytes
 	memory   *arena
-	sequence int64 // of the last event
+	sequence int64 // the sequence number of the last event added
 
-	// The next block:
+	// The block being built:
 	count  int
 	size   int
 	newest int64
@@ -330,7 +327,7 @@ type blockWriter struct {
 }
 
 func (w *blockWriter) write(events *encodedEvents) error {
-	// the events that can join the next block together
+	// from is the first event that has not been added to a block yet, and size counts the bytes from there up to i.
 	from := 0
 	size := 0
 	for i := range events.ends {
@@ -349,7 +346,8 @@ func (w *blockWriter) write(events *encodedEvents) error {
 	return nil
 }
 
-// hasRoom reports whether n events of this size together can join the next block.
+// hasRoom reports whether n more events, totalling size bytes, fit in the current block. A block's first event always
+// fits, however large it is.
 func (w *blockWriter) hasRoom(n, size int) bool {
 	return w.count+n == 1 || w.count+n <= maxBlockEvents && w.size+size <= w.limit
 }
@@ -370,7 +368,6 @@ func (w *blockWriter) addEvents(events *encodedEvents, from, to int) {
 	w.sequence += int64(to - from)
 }
 
-// finishBlock writes the block, if it has events, and begins the next one.
 func (w *blockWriter) finishBlock() error {
 	if w.count == 0 {
 		return nil
@@ -405,13 +402,12 @@ func sequenceKey(sequence int64) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, 0, sequenceSize), uint64(sequence))
 }
 
-// arena is memory for the blocks of one commit. The next commit uses it again.
+// arena provides the memory for one commit's blocks. The next commit reuses that memory.
 type arena struct{ free, all []byte }
 
-// maxArena is the size of the memory that is kept between commits.
+// maxArena is the most memory that an arena retains between commits.
 const maxArena = 1 << 20
 
-// allocate returns an empty slice with room for n bytes.
 func (a *arena) allocate(n int) []byte {
 	if n > len(a.free) {
 		a.all = make([]byte, max(n, min(2*len(a.all), maxArena), maxArena/16))
@@ -422,7 +418,6 @@ func (a *arena) allocate(n int) []byte {
 	return b
 }
 
-// reset makes all memory free again.
 func (a *arena) reset() {
 	if len(a.all) > maxArena {
 		a.all = nil

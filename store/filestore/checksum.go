@@ -5,8 +5,8 @@ import (
 	"hash/crc32"
 )
 
-// Each value in the database ends with a checksum (CRC-32C) of the name of its bucket, its key and the value. So a damaged page
-// cannot pass off one value as another.
+// Every value in the database ends with a CRC-32C checksum. It covers the bucket's name and the key as well as the
+// value, so that a damaged page cannot pass off one entry as another.
 const checksumSize = 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -17,12 +17,10 @@ func computeChecksum(bucket, key, value []byte) uint32 {
 	return crc32.Update(sum, castagnoli, value)
 }
 
-// appendChecksum appends the checksum to a value.
 func appendChecksum(bucket, key, value []byte) []byte {
 	return binary.LittleEndian.AppendUint32(value, computeChecksum(bucket, key, value))
 }
 
-// verifyChecksum returns the value without its checksum, if that is right.
 func verifyChecksum(bucket, key, checksummed []byte) ([]byte, error) {
 	end := len(checksummed) - checksumSize
 	if end < 0 {
@@ -35,8 +33,8 @@ func verifyChecksum(bucket, key, checksummed []byte) ([]byte, error) {
 	return value, nil
 }
 
-// fields reads numbers and strings, one after the other, as the append functions of encoding/binary and appendString write them.
-// After an error, everything reads as zero.
+// fields decodes consecutive varints and length-prefixed strings. After an error every read returns zero, so callers
+// only need to check bad, or call checkEnd, once at the end.
 type fields struct {
 	b   []byte
 	bad bool
@@ -71,7 +69,6 @@ func (f *fields) readBytes(n uint64) []byte {
 
 func (f *fields) string() string { return string(f.readBytes(f.readUint())) }
 
-// checkEnd returns an error if a field was malformed, or if more of them follow.
 func (f *fields) checkEnd() error {
 	if f.bad || len(f.b) > 0 {
 		return errMalformed

@@ -9,13 +9,12 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// bbolt uses the space of removed events for new ones, but it never makes its file smaller. And each commit writes the list of all free
-// pages. So if most of the file is free, the store writes it again when it is opened.
+// bbolt reuses the space of deleted events, but never shrinks its file, and every commit has to write the whole list of
+// free pages. If most of the file is free when the store opens it, the store therefore rewrites it.
 
-// minFreeSpace is the number of free bytes for which it is worth to write the database again.
+// minFreeSpace is the least free space, in bytes, that is worth a rewrite.
 const minFreeSpace = 16 << 20
 
-// isMostlyFree reports whether more than half of a database is free, and that is much.
 func isMostlyFree(path string) (bool, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -35,7 +34,8 @@ func isMostlyFree(path string) (bool, error) {
 	return free > newer.pages/2 && free*newer.pageSize >= minFreeSpace, err
 }
 
-// countFreePages reads the length of the list of free pages. If it does not fit into the head of its first page, it follows the head.
+// countFreePages reads the length of bbolt's freelist. The length is in the page header, unless it is too large for
+// that 16-bit field, in which case it follows the header.
 func (m *metaPage) countFreePages(f *os.File) (int64, error) {
 	const inBody = 0xFFFF
 	var b [pageHead + 8]byte
@@ -48,16 +48,17 @@ func (m *metaPage) countFreePages(f *os.File) (int64, error) {
 	return int64(binary.NativeEndian.Uint64(b[pageHead:])), nil
 }
 
-// compactDatabase writes the database again without its free pages, if that is worth it or if always is true. The lease log must be empty,
-// because it names commits of the old file. If there is no space for the copy, everything stays as it is.
+// compactDatabase rewrites the database without its free pages, if the file is mostly free or always is set. If there
+// is no space for the copy, the old file stays in use. The lease log must be empty, because its records refer to the
+// old file's commit numbers.
 func (d *directory) compactDatabase(always bool) error {
 	path := d.db.path
 	temporary := path + ".tmp"
-	_ = os.Remove(temporary) // from a process that has ended during this
+	_ = os.Remove(temporary) // left behind if a process died while compacting
 	if mostlyFree, err := isMostlyFree(path); !always && (err != nil || !mostlyFree) {
 		return nil //nolint:nilerr // the old file is good
 	}
-	returnFiles(d.path) // the copy takes a while, and somebody may end the process
+	returnFiles(d.path) // do this now, in case the process is killed during the long copy
 	if err := d.copyDatabase(temporary); err != nil {
 		_ = os.Remove(temporary)
 		return d.db.checkWritable()
@@ -76,7 +77,8 @@ func (d *directory) compactDatabase(always bool) error {
 
 func (d *directory) copyDatabase(to string) error {
 	const commitSize = 16 << 20
-	// A power loss must not bring back the old logs.
+	// The lease log has just been emptied and any claims logs removed. Make that durable first, so that a power loss
+	// cannot bring back records that belong to the old file.
 	if err := errors.Join(d.leases.file.Sync(), syncDir(d.path)); err != nil {
 		return err
 	}

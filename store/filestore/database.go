@@ -14,30 +14,28 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// This file is the only one that opens bbolt and begins its transactions. It makes sure that a damaged or vanished
-// file, or a full disk, ends in an error that says what to do, and never in a crash or in a write that is lost without
-// notice.
+// This is the only file that opens bbolt and starts its transactions. It turns a damaged or vanished file, or a full
+// disk, into an error that says what to do, rather than a crash or a silently lost write.
 
 const dbFile = "rheo.db"
 
-// database is a bbolt database whose damages are returned as errors. bbolt itself trusts its pages: it panics if one of them
-// makes no sense. If the file was cut, it reads after the end, and the operating system stops the process.
+// database wraps bbolt so that damage is reported as an error. bbolt trusts its pages: it panics on a corrupt page, and
+// if the file has been truncated, it reads past the end and the memory fault kills the process.
 //
-// All methods can be called at the same time, except update.
+// The methods are safe for concurrent use, except that only one goroutine may call update.
 type database struct {
 	path string
 	bolt *bbolt.DB
-	file *os.File // bbolt's own
+	file *os.File
 	name fileName
 	// commit is (*bbolt.Tx).Commit, except in tests.
 	commit func(*bbolt.Tx) error
-	// stopReason says why nothing more is written. It is nil if all is well.
+	// stopReason is the error after which the database refuses all writes, or nil.
 	stopReason atomic.Pointer[error]
-	// stuck is true if closing the database would block forever, because a transaction cannot be ended.
+	// stuck is set if a transaction could not be rolled back, in which case closing bbolt would block forever.
 	stuck bool
 }
 
-// openDatabase opens an existing database after a check of its pages.
 func openDatabase(path string) (*database, error) {
 	if err := checkPages(path); err != nil {
 		return nil, err
@@ -46,7 +44,8 @@ func openDatabase(path string) (*database, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A killed process can leave a commit that is not on the disk yet. A repeated append would find its event there, and write nothing.
+	// A killed process may have left its last commit in the page cache, unsynced. Sync it now, because a repeated
+	// append would find its events there and confirm them without writing anything.
 	if err := db.bolt.Sync(); err != nil {
 		return nil, errors.Join(ioError("sync", path, err), db.bolt.Close())
 	}
@@ -54,7 +53,7 @@ func openDatabase(path string) (*database, error) {
 }
 
 func openBolt(path string, flag int) (db *database, err error) {
-	const lockTimeout = time.Second // bbolt has a lock of its own, which no other Store can hold
+	const lockTimeout = time.Second // for bbolt's own file lock, which should be free since we hold LOCK
 	db = &database{path: path, commit: (*bbolt.Tx).Commit}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -68,7 +67,8 @@ func openBolt(path string, flag int) (db *database, err error) {
 			db = nil
 		}
 	}()
-	// The freelist stays synced. Otherwise bbolt would rebuild it on a goroutine of its own, where a damaged page ends the process.
+	// Don't set NoFreelistSync: bbolt would then rebuild the freelist in its own goroutine, where we cannot recover
+	// from the panic that a damaged page causes.
 	db.bolt, err = bbolt.Open(path, 0o600, &bbolt.Options{
 		Timeout:         lockTimeout,
 		FreelistType:    bbolt.FreelistMapType,
@@ -85,12 +85,12 @@ func openBolt(path string, flag int) (db *database, err error) {
 	}
 	db.name, err = readFileName(db.file)
 	if err != nil {
-		_ = db.bolt.Close() // the first error says more
+		_ = db.bolt.Close()
 	}
 	return db, err
 }
 
-// closeFile closes the file without bbolt's help.
+// closeFile unlocks and closes the file directly, for when bbolt failed to open or cannot be closed.
 func (db *database) closeFile() {
 	if db.file != nil {
 		unlock(db.file)
@@ -98,13 +98,13 @@ func (db *database) closeFile() {
 	}
 }
 
-// stopWrites makes the database refuse all writes from now on, and returns the reason.
 func (db *database) stopWrites(reason error) error {
 	db.stopReason.CompareAndSwap(nil, &reason)
 	return reason
 }
 
-// stopAfterPanic stops all writes, because bbolt's memory can no longer be trusted, and returns the panic as an error.
+// stopAfterPanic converts a recovered panic to an error. It also stops all writes, because bbolt's in-memory state can
+// no longer be trusted.
 func (db *database) stopAfterPanic(panicked any) error {
 	cause, ok := panicked.(error)
 	if !ok {
@@ -113,7 +113,6 @@ func (db *database) stopAfterPanic(panicked any) error {
 	return db.stopWrites(cause)
 }
 
-// checkWritable returns an error if the database refuses all writes.
 func (db *database) checkWritable() error {
 	if reason := db.stopReason.Load(); reason != nil {
 		return fmt.Errorf("%w: nothing more is written to %s after an error; restart the process: %w",
@@ -122,7 +121,8 @@ func (db *database) checkWritable() error {
 	return nil
 }
 
-// checkName returns an error of this kind if the file has lost its name. Then it also stops all writes, and with them all fetches.
+// checkName returns an error that wraps kind if the file has been removed, renamed or replaced. In that case it also
+// stops all writes, which makes fetches fail too.
 func (db *database) checkName(kind error) error {
 	lost := db.name.check()
 	if lost == nil {
@@ -132,8 +132,8 @@ func (db *database) checkName(kind error) error {
 	return fmt.Errorf("%w: %w", kind, db.stopWrites(lost))
 }
 
-// view runs f in a read transaction. F must be short and must not wait for a commit: a transaction that reads can keep the file
-// from growing. The caller has to add to an error where the damage is.
+// view runs f in a read transaction. f must be quick and must not wait for a commit, because an open read transaction
+// can block a commit that needs to grow the file. Errors are returned as they are, so wrap them with damageError.
 func (db *database) view(f func(*bbolt.Tx) error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -144,7 +144,6 @@ func (db *database) view(f func(*bbolt.Tx) error) (err error) {
 	return db.bolt.View(f)
 }
 
-// readLastTx returns the number of the last commit.
 func (db *database) readLastTx() (id int, err error) {
 	err = db.view(func(tx *bbolt.Tx) error {
 		id = tx.ID()
@@ -153,8 +152,8 @@ func (db *database) readLastTx() (id int, err error) {
 	return id, err
 }
 
-// update runs f in a write transaction, and commits it if f reports a change. If the error is not [rheo.ErrAmbiguous], nothing
-// was changed.
+// update runs f in a write transaction, and commits it if f reports a change. Any error other than [rheo.ErrAmbiguous]
+// means that nothing was changed.
 func (db *database) update(f func(*bbolt.Tx) (changed bool, err error)) (err error) {
 	if err := db.checkName(rheo.ErrRefused); err != nil {
 		return err
@@ -181,11 +180,12 @@ func (db *database) update(f func(*bbolt.Tx) (changed bool, err error)) (err err
 	if err := db.commit(tx); err != nil {
 		return db.explainFailedCommit(id, err)
 	}
-	return db.checkName(rheo.ErrAmbiguous) // somebody may put the file back
+	return db.checkName(rheo.ErrAmbiguous) // ambiguous, since the write survives if someone puts the file back
 }
 
-// explainFailedCommit finds out what a failed commit has changed. bbolt first writes the new pages, where nothing refers to them.
-// Last it writes the meta page that makes them part of the database. Until then, nothing has changed.
+// explainFailedCommit works out whether a failed commit took effect, and returns the matching error. bbolt writes the
+// new pages first, and only then the meta page that makes them part of the database, so nothing has changed unless the
+// meta page has this commit's ID.
 func (db *database) explainFailedCommit(id int, cause error) error {
 	last, err := db.readLastTx()
 	switch {
@@ -197,14 +197,13 @@ func (db *database) explainFailedCommit(id int, cause error) error {
 		return fmt.Errorf("%w: %s was written, but perhaps not synced to the disk; restart the process: %w",
 			rheo.ErrAmbiguous, db.path, db.stopWrites(cause))
 	case errors.Is(cause, syscall.EIO):
-		// After this error, the operating system may read anything from the file.
+		// After an I/O error, we can no longer trust what the operating system reads from the file.
 		return ioError("write to", db.path, db.stopWrites(cause))
 	default:
 		return ioError("write to", db.path, cause)
 	}
 }
 
-// rollback ends a transaction after a panic, if bbolt still can.
 func (db *database) rollback(tx *bbolt.Tx) {
 	defer func() {
 		if recover() != nil {
@@ -212,7 +211,7 @@ func (db *database) rollback(tx *bbolt.Tx) {
 		}
 	}()
 	if tx != nil {
-		_ = tx.Rollback() // an error means that it has ended already
+		_ = tx.Rollback()
 	}
 }
 
@@ -227,7 +226,8 @@ func (db *database) close() error {
 	return nil
 }
 
-// createDatabase creates a database under a temporary name, and renames it when it is complete.
+// createDatabase builds a new database under a temporary name and then renames it, so that a crash cannot leave an
+// incomplete one behind.
 func createDatabase(path string, prepare func(*bbolt.Tx) error) error {
 	temporary := path + ".tmp"
 	if err := os.RemoveAll(temporary); err != nil {

@@ -12,11 +12,12 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A deletion has two parts. The first one is a small commit: it removes the name of the stream or the group, and puts an entry into the
-// bucket of deletions. Then all data that belongs to the entry goes in small steps. If the process ends meanwhile, the next deletion or
-// trim continues.
+// A stream or group is deleted in two phases. First, one small commit removes its name and records the deletion in
+// deletedBucket. Its data is then removed in a series of small commits. If the process dies before that is done, the
+// next deletion or trim finishes the job.
 //
-// The key of an entry is one of these letters and the number of the stream or the group. The value is the number of partitions.
+// A key in deletedBucket is one of these letters followed by the stream's or group's number, and the value is the
+// number of partitions.
 const (
 	deletedStream = 's'
 	deletedGroup  = 'g'
@@ -54,15 +55,16 @@ func (f *fileStore) DeleteGroup(ctx context.Context, stream, name string) error 
 	})
 }
 
-// deleteFound commits the first part of a deletion, and then removes the data. If what to delete was not found, notFound says so, and deleteFound
-// only continues earlier deletions: somebody may repeat an interrupted deletion.
+// deleteFound commits stage, which removes a stream's or group's name, and then removes the data. notFound is the error
+// from looking up the name, or nil. Leftover data is removed even if the name was not found, because the caller may be
+// repeating an interrupted deletion.
 func (d *directory) deleteFound(ctx context.Context, notFound error, stage func(*batch) error) error {
 	err := notFound
 	if err == nil {
 		err = d.committer.commit(ctx, 0, stage)
 	}
 	if errors.Is(err, rheo.ErrNotFound) {
-		_ = d.removeDeleted(ctx) // after an error, the next deletion or Trim continues
+		_ = d.removeDeleted(ctx) // if this fails, the next deletion or Trim tries again
 	}
 	if err != nil {
 		return err
@@ -106,7 +108,7 @@ func (b *batch) deleteStream(s *stream) error {
 	s.isDeleted.Store(true)
 	b.onFailure = append(b.onFailure, func() { s.isDeleted.Store(false) })
 	b.afterCommit = append(b.afterCommit, func() { b.dir.streams.CompareAndDelete(s.name, s) })
-	b.wakes = append(b.wakes, s.watchers) // so that consumers notice
+	b.wakes = append(b.wakes, s.watchers) // so that consumers notice the deletion
 	return nil
 }
 
@@ -149,10 +151,9 @@ func decodeDeletion(key, checksummed []byte) (kind byte, number uint32, partitio
 	return key[0], binary.BigEndian.Uint32(key[1:]), partitions, nil
 }
 
-// removalStep is how many entries one commit removes.
+// removalStep is the maximum number of entries that one commit removes.
 const removalStep = 1000
 
-// removeDeleted removes the data of deleted streams and groups, one small commit after the other.
 func (d *directory) removeDeleted(ctx context.Context) error {
 	for d.hasDeleted.Load() {
 		err := d.committer.commit(ctx, 0, func(b *batch) error {
@@ -172,8 +173,8 @@ func (d *directory) removeDeleted(ctx context.Context) error {
 	return nil
 }
 
-// removeSome removes data of deleted streams and groups, and counts down left for each entry of the database. If left is not 0 in the end,
-// there is no more.
+// removeSome removes up to *left entries of deleted streams and groups, decrementing *left for each. If *left is still
+// positive afterwards, nothing remains to be removed.
 func (b *batch) removeSome(left *int) error {
 	deletions, err := findBucket(b.tx, deletedBucket)
 	if err != nil {
@@ -244,7 +245,6 @@ func (b *batch) removeStreamData(number uint32, partitions int, left *int) error
 	return nil
 }
 
-// removeEntries removes entries whose key has the prefix, until left is 0.
 func removeEntries(tx *bbolt.Tx, name, prefix []byte, isCounted bool, left *int) error {
 	bucket, err := findBucket(tx, name)
 	if err != nil {

@@ -7,10 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// A fetch needs the events of some ranges of sequences. Most are in the log. Those that Trim has removed while a group
-// still needed them are in the bucket of kept events. This file reads from both, in the order of the sequences.
+// A fetch reads events by ranges of sequence numbers. Most of these events are in the log, but any that were trimmed
+// while a group still needed them exist only as retained copies. This file reads from both sources, in sequence order.
 
-// checkIntact returns an error if the log is damaged in one of the ranges.
+// checkIntact verifies the checksums of the blocks that contain the ranges.
 func (s *stream) checkIntact(db *database, ranges []delivery.Range) error {
 	goOn := func(*block, int64, int64) (bool, error) { return true, nil }
 	for _, r := range ranges {
@@ -22,7 +22,6 @@ func (s *stream) checkIntact(db *database, ranges []delivery.Range) error {
 	return nil
 }
 
-// readRanges passes on the events of a request in order: those that the log has, and those that were kept for a group.
 func (s *stream) readRanges(db *database, request delivery.ReadRequest) error {
 	r := rangeReader{db: db, request: request, wantsMore: true}
 	for _, wanted := range request.Ranges {
@@ -38,13 +37,14 @@ type rangeReader struct {
 	db        *database
 	request   delivery.ReadRequest
 	wantsMore bool
-	event     rheo.Event // the receiver copies it
+	event     rheo.Event // reused for every event, since Receive makes its own copy
 }
 
-// readRange asks the log first, because a trim may move events from there to the kept ones at any time, and never back.
+// readRange reads the events from next to last. It checks the log before the retained copies, because a concurrent trim
+// can move an event from the log to the copies, but never the other way.
 func (r *rangeReader) readRange(p *partition, next, last int64) error {
 	for r.wantsMore && next <= last {
-		lastRemoved := last // the log lacks the events from next to this one
+		lastRemoved := last // the events from next to lastRemoved are missing from the log
 		err := p.readBlocks(r.db, next, last, false, func(b *block, from, to int64) (bool, error) {
 			if from > next {
 				lastRemoved = from - 1
@@ -65,7 +65,6 @@ func (r *rangeReader) readRange(p *partition, next, last int64) error {
 	return nil
 }
 
-// passOn gives events of a block to the receiver, and reports whether it wants more.
 func (r *rangeReader) passOn(p *partition, b *block, from, to int64) (wantsMore bool, err error) {
 	piece, err := b.sliceEvents(from, to)
 	if err != nil {
@@ -73,7 +72,7 @@ func (r *rangeReader) passOn(p *partition, b *block, from, to int64) (wantsMore 
 	}
 	events := eventReader{heads: string(piece.heads), payloads: piece.payloads}
 	if !r.request.KeysOnly {
-		events.payloads = bytes.Clone(piece.payloads) // the memory of the block is valid only in its transaction
+		events.payloads = bytes.Clone(piece.payloads) // the block's memory is valid only during the transaction
 	}
 	for sequence := from; sequence <= to && r.wantsMore; sequence++ {
 		r.event = rheo.Event{Stream: p.stream.name, Partition: p.number, Sequence: sequence}

@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// ReadErased implements [rheo.ErasedReader]. An erased event stays in the log without a payload, and ordinary reads
-// leave it out. Copies and exports need it, so that their target also refuses its ID.
+// ReadErased implements [rheo.ErasedReader]. Erased events stay in the log without a payload, and ordinary reads skip
+// them. Copies and exports include them so that their IDs cannot be appended to the target either.
 func (f *fileStore) ReadErased(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	d, err := f.beginCall(ctx)
 	if err != nil {

@@ -17,24 +17,25 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// This file creates a new database, and tells which format an existing one has, so that a program never misreads the
-// files of a newer release. It also encodes the definitions of streams and groups. streams.go lists the buckets.
+// This file creates new databases and detects the format of existing ones, so that a program never misreads a newer
+// release's files. It also encodes the definitions of streams and groups. See streams.go for the list of buckets.
 
-// The file FORMAT is written after the database is complete. If a directory has it, the directory had a database.
+// The FORMAT file is written only once the database is complete, so if FORMAT exists but the database does not, the
+// database has been lost.
 const (
 	formatFile = "FORMAT"
-	formatText = "rheo embedded store, format %d\n" // embedded was the name of this package
-	// formatVersion is the version of all files. Format 1 is older than Rheo 0.1.0, and format 2 could not remove anything; see upgrade.go.
-	// It stays if a change only adds buckets or fields of JSON, so that a rollback works.
+	formatText = "rheo embedded store, format %d\n" // "embedded" is this package's former name
+	// formatVersion covers all files in the directory. Format 1 predates Rheo 0.1.0, and format 2 did not support
+	// deletion; see upgrade.go. Don't increase the version for a change that only adds buckets or JSON fields, so that
+	// users can still roll back.
 	formatVersion = 3
 )
 
-// storeID belongs to one database and its logs, so that files of two stores are not mixed.
+// storeID is a random ID that ties the log files to their database, so that files from two stores are never mixed.
 type storeID [16]byte
 
 var storeKey = []byte("store")
 
-// readFormatFile returns the version of the format, or 0 if the file does not exist.
 func readFormatFile(dir string) (version int, err error) {
 	path := filepath.Join(dir, formatFile)
 	text, err := os.ReadFile(path)
@@ -71,8 +72,9 @@ func writeFormatFile(dir string) error {
 	return syncDir(dir)
 }
 
-// createMissingDatabase creates a database in a directory without FORMAT. If there is one already, a process ended before it
-// wrote FORMAT, or somebody has removed FORMAT. The database itself then tells whether it is one of Rheo's.
+// createMissingDatabase creates the database in a directory that has no FORMAT file. A database may exist nevertheless,
+// if a process died before writing FORMAT or someone deleted that file. Such a database is left alone, and opening it
+// will show whether it is Rheo's.
 func createMissingDatabase(path string) error {
 	dir := filepath.Dir(path)
 	_, err := os.Stat(path)
@@ -87,9 +89,9 @@ func createMissingDatabase(path string) error {
 			return fileError(path, "is missing, but %s exists", filepath.Base(log))
 		}
 	}
-	_ = syncDir(filepath.Dir(dir)) // the directory may be new, and we may not be allowed to open its parent
+	_ = syncDir(filepath.Dir(dir)) // best effort: dir may be new, but we may not be allowed to open its parent
 	var id storeID
-	_, _ = rand.Read(id[:]) // it never fails
+	_, _ = rand.Read(id[:]) // never fails
 	return createDatabase(path, func(tx *bbolt.Tx) error { return createBuckets(tx, id) })
 }
 
@@ -127,7 +129,8 @@ func readMeta(tx *bbolt.Tx) (version int, id storeID, err error) {
 	return version, id, f.checkEnd()
 }
 
-// nextNumber returns the number of a new stream or group. No number is used twice, so what a deleted one has left belongs to nobody else.
+// nextNumber returns the number for a new stream or group. Numbers are never reused, so that a new stream or group
+// cannot inherit a deleted one's leftover data.
 func nextNumber(tx *bbolt.Tx) (uint32, error) {
 	bucket, err := findBucket(tx, metaBucket)
 	if err != nil {
@@ -137,7 +140,8 @@ func nextNumber(tx *bbolt.Tx) (uint32, error) {
 	return uint32(number), err
 }
 
-// putCounted adds or replaces an entry of a bucket whose number tells how many entries it has.
+// putCounted adds or replaces an entry in a counted bucket, meaning one that uses its bbolt sequence to track how many
+// entries it has.
 func putCounted(bucket *bbolt.Bucket, key, value []byte) error {
 	if bucket.Get(key) == nil {
 		if err := bucket.SetSequence(bucket.Sequence() + 1); err != nil {
@@ -147,7 +151,6 @@ func putCounted(bucket *bbolt.Bucket, key, value []byte) error {
 	return bucket.Put(key, value)
 }
 
-// deleteCounted removes an entry that the bucket must have.
 func deleteCounted(bucket *bbolt.Bucket, key []byte) error {
 	if bucket.Get(key) == nil {
 		return errMissing
@@ -158,7 +161,6 @@ func deleteCounted(bucket *bbolt.Bucket, key []byte) error {
 	return bucket.Delete(key)
 }
 
-// putDefinition writes a value of encodeDefinition, unless the bucket has it already.
 func (b *batch) putDefinition(bucketName, key, value []byte) error {
 	bucket, err := findBucket(b.tx, bucketName)
 	if err != nil {
@@ -171,7 +173,7 @@ func (b *batch) putDefinition(bucketName, key, value []byte) error {
 	return putCounted(bucket, key, value)
 }
 
-// encodeDefinition returns the value for a stream or a group: its number, when it was created, and its configuration as JSON.
+// encodeDefinition encodes a stream or group as its number, its creation time and its JSON configuration.
 func encodeDefinition(bucket, key []byte, number uint32, createdAt time.Time, config any) ([]byte, error) {
 	v := binary.AppendUvarint(nil, uint64(number))
 	v = binary.AppendVarint(v, createdAt.UnixMicro())

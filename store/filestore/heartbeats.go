@@ -10,7 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Heartbeats are records of limits that belong to no group; see [storeparts.HeartbeatGroup].
+// Heartbeats share the bucket and format of the rate limit records (limits.go), under a group number that no real group
+// has; see [storeparts.HeartbeatGroup].
 
 // SaveHeartbeat implements [store.HeartbeatKeeper].
 func (f *fileStore) SaveHeartbeat(ctx context.Context, id int64, value string) error {
@@ -28,7 +29,6 @@ func (f *fileStore) SaveHeartbeat(ctx context.Context, id int64, value string) e
 	})
 }
 
-// putHeartbeat replaces the record of a process, and removes those that have expired.
 func putHeartbeat(tx *bbolt.Tx, id int64, value string, now time.Time) error {
 	bucket, err := tx.CreateBucketIfNotExists(limitsBucket)
 	if err != nil {

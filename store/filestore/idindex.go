@@ -9,15 +9,17 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The index by ID is a bucket of leaves. A leaf has entries, sorted by ID: each is an ID and the sequence of its event. The key of a leaf
-// is the greatest ID that it has ever had. So a search for an ID finds the only leaf that can have it. Two leaves fill a page of the
-// database, which has far fewer keys than with one for each ID.
+// The ID index maps event IDs to sequence numbers; ids.go explains when it is used. It is a bucket of leaves, which are
+// our own values rather than bbolt's leaf pages. Each leaf is a list of (ID, sequence number) entries sorted by ID, and
+// its key is the greatest ID that it has ever held, so seeking an ID finds the only leaf that can contain it. Two
+// leaves fill a database page, which leaves bbolt with far fewer keys than one per ID.
 //
-// A leaf begins with the key of the leaf before it, or with the empty string. So a search notices if a damaged page has led it to
-// the wrong leaf. Strings have their length before them; all numbers are uvarints.
+// Each leaf starts with the previous leaf's key, or an empty string, so that a lookup can tell when a damaged page has
+// led it to the wrong leaf. Strings are prefixed with their length, and all numbers are uvarints.
 const maxLeafSize = 2<<10 - 64
 
-// indexEndKey is the key of the last sequence whose ID is in the index. No ID is equal to it.
+// indexEndKey is the key under which the index stores the last sequence number that it covers. No ID can equal this
+// key.
 var indexEndKey = []byte{0}
 
 type idEntry struct {
@@ -25,9 +27,9 @@ type idEntry struct {
 	sequence uint64
 }
 
-// idLeaf reads a leaf. It shares the memory of the value.
+// idLeaf iterates over a leaf's entries. It points into the database value, so it is valid only during the transaction.
 type idLeaf struct {
-	before  []byte // the key of the leaf before it
+	before  []byte // the previous leaf's key
 	entries fields
 }
 
@@ -49,7 +51,7 @@ func (l *idLeaf) next() (e idEntry, ok bool) {
 	return e, !l.entries.bad
 }
 
-// isRemoved reports whether the events of all IDs were removed. First is the first event that the partition still has.
+// isRemoved reports whether all of the leaf's events have been trimmed, given the partition's first sequence number.
 func (l idLeaf) isRemoved(first int64) (bool, error) {
 	for {
 		e, ok := l.next()
@@ -62,8 +64,8 @@ func (l idLeaf) isRemoved(first int64) (bool, error) {
 	}
 }
 
-// findIndexedID returns the sequence of an ID in the index, or 0. The ID must not be greater than all IDs that were in the index
-// when the transaction began: so there must be a leaf for it.
+// findIndexedID looks up id in the index, and returns its sequence number, or 0 if it is unknown. id must not exceed
+// the greatest ID that was indexed when tx started, because finding no leaf for it counts as damage.
 func (p *partition) findIndexedID(tx *bbolt.Tx, id string) (int64, error) {
 	bucket, err := findBucket(tx, p.index)
 	if err != nil {
@@ -95,7 +97,6 @@ func (p *partition) findIndexedID(tx *bbolt.Tx, id string) (int64, error) {
 	}
 }
 
-// readIndexEnd reads which is the last sequence in the index, and which is the greatest ID.
 func (p *partition) readIndexEnd(bucket *bbolt.Bucket) error {
 	checksummed := bucket.Get(indexEndKey)
 	if checksummed == nil {
@@ -128,7 +129,8 @@ func (p *partition) writeIndexEnd(bucket *bbolt.Bucket, sequence int64) error {
 	return bucket.Put(indexEndKey, appendChecksum(p.index, indexEndKey, binary.AppendUvarint(nil, uint64(sequence))))
 }
 
-// addToIndex adds the IDs of neighbouring events, without those that were removed meanwhile. The index must not have any of them.
+// addToIndex indexes the IDs of consecutive events, starting at sequence number first. It skips events that have been
+// trimmed. None of the IDs may be in the index already.
 func (p *partition) addToIndex(bucket *bbolt.Bucket, first int64, ids []string) error {
 	removed := max(0, min(p.nextFirst-first, int64(len(ids))))
 	first += removed
@@ -144,7 +146,7 @@ func (p *partition) addToIndex(bucket *bbolt.Bucket, first int64, ids []string) 
 		slices.SortFunc(entries, func(a, b idEntry) int { return bytes.Compare(a.id, b.id) })
 	}
 	if string(entries[0].id) > p.ids.greatest {
-		bucket.FillPercent = 1 // all keys come after the present ones, so pages can be full
+		bucket.FillPercent = 1 // we are only appending keys, so pages need no spare room
 	}
 	p.ids.nextGreatest = max(p.ids.greatest, string(entries[len(entries)-1].id))
 	for len(entries) > 0 {
@@ -157,7 +159,8 @@ func (p *partition) addToIndex(bucket *bbolt.Bucket, first int64, ids []string) 
 	return nil
 }
 
-// addToLeaf adds those entries that belong to the same leaf as the first one, and returns how many.
+// addToLeaf finds the leaf for entries[0], and adds all of the entries that belong in that leaf. It returns how many it
+// added. entries must be sorted by ID.
 func (p *partition) addToLeaf(bucket *bbolt.Bucket, entries []idEntry) (n int, err error) {
 	key, checksummed := bucket.Cursor().Seek(entries[0].id)
 	if key == nil {
@@ -184,8 +187,9 @@ func (p *partition) addToLeaf(bucket *bbolt.Bucket, entries []idEntry) (n int, e
 	return n, p.writeLeaves(bucket, leaf.before, bytes.Clone(key), merged)
 }
 
-// removeLastLeaf removes the last leaf if the events of all its IDs were removed. It returns the key of the leaf that is the last one then.
-// removeFromIndex cannot do this, because other goroutines expect that there is a leaf for the greatest ID.
+// removeLastLeaf deletes the last leaf if all of its events have been trimmed, and returns the key of whichever leaf is
+// last afterwards. Call it only when appending a new leaf, because concurrent lookups rely on finding a leaf for the
+// greatest ID. For the same reason, removeFromIndex never deletes the last leaf.
 func (p *partition) removeLastLeaf(bucket *bbolt.Bucket) (before []byte, err error) {
 	key, checksummed := bucket.Cursor().Last()
 	if bytes.Equal(key, indexEndKey) {
@@ -209,15 +213,15 @@ func (p *partition) removeLastLeaf(bucket *bbolt.Bucket) (before []byte, err err
 	return before, bucket.Delete(key)
 }
 
-// removeFromIndex removes the leaves that have only removed events. The IDs are those of the events that were removed last. First is the
-// first event that the partition still has.
+// removeFromIndex visits the leaves for ids, which belong to events that have just been trimmed, and deletes those
+// leaves whose events all precede first, the partition's new first sequence number.
 func (p *partition) removeFromIndex(bucket *bbolt.Bucket, ids [][]byte, first int64) error {
 	slices.SortFunc(ids, bytes.Compare)
 	for len(ids) > 0 {
 		cursor := bucket.Cursor()
 		key, checksummed := cursor.Seek(ids[0])
 		if key == nil {
-			return nil // the other IDs have never been in the index
+			return nil // the remaining IDs were never indexed
 		}
 		leaf, err := openLeaf(p.index, key, checksummed)
 		if err != nil {
@@ -250,7 +254,6 @@ func (p *partition) removeFromIndex(bucket *bbolt.Bucket, ids [][]byte, first in
 	return nil
 }
 
-// replaceBefore writes a leaf again, with another leaf before it.
 func (p *partition) replaceBefore(bucket *bbolt.Bucket, key, checksummed, before []byte) error {
 	leaf, err := openLeaf(p.index, key, checksummed)
 	if err != nil {
@@ -261,8 +264,8 @@ func (p *partition) replaceBefore(bucket *bbolt.Bucket, key, checksummed, before
 	return bucket.Put(key, appendChecksum(p.index, key, append(v, leaf.entries.b...)))
 }
 
-// mergeEntries returns the entries of the leaf together with those to add, and without those of events before first, which were removed. If
-// the leaf has one of the IDs to add, it returns an error: there would be two events with the same ID.
+// mergeEntries merges add into the leaf's entries, dropping the entries of trimmed events (those before first). It
+// returns an error if an added ID still belongs to another event, since IDs must be unique.
 func (l *idLeaf) mergeEntries(add []idEntry, first int64) ([]idEntry, error) {
 	const typicalSize = 40
 	merged := make([]idEntry, 0, len(add)+len(l.entries.b)/typicalSize+1)
@@ -280,7 +283,7 @@ func (l *idLeaf) mergeEntries(add []idEntry, first int64) ([]idEntry, error) {
 			if !isRemoved {
 				return nil, errMalformed
 			}
-			continue // the entry to add replaces it
+			continue // the new event reuses a trimmed event's ID
 		}
 		if !isRemoved {
 			merged = append(merged, e)
@@ -289,10 +292,10 @@ func (l *idLeaf) mergeEntries(add []idEntry, first int64) ([]idEntry, error) {
 	return append(merged, add...), l.entries.checkEnd()
 }
 
-// writeLeaves writes entries as one leaf, or as several of about the same size. Last is the key of the last one: if the entries come from a
-// leaf, that is the key of this leaf.
+// writeLeaves writes entries as one leaf, or splits them into several of similar size. The final leaf gets the key
+// last, so pass the old leaf's key when rewriting a leaf.
 func (p *partition) writeLeaves(bucket *bbolt.Bucket, before, last []byte, entries []idEntry) error {
-	const perEntry = 6 // the numbers
+	const perEntry = 6 // estimated bytes for the ID's length and the sequence number
 	size := 0
 	for i := range entries {
 		size += len(entries[i].id) + perEntry

@@ -7,41 +7,39 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A partition knows the IDs of all its events. Those of its last events are in memory. All others are in an index, which gets
-// many sorted IDs at a time, because a tree of pages takes them much faster that way. After a restart, the last events are read
-// again.
+// To detect duplicates, a partition knows the IDs of all its events. The most recent IDs are in memory, and are
+// reloaded from the log after a restart. Older IDs move to the ID index (idindex.go) in large sorted groups, because a
+// B-tree absorbs those much faster than single inserts. An ID greater than every indexed ID needs no index lookup,
+// which is the usual case because the IDs that Rheo generates start with a timestamp.
 //
-// When events are removed, their IDs can be used again. But to take each ID out of the index would cost as much as to put it there. So an
-// ID whose sequence is below the first event of the partition counts as unknown. A leaf of the index goes when all of its IDs are unknown,
-// and other leaves lose such IDs when they get new ones.
-//
-// If an ID is greater than all in the index, there is no need to look there. That is the usual case, because the IDs that Rheo
-// makes begin with the time.
+// Once an event is trimmed, its ID may be reused. Deleting each ID from the index would cost as much as inserting it
+// did, so lookups instead ignore entries whose sequence number precedes the partition's first event. Such stale entries
+// are dropped when their leaf is rewritten, and a leaf is deleted once all of its entries are stale.
 
-// The IDs in memory enter the index in groups of this size. Streams with very many partitions have smaller groups, so that they
-// do not need more memory.
+// These constants bound the number of IDs that move to the index together. Streams with many partitions use smaller
+// groups, to limit their memory use.
 const (
 	maxIDGroup   = 4096
 	minIDGroup   = 128
-	totalIDGroup = 64 << 10 // of all partitions of a stream
+	totalIDGroup = 64 << 10 // divided among a stream's partitions
 )
 
-// recentIDs has the IDs of a partition's last events in two groups. The older group enters the index when the newer one is full.
-// Only the committer changes it, and locks it to do so. So only other goroutines need the lock to read it.
+// recentIDs holds the IDs of a partition's latest events in two groups. When the newer group is full, the older one
+// moves to the index. Only the committer modifies recentIDs, with mu held, so the committer may read it without locking
+// but other goroutines may not.
 type recentIDs struct {
 	mu           sync.RWMutex
 	groupSize    int
 	older, newer idGroup
-	indexed      int64  // the IDs up to this sequence are in the index, or their events were removed
+	indexed      int64  // every event up to this sequence number is indexed or trimmed
 	greatest     string // the greatest ID in the index
-	nextGreatest string // the same after the next commit
-	changes      int    // goes up when an earlier search may no longer be right
+	nextGreatest string // the value of greatest after the next commit
+	changes      int    // incremented when IDs leave memory, which outdates earlier lookups
 }
 
-// idGroup has the IDs of neighbouring events.
 type idGroup struct {
 	sequences map[string]int64
-	order     []string // by sequence
+	order     []string // in sequence order
 }
 
 func newRecentIDs(partitions int) recentIDs {
@@ -52,7 +50,6 @@ func newRecentIDs(partitions int) recentIDs {
 	}
 }
 
-// lastSequence returns the sequence of the last event, on disk or staged.
 func (r *recentIDs) lastSequence() int64 {
 	return r.indexed + int64(len(r.older.order)+len(r.newer.order))
 }
@@ -65,7 +62,6 @@ func (r *recentIDs) findSequence(id string) (sequence int64, found bool) {
 	return sequence, found
 }
 
-// push adds the IDs of events that follow the last one.
 func (r *recentIDs) push(ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,8 +73,8 @@ func (r *recentIDs) push(ids []string) {
 	r.newer.order = append(r.newer.order, ids...)
 }
 
-// dropAfter removes the IDs of events that were not committed. They are in the newer group, because the groups change only after
-// a commit.
+// dropAfter forgets the IDs of the events after last, whose commit has failed. These IDs are all in the newer group,
+// because the groups rotate only after a successful commit.
 func (r *recentIDs) dropAfter(last int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,7 +87,7 @@ func (r *recentIDs) dropAfter(last int64) {
 	r.changes++
 }
 
-// dropIndexed removes the older group, which is in the index now. The newer group takes its place.
+// dropIndexed rotates the groups once the older group has been committed to the index.
 func (r *recentIDs) dropIndexed() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,17 +101,19 @@ func (r *recentIDs) dropIndexed() {
 	r.changes++
 }
 
-// idCheck says which events a search for IDs has covered.
+// idCheck records the state of recentIDs during findStoredIDs, so that the committer only has to recheck what has
+// changed since.
 type idCheck struct {
-	last      int64 // the last event at that time, on disk or staged
+	last      int64 // the last sequence number, including staged events
 	changes   int
-	hasStaged bool // an ID belongs to an event that is not on disk yet
+	hasStaged bool // one of the IDs belonged to a staged, uncommitted event
 }
 
-// findStoredIDs returns the sequences of events on disk that have these IDs, or 0.
+// findStoredIDs returns, for each ID, the sequence number of the committed event with that ID, or 0 if there is no such
+// event.
 func (p *partition) findStoredIDs(db *database, ids []string) (sequences []int64, check idCheck, err error) {
 	sequences = make([]int64, len(ids))
-	var older []int // the indexes of IDs that may be in the index
+	var older []int // positions in ids of the IDs to look up in the index
 	r := &p.ids
 	r.mu.RLock()
 	check = idCheck{last: r.lastSequence(), changes: r.changes}
@@ -124,12 +122,12 @@ func (p *partition) findStoredIDs(db *database, ids []string) (sequences []int64
 	for i, id := range ids {
 		sequence, found := r.findSequence(id)
 		switch {
-		case found && sequence < first: // it was removed
+		case found && sequence < first: // trimmed, so the ID is free again
 		case found && sequence <= last:
 			sequences[i] = sequence
 		case found:
 			check.hasStaged = true
-		case id <= r.greatest && id > string(indexEndKey): // no ID is less than this key
+		case id <= r.greatest && id > string(indexEndKey): // a query may ask for an ID too small to be valid
 			older = append(older, i)
 		}
 	}
@@ -151,8 +149,9 @@ func (p *partition) findStoredIDs(db *database, ids []string) (sequences []int64
 	return sequences, check, err
 }
 
-// findID returns the sequence of the event with this ID, on disk or staged, or 0. Only the committer can call it. The check is
-// from findStoredIDs, so findID looks only at later events.
+// findID returns the sequence number of the committed or staged event with this ID, or 0. findStoredIDs must already
+// have looked for the ID and returned check, which lets findID skip the index if no IDs have moved there since. Only
+// the committer may call findID.
 func (p *partition) findID(tx *bbolt.Tx, id string, check idCheck) (int64, error) {
 	if sequence, found := p.ids.findSequence(id); found {
 		if sequence < p.first.Load() {
@@ -166,7 +165,6 @@ func (p *partition) findID(tx *bbolt.Tx, id string, check idCheck) (int64, error
 	return p.findIndexedID(tx, id)
 }
 
-// indexOlderIDs writes the older group to the index if the newer one is full.
 func (b *batch) indexOlderIDs(p *partition) error {
 	r := &p.ids
 	if len(r.newer.order) < r.groupSize {

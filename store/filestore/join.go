@@ -20,12 +20,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Only one process can open a directory, but people want to look into it while their service runs. So a tool sends its
-// calls to the service:
+// Only one process can open a directory, but people want to inspect it while their service is running. A tool therefore
+// forwards its calls to the service:
 //
 //	rheo groups ── rheo.sock ──▶ your service ──▶ rheo.db
 //
-// This file is the tool's side: it finds out who owns the directory, and passes each call on. socket_server.go is the
+// This file is the tool's side, which finds the directory's owner and forwards each call. socket_server.go is the
 // owner's side.
 
 // Join returns a store for a tool that runs alongside your service, such as the rheo command. If another process is
@@ -41,25 +41,24 @@ import (
 func Join(dir string, options *Options) *Store {
 	local := newFileStore(dir, options)
 	j := &joinedStore{local: local, timeout: cmp.Or(local.openTimeout, time.Second)}
-	// findOwner waits for the lock and for the socket at the same time
+	// The local store must not wait for the lock, because findOwner polls both the lock and the socket.
 	local.isTool = true
 	local.openTimeout = 0
 	return &Store{j}
 }
 
-// joinedStore passes each call to the owner of the directory.
 type joinedStore struct {
-	local      *fileStore // open if this process is the owner
+	local      *fileStore // open only if this process is the owner
 	timeout    time.Duration
-	hasService atomic.Bool // a store from New has answered, so local must stay closed
+	hasService atomic.Bool // a service (a store from New) has answered, so never open local
 	life       storekit.Lifetime
-	releasedAt atomic.Int64 // when releasePages last did its work, in Unix nanoseconds
+	releasedAt atomic.Int64 // when releasePages last ran, in Unix nanoseconds
 }
 
 // Capabilities implements [rheo.Store].
 func (j *joinedStore) Capabilities() store.Capabilities {
 	capabilities := j.local.Capabilities()
-	capabilities.RecordsChanges = false // a reply does not say what has changed
+	capabilities.RecordsChanges = false // the owner's reply does not say which settings changed
 	return capabilities
 }
 
@@ -69,7 +68,8 @@ func (j *joinedStore) Close() error {
 	return j.local.Close()
 }
 
-// sendChange sends a request that may change settings, and tells the owner which process makes the change.
+// sendChange sends a request that may change settings, along with who is making the change. If the owner's release is
+// too old to know the Role or Author field, sendChange retries without it.
 func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
 	r.Author = settings.FindAuthor(ctx)
 	r.Role = storeparts.FindRole(ctx)
@@ -85,7 +85,6 @@ func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
 	return err
 }
 
-// isUnknownField reports whether an owner of an earlier release has refused a request because of a field that it does not know.
 func isUnknownField(err error) bool {
 	return errors.Is(err, rheo.ErrUnsupported) && !errors.Is(err, errOtherProtocol)
 }
@@ -101,7 +100,7 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 	}
 	defer closeOnDone(ctx, conn)()
 	var out reply
-	// writeMessage changes them
+	// Copy the events, because writeMessage clears their payloads.
 	r.Events = slices.Clone(r.Events)
 	r.Scheduled = slices.Clone(r.Scheduled)
 	err = writeMessage(conn, r)
@@ -112,7 +111,7 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 	switch {
 	case err == nil:
 		return out, decodeError(out.Error)
-	case errors.As(err, &unencodable): // such as a time after the year 9999
+	case errors.As(err, &unencodable): // for example, a time after the year 9999
 		return reply{}, fmt.Errorf("%w: cannot send the request: %w", rheo.ErrInvalid, err)
 	case r.isReadOnly():
 		return reply{}, cmp.Or(ctx.Err(), j.noAnswerError(rheo.ErrUnavailable, err))
@@ -120,8 +119,8 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 	return reply{}, j.noAnswerError(rheo.ErrAmbiguous, cmp.Or(ctx.Err(), err))
 }
 
-// releasePages removes the pages of a large database from the memory of a tool that reads or writes all of it. They stay in the cache of
-// the operating system.
+// releasePages keeps a tool's resident memory small while it works through a large database, by dropping the mapped
+// pages from the process. The pages stay in the operating system's cache.
 func (j *joinedStore) releasePages(ctx context.Context) {
 	const (
 		interval = 50 * time.Millisecond
@@ -137,7 +136,7 @@ func (j *joinedStore) releasePages(ctx context.Context) {
 		return
 	}
 	defer j.local.endCall()
-	_ = d.db.view(func(tx *bbolt.Tx) error { // while it is open, the mapping stays where it is
+	_ = d.db.view(func(tx *bbolt.Tx) error { // bbolt cannot remap the file during a transaction
 		if tx.Size() > large {
 			unmapPages(tx.DB().Info().Data, tx.Size())
 		}
@@ -171,10 +170,9 @@ func (j *joinedStore) findOwner(ctx context.Context) (connection, error) {
 	}
 }
 
-// errOtherProtocol means that the owner understands no request of this release, so that another form of it cannot help.
+// errOtherProtocol means that the owner speaks another protocol version, so retrying with fewer fields won't help.
 var errOtherProtocol = errors.New("its protocol has version")
 
-// dialOwner connects to the socket, and reads the greeting.
 func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 	dir, err := filepath.Abs(j.local.path)
 	if err != nil {
@@ -191,7 +189,7 @@ func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 		err = unknownRequestError(fmt.Errorf("%w %d, not %d", errOtherProtocol, g.Version, protocolVersion))
 	}
 	if err != nil {
-		_ = conn.Close() // nothing was sent
+		_ = conn.Close()
 		return nil, err
 	}
 	if !g.IsTool {
@@ -218,13 +216,14 @@ func (j *joinedStore) Notify(stream string) (hints <-chan struct{}, stop func())
 	}
 }
 
-// receiveHints passes the hints of the owner to the watchers in this process, until ctx ends or the connection is lost.
+// receiveHints relays the owner's notifications to this process's watchers, until ctx is cancelled or the connection is
+// lost.
 func (j *joinedStore) receiveHints(ctx context.Context, stream string, failures *storekit.FailureLog) error {
 	conn, err := j.findOwner(ctx)
 	if err != nil {
 		return err
 	}
-	if conn == nil { // the local store wakes the watchers
+	if conn == nil { // we are the owner, so the local store wakes the watchers
 		<-ctx.Done()
 		return nil
 	}

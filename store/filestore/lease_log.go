@@ -13,29 +13,31 @@ import (
 
 const leaseLogFile = "leases.log"
 
-// maxLeaseLog is the size from which a change goes to the database instead, so that the log begins again.
+// maxLeaseLog limits the log's size. Once the log is this large, the next change goes to the database, which restarts
+// the log.
 const maxLeaseLog = 1 << 20
 
-// leaseLog spares fetches and renewals the wait for the disk.
+// leaseLog lets fetches and renewals return without waiting for the disk.
 //
-// A lease must survive the end of the process: otherwise nobody would notice an event that ends each process that gets it. But it need not
-// survive a power loss, which only delivers the event once more. So a batch that has nothing but such changes appends its ledgers to this
-// file, which is never synced. The next commit of the database takes them along, and the log begins again at the start of the file.
+// A lease has to survive a process crash, or we could never detect a poison message that kills every process that
+// handles it. It need not survive a power loss, which merely causes a redelivery. A batch that only changes leases
+// therefore appends its ledgers to this file, without syncing. The next database commit includes those ledgers, after
+// which the log restarts at the beginning of the file.
 //
-// For example, a settle makes commit 7, and two fetches write two records. If the process ends now, the next one reads commit 7 and
-// applies both. If commit 8 comes first, both are worthless: the checksum of a record covers the ID of the store and the number of the commit
-// that it follows, so they no longer pass the check.
+// For example, suppose that a settlement makes commit 7, and two fetches then append a record each. If the process dies
+// now, its successor loads commit 7 and applies both records. After commit 8, however, it ignores them, because a
+// record's checksum covers the store's ID and the number of the commit that the record follows.
 //
-// A record has its length in 4 bytes, pairs of a key and a value as the bucket of ledgers has them, and the checksum.
-// Only the committer uses the log.
+// A record consists of a 4-byte length, key-value pairs encoded as in ledgersBucket, and the checksum. Only the
+// committer uses the log.
 type leaseLog struct {
 	file       logFile
 	store      storeID
-	lastCommit int   // which the records follow
-	size       int64 // of those records
+	lastCommit int // the database commit that the current records follow
+	size       int64
 }
 
-// logFile has the methods of *os.File that the log needs.
+// logFile is an *os.File, except in tests.
 type logFile interface {
 	WriteAt(b []byte, offset int64) (int, error)
 	Truncate(size int64) error
@@ -45,7 +47,7 @@ type logFile interface {
 
 const lengthSize = 4
 
-// openLeaseLog begins an empty log. The database must have all ledgers of the old one.
+// openLeaseLog starts an empty log. It discards the old log, so commit that log's ledgers to the database first.
 func openLeaseLog(dir string, store storeID) (*leaseLog, error) {
 	path := filepath.Join(dir, leaseLogFile)
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -55,7 +57,8 @@ func openLeaseLog(dir string, store storeID) (*leaseLog, error) {
 	return &leaseLog{file: file, store: store}, nil
 }
 
-// tryAppend writes ledgers that follow a commit. It returns false if the log is full, or if the write fails. Then the database must take them.
+// tryAppend appends a record with ledgers that have changed since the database's commit lastCommit. If the log is full
+// or the write fails, it returns false, and the caller must commit the ledgers to the database instead.
 func (l *leaseLog) tryAppend(lastCommit int, ledgers map[*progress]*ledgerState) bool {
 	if lastCommit != l.lastCommit {
 		l.lastCommit = lastCommit
@@ -79,7 +82,8 @@ func (l *leaseLog) tryAppend(lastCommit int, ledgers map[*progress]*ledgerState)
 	return true
 }
 
-// applyLeaseLog replaces ledgers by those of the log. It stops at the first record that follows another commit, or that a power loss has damaged.
+// applyLeaseLog replaces the loaded ledgers with their newer versions from the lease log. It stops at the first record
+// that belongs to another commit or was damaged by a power loss.
 func (r *recovery) applyLeaseLog() error {
 	path := filepath.Join(r.path, leaseLogFile)
 	rest, err := os.ReadFile(path)
@@ -98,7 +102,6 @@ func (r *recovery) applyLeaseLog() error {
 	}
 }
 
-// nextLeaseRecord returns the first record of b and the bytes after it. It returns false unless the record follows the last commit.
 func (r *recovery) nextLeaseRecord(b []byte) (body, rest []byte, ok bool) {
 	if len(b) < lengthSize {
 		return nil, nil, false

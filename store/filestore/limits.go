@@ -15,20 +15,19 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A rate or a throttle must outlast a restart, so the database keeps what has been used of it. This file reads these
-// records, and replaces one only if it still has the version that the caller has read. The caller does the arithmetic;
-// see [store.LimitKeeper].
+// Rate limits and throttles must survive a restart, so their usage is stored in the database. This file only reads the
+// records and replaces them by compare-and-swap, while the caller does the arithmetic; see [store.LimitKeeper].
 
-// limitsBucket has the records of [store.LimitKeeper]. It exists from the first record on. A key has the number of the group, one of the letters
-// below, and numbers that end with the ID of the record.
+// limitsBucket holds the records of [store.LimitKeeper], and is created with the first record. A key consists of the
+// group's number, one of the letters below, and the fields listed beside that letter.
 var limitsBucket = []byte("limits")
 
 const (
-	limitByID     = 'i' // the value has the record
-	limitByExpiry = 'e' // when it expires; the value is empty
+	limitByID     = 'i' // record ID; the value is the record
+	limitByExpiry = 'e' // expiry time and record ID; an index entry with an empty value
 )
 
-// noGroup is the number for the records of the zero [store.LimitGroup].
+// noGroup is the group number for records that belong to no group (the zero [store.LimitGroup]).
 const noGroup = math.MaxUint32
 
 func limitKey(group uint32, index byte, numbers ...int64) []byte {
@@ -39,7 +38,7 @@ func limitKey(group uint32, index byte, numbers ...int64) []byte {
 	return key
 }
 
-// groupLimits has the records of one group in a transaction. Its bucket is nil if no group has had a record.
+// groupLimits accesses one group's records within a transaction. bucket is nil if limitsBucket does not exist yet.
 type groupLimits struct {
 	bucket *bbolt.Bucket
 	group  uint32
@@ -75,13 +74,14 @@ func (l groupLimits) findAll(ids []int64) (records []store.LimitRecord, err erro
 	return records, nil
 }
 
-// listLatest returns the IDs of the records that expire last.
 func (l groupLimits) listLatest(limit int) (ids []int64) {
 	if l.bucket == nil {
 		return nil
 	}
 	cursor := l.bucket.Cursor()
-	if k, _ := cursor.Seek(limitKey(l.group, limitByID)); k == nil { // the group has no records, because these follow their index
+	// The group's expiry index sorts directly before its records, so seek to the records and walk backwards. If the
+	// seek finds no key at all, the group has no records.
+	if k, _ := cursor.Seek(limitKey(l.group, limitByID)); k == nil {
 		return nil
 	}
 	prefix := limitKey(l.group, limitByExpiry)
@@ -91,7 +91,6 @@ func (l groupLimits) listLatest(limit int) (ids []int64) {
 	return ids
 }
 
-// listExpired returns the IDs of records that have expired.
 func (l groupLimits) listExpired(now int64, limit int) (ids []int64) {
 	if l.bucket == nil {
 		return nil
@@ -117,7 +116,6 @@ func (l groupLimits) remove(r *store.LimitRecord) error {
 	return errors.Join(l.bucket.Delete(limitKey(l.group, limitByID, r.ID)), l.bucket.Delete(limitKey(l.group, limitByExpiry, r.Expires, r.ID)))
 }
 
-// swap reports whether it has stored the record.
 func (l groupLimits) swap(s *store.LimitSwap) (bool, error) {
 	old, found, err := l.find(s.ID)
 	if err != nil || found && old.Version != s.Replaces {
@@ -168,7 +166,6 @@ func (f *fileStore) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) (
 	return records, d.currentTime(), nil
 }
 
-// changeLimits calls change in a commit.
 func (f *fileStore) changeLimits(ctx context.Context, name store.LimitGroup, change func(*batch, groupLimits) error) error {
 	d, err := f.beginCall(ctx)
 	if err != nil {

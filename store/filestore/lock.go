@@ -13,18 +13,17 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Two processes that write to the same files would destroy them. So a store locks the file LOCK, and writes into it
-// which process it is. A second process then gets an error that names the first one.
+// Two processes writing to the same files would corrupt them, so a store locks the file LOCK. It also writes its
+// process ID and host name there, which lets a second process say in its error who is using the directory.
 
 const lockFile = "LOCK"
 
-// errInUse means that another process, or another Store of this one, has the lock.
+// errInUse means that another process, or another Store in this process, holds the lock.
 var errInUse = errors.New("in use")
 
-// dirLock lets only one Store use a directory. The operating system removes the lock when the process ends.
+// dirLock gives one Store exclusive use of a directory. The operating system releases the lock if the process dies.
 type dirLock struct{ file *os.File }
 
-// lockDirectory waits for the lock until the timeout has passed or ctx ends.
 func lockDirectory(ctx context.Context, dir string, timeout time.Duration) (*dirLock, error) {
 	path := filepath.Join(dir, lockFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -33,7 +32,7 @@ func lockDirectory(ctx context.Context, dir string, timeout time.Duration) (*dir
 	}
 	if err := waitForLock(ctx, f, timeout); err != nil {
 		owner, own := readOwner(f)
-		_ = f.Close() // nothing was written
+		_ = f.Close()
 		switch {
 		case !errors.Is(err, errInUse):
 			return nil, fmt.Errorf("%w: cannot lock %s: %w", rheo.ErrUnavailable, path, err)
@@ -46,7 +45,7 @@ func lockDirectory(ctx context.Context, dir string, timeout time.Duration) (*dir
 	}
 	l := &dirLock{file: f}
 	if err := l.writeOwner(""); err != nil {
-		_ = l.release() // the first error says more
+		_ = l.release()
 		return nil, ioError("write to", path, err)
 	}
 	return l, nil
@@ -63,7 +62,6 @@ func waitForLock(ctx context.Context, f *os.File, timeout time.Duration) error {
 	}
 }
 
-// waitToRetry waits for a moment, or until ctx ends.
 func waitToRetry(ctx context.Context) {
 	select {
 	case <-time.After(20 * time.Millisecond):
@@ -71,7 +69,6 @@ func waitToRetry(ctx context.Context) {
 	}
 }
 
-// writeOwner writes into the file which process has the lock, followed by the note.
 func (l *dirLock) writeOwner(note string) error {
 	host, err := os.Hostname()
 	if err != nil {
@@ -85,7 +82,6 @@ func (l *dirLock) writeOwner(note string) error {
 	return err
 }
 
-// readOwner returns which process has the lock, and whether it is this one.
 func readOwner(f *os.File) (owner string, own bool) {
 	const limit = 1024
 	text, err := io.ReadAll(io.NewSectionReader(f, 0, limit))
@@ -96,8 +92,8 @@ func readOwner(f *os.File) (owner string, own bool) {
 	return owner, strings.HasPrefix(owner, fmt.Sprintf("process %d on ", os.Getpid()))
 }
 
-// release unlocks the file before it closes it: a child process that was just forked may still share the open file. The file is
-// not removed, because another process may have it open already.
+// release unlocks the file explicitly, since closing it is not enough while a newly forked child process shares the
+// descriptor. The file is not deleted, because another process may already have opened it to wait for the lock.
 func (l *dirLock) release() error {
 	err := l.file.Truncate(0)
 	unlock(l.file)

@@ -9,10 +9,10 @@ import (
 	"syscall"
 )
 
-// fileName is the path of an open file. On Unix, writes still succeed after somebody has removed the directory, but the next process finds
-// none of them.
+// fileName remembers an open file's path, so that we can detect that the file has been removed or replaced. On Unix,
+// writes to such a file still succeed, but the next process would never see them.
 type fileName struct {
-	path string // without symbolic links, because the file keeps its name if one of them changes
+	path string // with symlinks resolved, so that changing a link is not mistaken for a removal
 	file fs.FileInfo
 }
 
@@ -25,7 +25,8 @@ func readFileName(open *os.File) (fileName, error) {
 	return fileName{path: path, file: file}, err
 }
 
-// check returns an error if the path no longer leads to the open file. Other failures, such as a missing permission, do not say so.
+// check returns an error if the path no longer leads to the open file. It ignores other failures, such as a denied
+// permission, which don't prove that the file is gone.
 func (n fileName) check() error {
 	found, err := os.Stat(n.path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {

@@ -15,15 +15,17 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// Earlier releases have no lease log. They write the claims of fetches to two files in alternation, the claims log. If such a process was
-// killed, the files have claims that the database lacks. The store applies them when it opens the directory, and removes the files.
+// Instead of the lease log, earlier releases wrote each fetch's leases ("claims") to the claims log, which alternates
+// between two files. If such a process was killed, those files contain leases that the database lacks. We apply them
+// when opening the directory, and then delete the files.
 
-// A file begins with a header: magic, version, ID of the store, generation, number of the database's last commit, and the CRC-32C of
-// all this. All numbers are little endian.
+// Each file starts with a header: the magic string, the version, the store ID, the generation, the number of the
+// database's last commit, and a CRC-32C of these fields. All numbers are little endian.
 const (
 	claimsMagic = "RHEOCLMS"
-	// claimsVersion is the version of the files. In version 1, the spans of a claim have no strikes. Before version 3, a claim does not say
-	// where the cursor was, because it always got the new events up to its last one. Before version 4, no event waits behind others.
+	// claimsVersion is the latest version of the file format. Version 2 added strikes (crash counts) to a claim's
+	// spans. Version 3 added the cursor, which until then always moved to the claim's last event. Version 4 added the
+	// events that wait behind others with the same key.
 	claimsVersion = 4
 	claimsHeader  = 8 + 4 + len(storeID{}) + 8 + 8 + 4
 )
@@ -32,7 +34,7 @@ func claimsPaths(dir string) []string {
 	return []string{filepath.Join(dir, "claims-0.log"), filepath.Join(dir, "claims-1.log")}
 }
 
-// removeOldClaims removes the claims log. The database must have all its claims.
+// removeOldClaims deletes the claims log. Commit its claims to the database first.
 func removeOldClaims(dir string) error {
 	for _, path := range claimsPaths(dir) {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -42,22 +44,21 @@ func removeOldClaims(dir string) error {
 	return nil
 }
 
-// claim is a record of the log: the events of one partition that a fetch has claimed. It says in which state they are afterwards,
-// and not what has changed. So it also fits a ledger that lacks some earlier changes.
+// claim is one record of the claims log: the events that a fetch leased in one partition. It describes their resulting
+// state rather than a difference, so it can be applied even to a ledger that has missed some earlier changes.
 type claim struct {
 	group     uint32
 	partition int
-	version   uint64 // of the ledger, after the claim
+	version   uint64 // the ledger's version after the claim
 	ledger.Record
 }
 
-// A record begins with its length and its CRC-32C, 4 bytes each, little endian. The claim follows.
+// A record consists of a length and a CRC-32C (4 bytes each, little endian), followed by the claim.
 const (
 	recordHead = 8
-	maxRecord  = 64 << 20 // a record that says to be longer is damaged
+	maxRecord  = 64 << 20 // a greater length means that the record is damaged
 )
 
-// nextRecord returns the first record of b and the bytes after it. It returns false if b does not begin with a complete record.
 func nextRecord(b []byte) (body, rest []byte, ok bool) {
 	if len(b) < recordHead {
 		return nil, nil, false
@@ -71,7 +72,6 @@ func nextRecord(b []byte) (body, rest []byte, ok bool) {
 	return b[:n], b[n:], true
 }
 
-// decodeClaim reads a claim from a file of this version.
 func decodeClaim(body []byte, version uint32) (claim, error) {
 	f := fields{b: body}
 	c := claim{group: uint32(f.readUint()), partition: int(f.readUint()), version: f.readUint()}
@@ -121,11 +121,10 @@ func decodeClaim(body []byte, version uint32) (claim, error) {
 // recoveredLog is one file of the claims log.
 type recoveredLog struct {
 	version    uint32
-	generation uint64 // goes up when the log continues in the other file
+	generation uint64 // incremented each time the log switches files
 	records    []byte
 }
 
-// applyOldClaims applies the claims that the ledgers in the database lack. It begins with the older file.
 func (r *recovery) applyOldClaims() error {
 	var logs []recoveredLog
 	for _, path := range claimsPaths(r.path) {
@@ -141,7 +140,7 @@ func (r *recovery) applyOldClaims() error {
 		for rest := l.records; ; {
 			body, after, complete := nextRecord(rest)
 			if !complete || !r.applyClaim(body, l.version, lost) {
-				break // a power loss can damage the file anywhere
+				break // a power loss may have damaged the file at any point
 			}
 			rest = after
 		}
@@ -149,22 +148,23 @@ func (r *recovery) applyOldClaims() error {
 	return nil
 }
 
-// applyClaim applies a record, or returns false if the record makes no sense. If a claim does not fit the ledger, a power loss
-// has removed an earlier one. Then lost gets the progress, and all its later claims are ignored, too.
+// applyClaim applies one record, and returns false if the record is malformed. If a valid claim does not fit its
+// ledger, a power loss must have destroyed an earlier claim. applyClaim then marks that ledger in lost, and ignores its
+// remaining claims.
 func (r *recovery) applyClaim(body []byte, version uint32, lost map[*progress]bool) bool {
 	c, err := decodeClaim(body, version)
 	if err != nil {
 		return false
 	}
 	if r.groupsByNumber[c.group] == nil {
-		return true // it was deleted
+		return true // the group has been deleted
 	}
 	all := r.groupsByNumber[c.group].progress
 	if c.partition < 0 || c.partition >= len(all) {
 		return false
 	}
 	pr := all[c.partition]
-	state := pr.current.Load() // nobody else uses it yet
+	state := pr.current.Load() // safe to modify in place, since no other goroutine has it yet
 	if c.version <= uint64(state.version) || lost[pr] {
 		return true
 	}
@@ -177,7 +177,8 @@ func (r *recovery) applyClaim(body []byte, version uint32, lost map[*progress]bo
 	return true
 }
 
-// readClaimsFile returns nothing if the header is damaged: the file is not synced, so a power loss can do that.
+// readClaimsFile treats a file with a damaged header as empty, because the file was never synced and a power loss can
+// leave it that way.
 func (r *recovery) readClaimsFile(path string) (recoveredLog, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

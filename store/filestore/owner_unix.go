@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// returnFiles gives the files that root has created to the user of the store, who could not open them otherwise. That is the owner of
-// the database, or else of the directory. If it fails, root can still work, and there is nobody to tell.
+// returnFiles hands any files that root has created over to the service's user, who could not open them otherwise. We
+// take that user to be the owner of the database or, failing that, of the directory. Errors are ignored, because root
+// itself can carry on and there is nobody to report them to.
 func returnFiles(dir string) {
 	var owner unix.Stat_t
 	if os.Geteuid() != 0 {
@@ -24,7 +25,8 @@ func returnFiles(dir string) {
 	for _, name := range []string{lockFile, formatFile, dbFile, dbFile + ".tmp", socketFile, leaseLogFile} {
 		path := filepath.Join(dir, name)
 		var file unix.Stat_t
-		if unix.Lstat(path, &file) == nil && file.Uid == 0 && file.Nlink == 1 { // a link may lead to a file of root's own
+		// Skip files with other hard links, which could really be one of root's own files.
+		if unix.Lstat(path, &file) == nil && file.Uid == 0 && file.Nlink == 1 {
 			_ = os.Lchown(path, int(owner.Uid), int(owner.Gid))
 		}
 	}

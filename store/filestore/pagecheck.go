@@ -13,15 +13,16 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file checks those parts of a bbolt file that bbolt trusts, before bbolt opens it. All other parts have checksums.
+// bbolt trusts the structure of its file, so we check that structure before letting bbolt open it. Our own values are
+// protected by checksums instead.
 //
-// A bbolt file begins with two meta pages, which are written alternately. The newer one describes the database. If it
-// is damaged, bbolt silently uses the older one, which lacks the last commit. A power loss does not damage a meta page:
-// the part in use fits into one sector of the disk.
+// A bbolt file starts with two meta pages, which are written alternately. The newer one describes the database, but if
+// it is damaged, bbolt silently falls back to the older one and loses the last commit. We therefore insist that both
+// are intact. A power loss cannot tear a meta page, because the part in use fits in one disk sector.
 const (
 	metaMagic    = 0xED0CDAED
 	metaVersion  = 2
-	metaOffset   = 16 // in the page
+	metaOffset   = 16 // within the page
 	metaSize     = 64
 	metaChecksum = 56 // offset of the checksum, which covers everything before it
 	minPageSize  = 1 << 10
@@ -30,10 +31,10 @@ const (
 
 type metaPage struct {
 	pageSize int64
-	root     int64  // the page of the tree of all buckets
-	freelist int64  // the page with the list of free pages
-	pages    int64  // the number of pages, also free ones
-	tx       uint64 // the number of the commit
+	root     int64  // the root page of the tree that lists all buckets
+	freelist int64  // the page that lists the free pages
+	pages    int64  // the number of pages, including free ones
+	tx       uint64 // the commit's transaction ID
 }
 
 func checkPages(path string) error {
@@ -93,16 +94,16 @@ func readMetaPage(f *os.File, offset int64) (metaPage, bool) {
 		m.pageSize >= minPageSize && m.pageSize <= maxPageSize && m.pages > 0
 }
 
-// bbolt keeps each bucket as a tree of pages. Branch pages lead to other branch pages or to leaves. A damaged branch page can
-// hide keys from a search. It can also lead back to itself, and then bbolt runs until there is no memory left. So treeCheck reads
-// all branch pages, about one page in a hundred. It checks that their keys are in order and between the keys of the page above,
-// and that no page is reached twice.
+// bbolt stores each bucket as a tree of branch pages and leaf pages. A damaged branch page can hide keys from a lookup,
+// or point back to itself and make bbolt loop until it runs out of memory. treeCheck therefore reads every branch page,
+// about 1% of the file. It checks that each page's keys are sorted and within the bounds set by its parent, and that no
+// page is reached twice.
 const (
-	branchPage     = 1 // the kinds of pages
+	branchPage     = 1 // page kinds
 	leafPage       = 2
 	pageHead       = 16
 	pageElement    = 16
-	bucketElement  = 1 // the flag of an element that is a bucket
+	bucketElement  = 1 // flags a leaf element as a bucket
 	bucketHeadSize = 16
 	maxTreeDepth   = 32
 )
@@ -112,8 +113,8 @@ var errTree = errors.New("its pages refer to wrong pages")
 type treeCheck struct {
 	file     io.ReaderAt
 	pageSize int64
-	pages    int64    // the number of pages in use
-	seen     []uint64 // a bit for each page
+	pages    int64
+	seen     []uint64 // a bitmap of the pages visited
 }
 
 func (m *metaPage) checkTrees(file io.ReaderAt) error {
@@ -132,7 +133,7 @@ func (m *metaPage) checkTrees(file io.ReaderAt) error {
 			if err != nil {
 				return err
 			}
-			if root == 0 { // not a bucket, or a small one that lies in the leaf itself
+			if root == 0 { // not a bucket, or a small one that is stored inline in the leaf
 				continue
 			}
 			if _, err := c.checkTree(root); err != nil {
@@ -143,7 +144,8 @@ func (m *metaPage) checkTrees(file io.ReaderAt) error {
 	return nil
 }
 
-// checkTree checks the tree of one bucket, and returns the numbers of its leaves. All of them have the same depth.
+// checkTree checks one bucket's tree, and returns the page numbers of its leaves. Since all leaves are at the same
+// depth, it finds that depth by following the leftmost path.
 func (c *treeCheck) checkTree(root int64) (leaves []int64, err error) {
 	depth := 0
 	for number := root; ; depth++ {
@@ -165,8 +167,8 @@ func (c *treeCheck) checkTree(root int64) (leaves []int64, err error) {
 	return leaves, err
 }
 
-// checkSubtree checks a page that is depth levels above the leaves, and all pages below it. Their keys must be at least lower and
-// less than upper, unless those are nil.
+// checkSubtree checks a page that is depth levels above the leaves, and the branch pages below it. Their keys must be
+// in [lower, upper), where nil means unbounded.
 func (c *treeCheck) checkSubtree(number int64, depth int, lower, upper []byte, leaves *[]int64) error {
 	if number < 2 || number >= c.pages || c.seen[number/64]&(1<<(number%64)) != 0 {
 		return errTree
@@ -210,10 +212,10 @@ func (c *treeCheck) checkSubtree(number int64, depth int, lower, upper []byte, l
 type treePage struct {
 	b     []byte
 	kind  uint16
-	count int // of elements
+	count int
 }
 
-// readPage reads a page, which must be of one of the kinds.
+// readPage reads a page, whose kind must be in the bit mask kinds.
 func (c *treeCheck) readPage(number int64, kinds uint16) (treePage, error) {
 	if number < 2 || number >= c.pages {
 		return treePage{}, errTree
@@ -223,7 +225,7 @@ func (c *treeCheck) readPage(number int64, kinds uint16) (treePage, error) {
 		return treePage{}, err
 	}
 	p := treePage{kind: binary.NativeEndian.Uint16(b[8:]), count: int(binary.NativeEndian.Uint16(b[10:]))}
-	more := int64(binary.NativeEndian.Uint32(b[12:])) // a page can continue in the following ones
+	more := int64(binary.NativeEndian.Uint32(b[12:])) // the number of overflow pages that follow
 	if int64(binary.NativeEndian.Uint64(b)) != number || p.kind&kinds == 0 || p.kind&^kinds != 0 || more >= c.pages-number {
 		return treePage{}, fmt.Errorf("%w: page %d is of the wrong kind", errTree, number)
 	}
@@ -237,7 +239,6 @@ func (c *treeCheck) readPage(number int64, kinds uint16) (treePage, error) {
 	return p, nil
 }
 
-// readBranch returns the key and the page of an element of a branch page.
 func (p *treePage) readBranch(i int) (key []byte, child int64, err error) {
 	e, ok := sliceBytes(p.b, pageHead+i*pageElement, pageElement)
 	if !ok || i >= p.count {
@@ -252,8 +253,8 @@ func (p *treePage) readBranch(i int) (key []byte, child int64, err error) {
 	return key, int64(binary.NativeEndian.Uint64(e[8:])), nil
 }
 
-// findBucketRoot returns the root page of the bucket that is an element of a leaf. It returns 0 if the element is not a bucket,
-// or if the bucket lies in the leaf itself.
+// findBucketRoot returns the root page of the bucket in a leaf's ith element. It returns 0 if the element is not a
+// bucket, or is a bucket stored inline.
 func (p *treePage) findBucketRoot(i int) (root int64, err error) {
 	e, ok := sliceBytes(p.b, pageHead+i*pageElement, pageElement)
 	if !ok {
@@ -274,7 +275,6 @@ func (p *treePage) findBucketRoot(i int) (root int64, err error) {
 	return root, nil
 }
 
-// checkInlinePage checks the only page of a bucket that lies in a leaf of another tree.
 func checkInlinePage(b []byte) error {
 	head, ok := sliceBytes(b, 0, pageHead)
 	if !ok || binary.NativeEndian.Uint16(head[8:]) != leafPage {
@@ -294,7 +294,6 @@ func checkInlinePage(b []byte) error {
 	return nil
 }
 
-// sliceBytes returns n bytes from an offset on, if b has them.
 func sliceBytes(b []byte, offset, n int) ([]byte, bool) {
 	if offset < 0 || n < 0 || offset > len(b) || n > len(b)-offset {
 		return nil, false

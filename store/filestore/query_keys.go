@@ -13,23 +13,21 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A query for one key would have to read the whole stream. With StreamConfig.IndexKeys, each partition has a bucket in
-// which the events of a key are neighbors:
+// Without an index, a query for one key has to scan the whole stream. With StreamConfig.IndexKeys, each partition has a
+// bucket whose entries are sorted by event key and then by sequence number:
 //
 //	order-7, 3
 //	order-7, 250
 //	order-8, 4
 //
-// The commit that adds or removes events also changes their entries.
+// The index is updated in the same commit that appends, trims or erases the events.
 
-// encodeKeyEntry returns the entry of an event in the index by key. The entries of a key are neighbours, in the order of the log. Their
-// values have only a checksum.
+// encodeKeyEntry returns an event's bucket key in the key index. The value stored under it is only a checksum.
 func encodeKeyEntry(key string, sequence int64) []byte {
 	entry := make([]byte, 0, binary.MaxVarintLen16+len(key)+sequenceSize)
 	return binary.BigEndian.AppendUint64(appendString(entry, key), uint64(sequence))
 }
 
-// appendKeyEntries adds the entries of the events that have a key. Heads has the events of the range.
 func appendKeyEntries(entries [][]byte, heads []byte, r store.Range) ([][]byte, error) {
 	reader := eventReader{heads: string(heads)}
 	for sequence := r.From; sequence <= r.To; sequence++ {
@@ -43,7 +41,6 @@ func appendKeyEntries(entries [][]byte, heads []byte, r store.Range) ([][]byte, 
 	return entries, nil
 }
 
-// listStagedKeys returns the entries of the staged events.
 func (p *partition) listStagedKeys() (entries [][]byte, err error) {
 	r := store.Range{To: p.last.Load()}
 	for _, events := range p.staged {
@@ -56,7 +53,7 @@ func (p *partition) listStagedKeys() (entries [][]byte, err error) {
 	return entries, nil
 }
 
-// listStoredKeys returns the entries of events in the log, which must have the whole range.
+// listStoredKeys returns the index entries for the events in r, which must all be in the log.
 func (p *partition) listStoredKeys(log *bbolt.Bucket, r store.Range) (entries [][]byte, err error) {
 	for at := r.From; at <= r.To; {
 		block, err := p.findBlock(log, at)
@@ -77,7 +74,8 @@ func (p *partition) listStoredKeys(log *bbolt.Bucket, r store.Range) (entries []
 	return entries, nil
 }
 
-// hasKeyAfter reports whether an event after the sequence has the key, on disk or staged. It needs no index.
+// hasKeyAfter reports whether any committed or staged event after sequence has the given key. It scans the log, so it
+// works without a key index.
 func (b *batch) hasKeyAfter(p *partition, key string, sequence int64) (bool, error) {
 	log, err := findBucket(b.tx, p.events)
 	if err != nil {
@@ -98,7 +96,6 @@ func (b *batch) hasKeyAfter(p *partition, key string, sequence int64) (bool, err
 	}), nil
 }
 
-// indexKeys adds the staged events of a partition to its index by key, if it has one.
 func (b *batch) indexKeys(p *partition) error {
 	if p.keys == nil {
 		return nil
@@ -111,7 +108,7 @@ func (b *batch) indexKeys(p *partition) error {
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(entries, bytes.Compare) // bbolt moves all later entries of a page for each new one
+	slices.SortFunc(entries, bytes.Compare) // bbolt shifts later entries on each out-of-order insert
 	for _, entry := range entries {
 		if err := index.Put(entry, appendChecksum(p.keys, entry, nil)); err != nil {
 			return err
@@ -120,7 +117,8 @@ func (b *batch) indexKeys(p *partition) error {
 	return nil
 }
 
-// unindexKeys removes events from the index by key, if the partition has one. The log must still have them.
+// unindexKeys removes the events in r from the partition's key index, if it has one. It reads their keys from the log,
+// so call it before trimming or erasing the events.
 func (b *batch) unindexKeys(p *partition, log *bbolt.Bucket, r store.Range) error {
 	if p.keys == nil {
 		return nil
@@ -163,7 +161,8 @@ func (s source) LocateKeys(ctx context.Context, partition int, lookup storekit.K
 	return sequences, ctx.Err()
 }
 
-// locateKey also checks the entries on both sides of the result, because a damaged entry may look like one of another key.
+// locateKey returns the sequence numbers of one key's events. It also verifies the checksums of the entries just before
+// and after the matches, because a damaged entry could appear to belong to another key.
 func (p *partition) locateKey(cursor *bbolt.Cursor, key string, lookup *storekit.KeyLookup) (sequences []int64, err error) {
 	from := encodeKeyEntry(key, lookup.First)
 	end := encodeKeyEntry(key, lookup.Last+1)

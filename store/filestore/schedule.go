@@ -13,18 +13,17 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A scheduled event waits outside the log until its time comes. A stream has two buckets for these events: one by time,
-// to find the next one, and one by key and name, to replace or cancel one. When an event is due, one commit removes it
-// there and appends it to the log, so it is appended once.
+// A scheduled event waits outside the log until it is due. Each stream has two buckets for these events: one sorted by
+// time, for finding the next one due, and one by key and name, for replacing or cancelling an event. A single commit
+// removes a due event from both buckets and appends it to the log, so it is appended exactly once.
 
-// schedule has the two buckets with the scheduled events of a stream. They exist from its first scheduled event on, and older versions of
-// Rheo ignore them.
+// schedule holds a stream's two buckets of scheduled events. They are created with the stream's first scheduled event,
+// and older releases ignore them.
 type schedule struct {
 	byTime, byName         *bbolt.Bucket
 	timeBucket, nameBucket []byte
 }
 
-// openSchedule returns a schedule whose buckets are nil if the stream has never had a scheduled event.
 func (s *stream) openSchedule(tx *bbolt.Tx) (sc schedule, err error) {
 	sc.timeBucket = bucketName(timesLetter, s.number, 0)
 	sc.nameBucket = bucketName(namesLetter, s.number, 0)
@@ -42,8 +41,8 @@ func timeKey(at time.Time, version string) []byte {
 
 func nameKey(e *rheo.ScheduledEvent) []byte { return append(appendString(nil, e.Key), e.Name...) }
 
-// find returns the time key of the waiting event with the same key and name, and with the same version if there is one. Otherwise it
-// returns nil.
+// find looks for the scheduled event with e's key and name, and returns its key in byTime, or nil. Unless version is
+// empty, the event must also have that version.
 func (sc *schedule) find(e *rheo.ScheduledEvent, version string) ([]byte, error) {
 	if sc.byName == nil {
 		return nil, nil
@@ -118,7 +117,8 @@ func (sc *schedule) decode(key, checksummed []byte) (e rheo.ScheduledEvent, err 
 	return e, nil
 }
 
-// withStream calls do during a call of the store. For partitions see [store.AppendRequest].
+// withStream calls do with the named stream, between beginCall and endCall. Unless partitions is 0, the stream must
+// have that many partitions.
 func (f *fileStore) withStream(ctx context.Context, name string, partitions int, do func(*directory, *stream) error) error {
 	d, err := f.beginCall(ctx)
 	if err != nil {
@@ -135,7 +135,6 @@ func (f *fileStore) withStream(ctx context.Context, name string, partitions int,
 	return do(d, s)
 }
 
-// viewSchedule calls read, unless the stream has never had a scheduled event.
 func (d *directory) viewSchedule(s *stream, read func(*schedule) error) error {
 	err := d.db.view(func(tx *bbolt.Tx) error {
 		sc, err := s.openSchedule(tx)
@@ -148,12 +147,11 @@ func (d *directory) viewSchedule(s *stream, read func(*schedule) error) error {
 		return nil
 	}
 	if deleted := s.checkExists(); deleted != nil {
-		return deleted // its data was removed during the call
+		return deleted // not damage: the stream was deleted during the call
 	}
 	return d.db.damageError(err, "the scheduled events of stream %q", s.name)
 }
 
-// changeSchedule calls change in the batch. An error of change fails the whole batch.
 func (b *batch) changeSchedule(s *stream, change func(*schedule) error) error {
 	if err := s.checkExists(); err != nil {
 		return err
@@ -219,8 +217,8 @@ func (f *fileStore) Unschedule(ctx context.Context, r store.ScheduleRequest, eve
 	return ids, nil
 }
 
-// AppendScheduled implements [rheo.Scheduler]. Like Append, it prepares the events before the commit, and again if they have changed
-// meanwhile.
+// AppendScheduled implements [rheo.Scheduler]. Like Append, it prepares the events before the commit, and starts over
+// if another call has changed them in the meantime.
 func (f *fileStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (n int, err error) {
 	err = f.withStream(ctx, name, 0, func(d *directory, s *stream) error {
 		for {
@@ -255,7 +253,8 @@ func (f *fileStore) AppendScheduled(ctx context.Context, name string, events []r
 	return n, err
 }
 
-// stageScheduled appends and removes the events, or returns errStoredMeanwhile if one of them no longer waits.
+// stageScheduled appends the events to the log and removes them from the schedule. It returns errStoredMeanwhile if any
+// of them is no longer scheduled, so that the caller starts over.
 func (b *batch) stageScheduled(a *appendCall, events []*rheo.ScheduledEvent) error {
 	var refusal error
 	err := b.changeSchedule(a.stream, func(sc *schedule) (err error) {

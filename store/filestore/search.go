@@ -12,12 +12,12 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A search by time skips ranges of events whose timestamps are all outside its range. For that it needs a time mark for
-// each range: its oldest and newest timestamp. This file reads, measures and saves the marks. docs/design/search.md
-// explains the search itself.
+// A search by time uses time marks, which record the oldest and newest timestamps in a range of events, to skip ranges
+// that cannot match. This file computes, saves and reads the marks. docs/design/search.md explains the search itself.
 
-// A partition gets a bucket for its time marks with the first one. A key has the last and the first sequence of the mark, and a value has
-// its two timestamps as varints. A damaged mark counts as missing.
+// marksLetter starts the name of a partition's bucket of time marks, which is created with the first mark. A key is the
+// mark's last and first sequence numbers, and the value is its two timestamps as varints. A damaged mark is treated as
+// missing.
 const marksLetter = 'm'
 
 func (p *partition) marksBucket() []byte {
@@ -45,7 +45,7 @@ func (f *fileStore) OpenLog(ctx context.Context, name string) (rheo.SearchLog, e
 type searchLog struct {
 	files    *fileStore
 	name     string
-	identity string // if it is empty, any stream with the name will do
+	identity string // the stream's ID; if empty, any stream with this name will do
 }
 
 func (l searchLog) withStream(ctx context.Context, use func(*directory, *stream) error) error {
@@ -63,7 +63,7 @@ func (l searchLog) withStream(ctx context.Context, use func(*directory, *stream)
 
 func (l searchLog) StreamID() string { return l.identity }
 
-// MeasuresCheaply returns false, because saving marks takes a commit, like a whole append.
+// MeasuresCheaply returns false because saving marks takes a commit, which costs as much as an append.
 func (l searchLog) MeasuresCheaply() bool { return false }
 
 func (l searchLog) HasIndexFor(ctx context.Context, r store.QueryRequest) (hasIndex bool, err error) {
@@ -129,7 +129,6 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) (mark
 	return marks, err
 }
 
-// measureMark reads only the heads of the events.
 func (p *partition) measureMark(db *database, wanted store.Block) (store.TimeMark, error) {
 	mark := store.EmptyMark(wanted)
 	err := p.readBlocks(db, wanted.First, wanted.Last, false, func(b *block, from, to int64) (bool, error) {

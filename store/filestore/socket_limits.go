@@ -7,17 +7,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file passes the calls of store.LimitKeeper through the socket. Each method appears twice: the tool turns it into
-// a request, and the owner turns that back into the call. limits.go does the work.
+// This file is the counterpart of socket_methods.go for [store.LimitKeeper], which limits.go implements.
 
-// limitRequest has the arguments of the methods of [store.LimitKeeper].
 type limitRequest struct {
 	store.ReadLimitsRequest
 	Swaps        []store.LimitSwap  `json:",omitzero"`
 	Announcement store.Announcement `json:",omitzero"`
 }
 
-// callLimitKeeper is callMethod for the methods of [store.LimitKeeper].
 func (f *fileStore) callLimitKeeper(ctx context.Context, r *request) (out reply, err error) {
 	group := r.Limits.LimitGroup
 	switch r.Method {

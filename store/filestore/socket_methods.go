@@ -12,10 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// Each method of the store appears twice in this file: the tool turns the call into a request, and the owner of the
-// directory turns the request back into the call. A new method needs both, and its fields in socket_protocol.go.
+// Each store method appears twice in this file: the tool turns the call into a request, and the directory's owner turns
+// the request back into a call. A new method needs both halves, plus fields for its arguments and results in
+// socket_protocol.go.
 
-// callMethod makes the call that a request describes.
 func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err error) {
 	switch r.Method {
 	case "EnsureStream":
@@ -39,7 +39,9 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 	case "Erase":
 		out.Count, err = f.Erase(ctx, r.Erase)
 	case "EnsureGroup":
-		if r.Author.Process != "" { // the call comes from a client
+		// Only a rheo.Client names an author. It also puts the group's start in the context, which we have to restore
+		// because context values don't cross the socket.
+		if r.Author.Process != "" {
 			ctx = settings.WithStart(ctx, r.After)
 		}
 		ctx = storeparts.WithRole(ctx, r.Role)
@@ -84,7 +86,7 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 	return out, err
 }
 
-// callScheduler is callMethod for the methods of [rheo.Scheduler], and for those that follow.
+// callScheduler dispatches the requests for [rheo.Scheduler], and passes on those for limits and searches.
 func (f *fileStore) callScheduler(ctx context.Context, r *request) (out reply, err error) {
 	switch r.Method {
 	case "Schedule":
@@ -110,8 +112,6 @@ func (f *fileStore) callScheduler(ctx context.Context, r *request) (out reply, e
 	}
 	return out, err
 }
-
-// The following methods implement [rheo.Store] and [rheo.Scheduler]. Each builds the request for its case in callMethod.
 
 func (j *joinedStore) EnsureStream(ctx context.Context, name string, config rheo.StreamConfig) error {
 	return j.sendChange(ctx, &request{Method: "EnsureStream", Stream: name, StreamConfig: config})
@@ -151,7 +151,7 @@ func (j *joinedStore) Trim(ctx context.Context, r store.TrimRequest) (int64, err
 	return out.Count, err
 }
 
-// CountKept returns [rheo.ErrUnsupported] if the owner is of an earlier release.
+// CountKept returns [rheo.ErrUnsupported] if the owner's release is too old to have this method.
 func (j *joinedStore) CountKept(ctx context.Context, stream string) (int64, error) {
 	out, err := j.callOwner(ctx, &request{Method: "CountKept", Stream: stream})
 	return out.Count, err
@@ -197,7 +197,7 @@ func (j *joinedStore) Groups(ctx context.Context, stream string, names ...string
 
 func (j *joinedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
-	if errors.Is(err, rheo.ErrUnsupported) { // an owner of an earlier release refuses the fields that it does not know
+	if errors.Is(err, rheo.ErrUnsupported) { // an older owner refuses unknown fields, so retry without the newer ones
 		r.GroupID = ""
 		r.StoredFilter = false
 		r.MaxBytes = 0
@@ -214,7 +214,7 @@ func (j *joinedStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 
 func (j *joinedStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Settle", Settle: r})
-	if errors.Is(err, rheo.ErrUnsupported) { // the owner has an older version, which marks no held events
+	if errors.Is(err, rheo.ErrUnsupported) { // an older owner does not know the fields for deferred events
 		r.Settlements = slices.Clone(r.Settlements)
 		for i := range r.Settlements {
 			s := &r.Settlements[i]
@@ -224,7 +224,7 @@ func (j *joinedStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 		}
 		out, err = j.callOwner(ctx, &request{Method: "Settle", Settle: r})
 	}
-	if errors.Is(err, rheo.ErrUnsupported) { // a still older one does not know the field After
+	if errors.Is(err, rheo.ErrUnsupported) { // an even older owner does not know After
 		for i := range r.Settlements {
 			r.Settlements[i].After = 0
 		}

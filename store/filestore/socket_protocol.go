@@ -13,33 +13,31 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// The owner of a directory is the process that has opened it. It makes calls for other processes, which connect to its socket.
-// Each call has its own connection, with three lines of JSON:
+// The process that has opened a directory, its owner, serves calls from other processes on a socket. Each call uses its
+// own connection, and consists of three lines of JSON:
 //
 //	owner:  greeting
 //	caller: request
-//	owner:  reply; for Notify, one byte for each hint instead
+//	owner:  reply (for Notify, one byte per notification instead)
 //
-// The caller cancels a call by closing the connection. The owner refuses methods and fields that it does not know, and the caller
-// ignores fields that it does not know. So protocolVersion changes only if the meaning of a field does.
+// The caller cancels a call by closing the connection. The owner refuses unknown methods and fields, and the caller
+// ignores unknown fields, so protocolVersion only has to change if the meaning of an existing field changes.
 const (
 	socketFile      = "rheo.sock"
 	protocolVersion = 1
 )
 
-// connection is one end of a connection to the socket.
 type connection interface {
 	io.ReadWriteCloser
 	SetDeadline(time.Time) error
 }
 
-// greeting promises that the owner will answer the request.
+// greeting tells the caller that the owner has accepted the connection and will answer the request.
 type greeting struct {
 	Version int
-	IsTool  bool // the owner has its store from Join, so nobody expects it to come back after it ends
+	IsTool  bool // the owner was created by Join, so the caller may take over when it exits
 }
 
-// request has the name of a method of [rheo.Store], and its arguments.
 type request struct {
 	Method       string
 	Stream       string               `json:",omitzero"`
@@ -95,7 +93,6 @@ func (r *request) isReadOnly() bool {
 	}, r.Method)
 }
 
-// reply has the results of a method.
 type reply struct {
 	Error       *sentError           `json:",omitzero"`
 	Streams     []rheo.StreamInfo    `json:",omitzero"`
@@ -125,7 +122,6 @@ type reply struct {
 	Heartbeats []store.Heartbeat `json:",omitzero"`
 }
 
-// message is a request or a reply.
 type message interface {
 	listPayloads() []*json.RawMessage
 }
@@ -154,13 +150,14 @@ func payloadsOf(events []rheo.Event, scheduled []rheo.ScheduledEvent) []*json.Ra
 	return payloads
 }
 
-// envelope has the payloads of a message as bytes. As JSON they would be reformatted, and an erased payload would become null.
+// envelope carries a message's payloads separately, as raw bytes. If they were embedded as JSON they would be
+// reformatted, and an erased event's missing payload would turn into null.
 type envelope struct {
 	Message  message
 	Payloads [][]byte
 }
 
-// writeMessage sends a message, and removes its payloads.
+// writeMessage sends m. As a side effect, it sets m's payloads to nil.
 func writeMessage(w io.Writer, m message) error {
 	e := envelope{Message: m}
 	for _, payload := range m.listPayloads() {
@@ -185,7 +182,8 @@ func readMessage(d *json.Decoder, m message) error {
 	return nil
 }
 
-// readRequest reads a request, and gives the values of its predicates the types that [store.Predicate] promises.
+// readRequest reads a request. It restores the Go types that [store.Predicate] promises for predicate values, which
+// JSON does not preserve.
 func readRequest(from io.Reader) (*request, error) {
 	d := json.NewDecoder(from)
 	d.UseNumber()
@@ -210,7 +208,7 @@ func readRequest(from io.Reader) (*request, error) {
 	return &r, nil
 }
 
-// sentinels has the errors that [errors.Is] still finds in the other process, by their names in the protocol.
+// sentinels lists the errors that [errors.Is] still matches after crossing the socket, by their names in the protocol.
 var sentinels = map[string]error{
 	"earlier_open":     store.ErrEarlierOpen,
 	"given_up":         store.ErrGivenUp,
@@ -226,7 +224,6 @@ var sentinels = map[string]error{
 	"other_last":       store.ErrOtherLast,
 }
 
-// sentError is an error of the owner, as the caller receives it.
 type sentError struct {
 	Text      string
 	Sentinels []string
@@ -258,7 +255,7 @@ func decodeError(e *sentError) error {
 	return e
 }
 
-// errorList has nil or an error for each lease.
+// errorList holds one result per lease, which is nil on success.
 type errorList []error
 
 // MarshalJSON implements [json.Marshaler].
@@ -280,11 +277,12 @@ func (l *errorList) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-// closeOnDone closes c when ctx ends, which interrupts reads and writes. Call closeNow when you no longer need c.
+// closeOnDone closes c when ctx is cancelled, which interrupts reads and writes. Call closeNow once you are done with
+// c.
 func closeOnDone(ctx context.Context, c io.Closer) (closeNow func()) {
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	return func() {
 		stop()
-		_ = c.Close() // it may be closed already
+		_ = c.Close()
 	}
 }

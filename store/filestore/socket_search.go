@@ -8,9 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file is like socket_methods.go, for the methods of a search.
+// This file is the counterpart of socket_methods.go for searches.
 
-// callSearchLog is callMethod for [rheo.Searcher] and its log.
 func (f *fileStore) callSearchLog(ctx context.Context, r *request) (out reply, err error) {
 	l := searchLog{files: f, name: r.Stream, identity: r.StreamID}
 	switch r.Method {
@@ -34,7 +33,8 @@ func (f *fileStore) callSearchLog(ctx context.Context, r *request) (out reply, e
 	return out, err
 }
 
-// OpenLog implements [rheo.Searcher]. An owner of an earlier release answers with [rheo.ErrUnsupported].
+// OpenLog implements [rheo.Searcher]. It returns [rheo.ErrUnsupported] if the owner's release is too old to have this
+// method.
 func (j *joinedStore) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	out, err := j.callOwner(ctx, &request{Method: "OpenLog", Stream: stream})
 	return joinedLog{store: j, name: stream, identity: out.StreamID}, err

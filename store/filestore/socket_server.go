@@ -13,10 +13,11 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The process that has opened a directory also makes calls for tools such as the command rheo; join.go explains why.
+// The process that has opened a directory also serves calls from tools such as the rheo command; join.go explains why.
 // This file accepts their connections, and answers one request on each.
 
-// closeGrace returns how long Close waits for the calls of other processes. A service must stop quickly, and a tool need not.
+// closeGrace returns how long Close waits for other processes' calls. A service has to shut down quickly, whereas a
+// tool can afford to wait.
 func (f *fileStore) closeGrace() time.Duration {
 	if f.isTool {
 		return 30 * time.Second
@@ -24,15 +25,15 @@ func (f *fileStore) closeGrace() time.Duration {
 	return 2 * time.Second
 }
 
-// serveSocket answers other processes until the store is closed. The store also works without a socket. Then the reason is noted in
-// the lock file, so that other processes have it in their error.
+// serveSocket starts serving other processes, until the store is closed. If the socket cannot be created, the store
+// works without it, and writes the reason to the lock file so that other processes can include it in their errors.
 func (f *fileStore) serveSocket(d *directory) {
 	if hasFakeTime() {
 		return
 	}
 	ctx := f.serving.Context()
 	removeSocket := func() { _ = os.Remove(filepath.Join(d.path, socketFile)) }
-	removeSocket() // we have the lock, so it is from a process that has ended
+	removeSocket() // we hold the lock, so an existing socket was left by a dead process
 	l, err := listenOnSocket(ctx, d.path)
 	returnFiles(d.path)
 	if err != nil {
@@ -44,7 +45,7 @@ func (f *fileStore) serveSocket(d *directory) {
 		defer closeOnDone(ctx, l)()
 		for ctx.Err() == nil {
 			conn, err := l.acceptConnection()
-			if err != nil { // for example, too many files are open
+			if err != nil { // for example, too many open files
 				waitToRetry(ctx)
 				continue
 			}
@@ -53,14 +54,15 @@ func (f *fileStore) serveSocket(d *directory) {
 	})
 }
 
-// hasFakeTime reports whether the caller is in a bubble of testing/synctest, where times have no monotonic reading. The clock of
-// a bubble would stand still while one of its goroutines waits for a socket.
+// hasFakeTime reports whether the caller is in a testing/synctest bubble, where times have no monotonic reading. We
+// must not listen in a bubble, because its clock cannot advance while one of its goroutines is blocked on a socket.
 func hasFakeTime() bool {
 	now := time.Now()
 	return now == now.Round(0) //nolint:staticcheck // Equal ignores the monotonic reading
 }
 
-// serveCall answers one request, and closes the connection. It ignores errors of the connection, because the caller gets them, too.
+// serveCall answers one request and closes the connection. It ignores connection errors, since the caller sees them
+// too.
 func (f *fileStore) serveCall(serving context.Context, conn connection) {
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -72,8 +74,8 @@ func (f *fileStore) serveCall(serving context.Context, conn connection) {
 	_ = json.NewEncoder(conn).Encode(greeting{Version: protocolVersion, IsTool: f.isTool})
 	r, err := readRequest(conn)
 	reading.Go(func() {
-		_, _ = io.Copy(io.Discard, conn) // until the caller has gone, or closeGrace is over
-		_ = conn.Close()                 // the caller must not get the error of our context
+		_, _ = io.Copy(io.Discard, conn) // returns when the caller hangs up or closeGrace elapses
+		_ = conn.Close()                 // close first, so that our cancellation is never sent as the reply
 		cancel()
 	})
 	var out reply
@@ -89,11 +91,12 @@ func (f *fileStore) serveCall(serving context.Context, conn connection) {
 	}
 	out.Error = encodeError(err)
 	if writeMessage(conn, &out) == nil {
-		reading.Wait() // the caller closes first, so that it can write the end of its line
+		reading.Wait() // let the caller close first, as it may still be writing the request's newline
 	}
 }
 
-// sendHints sends a byte for each hint. It sends the first at once, because the caller may have missed hints while it connected.
+// sendHints writes one byte per notification. It sends the first byte immediately, because the caller may have missed
+// notifications while connecting.
 func (f *fileStore) sendHints(ctx context.Context, w io.Writer, stream string) {
 	hints, stop := f.Notify(stream)
 	defer stop()

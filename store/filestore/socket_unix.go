@@ -13,18 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file does without package net. On Unix, net would bring cgo into every program that uses the store.
+// This file uses system calls directly because, on Unix, importing package net would pull cgo into every program that
+// uses the store.
 
-// listener is a socket that waits for connections.
 type listener struct{ *os.File }
 
-// listenOnSocket creates the socket of a directory. Only the same user and root can connect to it.
+// listenOnSocket creates the directory's socket, which only the same user and root can connect to.
 func listenOnSocket(_ context.Context, dir string) (listener, error) {
 	file, err := openSocket(dir, func(fd int, address *unix.SockaddrUnix) error {
 		if err := unix.Bind(fd, address); err != nil {
 			return err
 		}
-		if err := os.Chmod(address.Name, 0o600); err != nil { // nobody can connect before Listen
+		if err := os.Chmod(address.Name, 0o600); err != nil { // no race, since nobody can connect before Listen
 			return err
 		}
 		return unix.Listen(fd, unix.SOMAXCONN)
@@ -32,7 +32,7 @@ func listenOnSocket(_ context.Context, dir string) (listener, error) {
 	return listener{file}, err
 }
 
-// dialSocket does not wait. It fails if too many other connections wait to be accepted.
+// dialSocket connects without blocking, so it fails if the listener's backlog is full.
 func dialSocket(_ context.Context, dir string) (connection, error) {
 	return openSocket(dir, func(fd int, address *unix.SockaddrUnix) error { return unix.Connect(fd, address) })
 }
@@ -56,12 +56,12 @@ func (l listener) acceptConnection() (connection, error) {
 	return os.NewFile(uintptr(fd), l.Name()), nil
 }
 
-// openSocket creates a socket, and calls attach to bind or connect it.
 func openSocket(dir string, attach func(fd int, address *unix.SockaddrUnix) error) (*os.File, error) {
 	path := filepath.Join(dir, socketFile)
 	address := &unix.SockaddrUnix{Name: path}
-	if len(path) >= len(unix.RawSockaddrUnix{}.Path) { // an address has only about 100 bytes, so go through a link
-		temporary, err := os.MkdirTemp("/tmp", "rheo") // TMPDIR may be too long as well
+	// A socket address is limited to about 100 bytes, so reach a longer path through a temporary symlink.
+	if len(path) >= len(unix.RawSockaddrUnix{}.Path) {
+		temporary, err := os.MkdirTemp("/tmp", "rheo") // TMPDIR could be too long as well
 		if err != nil {
 			return nil, err
 		}
@@ -82,8 +82,8 @@ func openSocket(dir string, attach func(fd int, address *unix.SockaddrUnix) erro
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// newDescriptor returns the descriptor from create. Child processes do not inherit it, and it does not block, so that closing its
-// file interrupts reads and writes.
+// newDescriptor calls create, and makes the descriptor close-on-exec and non-blocking. Being non-blocking is what lets
+// closing the file interrupt a read or write.
 func newDescriptor(create func() (int, error)) (int, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -6,10 +6,9 @@ import (
 	"path/filepath"
 )
 
-// listener is a socket that waits for connections.
 type listener struct{ net.Listener }
 
-// listenOnSocket creates the socket of a directory. Like the other files, it inherits the permissions of the directory.
+// listenOnSocket creates the directory's socket, which inherits the directory's permissions like the other files.
 func listenOnSocket(ctx context.Context, dir string) (listener, error) {
 	l, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir, socketFile))
 	return listener{l}, err

@@ -16,21 +16,25 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The database has these buckets. bbolt keeps a number for each bucket, which it calls a sequence. Here it tells how many entries
-// there must be, or where the log ends. So a lookup notices entries that are lost in a damaged page.
+// The database has the following buckets. bbolt gives each bucket a counter, which it calls a sequence. We mostly use
+// it to record how many entries the bucket should have, or where a log ends, so that we notice when a damaged page has
+// lost entries.
 //
-//	bucket                key                         value                              number
-//	meta                  store                       version of the format, store ID    last stream or group
+//	bucket                key                         value                              counter
+//	meta                  store                       format version, store ID           last stream or group
 //	streams               name                        number, creation, configuration    streams
 //	groups                stream, name                number, creation, configuration    groups
 //	ledgers               group, partition            version, ledger
 //	deadletters           group, partition, sequence  attempts, time, reason             dead letters
-//	kept                  stream, partition, sequence block with one event: see trim.go  events
+//	kept                  stream, partition, sequence retained copy: see trim.go         events
 //	deleted               kind, number                partitions: see deletion.go        entries
+//	waiting               see rows.go                                                    entries
+//	limits                see limits.go
 //	e, stream, partition  last sequence of a block    block of events: see block.go      last sequence
 //	                      0 (one byte)                first sequence, if not 1
 //	i, stream, partition  greatest ID of a leaf       leaf of the index: see idindex.go
 //	k, stream, partition  key, sequence               nothing: see query_keys.go
+//	m, stream, partition  last and first sequence     time mark: see search.go
 //	t, stream, 0          time, version               scheduled event: see schedule.go   events
 //	n, stream, 0          key, name                   time, version
 var (
@@ -56,7 +60,6 @@ func bucketName(letter byte, stream, partition uint32) []byte {
 	return binary.BigEndian.AppendUint32(name, partition)
 }
 
-// findBucket returns a bucket that must exist.
 func findBucket(tx *bbolt.Tx, name []byte) (*bbolt.Bucket, error) {
 	if b := tx.Bucket(name); b != nil {
 		return b, nil
@@ -73,11 +76,12 @@ type stream struct {
 	partitions []*partition
 	groups     sync.Map // name → *group
 	watchers   *storekit.Hub
-	isDeleted  atomic.Bool // also while the commit that deletes it is under way
-	keptAfter  []byte      // where the next Trim continues to look for copies that nobody needs; only the committer uses it
+	isDeleted  atomic.Bool // set as soon as the deletion is staged
+	keptAfter  []byte      // the last key that dropKept examined; only the committer uses it
 }
 
-// checkExists returns an error if the stream was deleted since the call has found it. The committer asks before it changes something.
+// checkExists returns an error if the stream has been deleted since the caller looked it up. Call it in the committer
+// before changing the stream.
 func (s *stream) checkExists() error {
 	if s.isDeleted.Load() {
 		return storekit.ErrNoStream
@@ -88,16 +92,16 @@ func (s *stream) checkExists() error {
 type partition struct {
 	stream *stream
 	number int
-	events []byte       // the bucket of the log
-	index  []byte       // the bucket of the index by ID
-	keys   []byte       // the bucket of the index by key; nil without IndexKeys
-	first  atomic.Int64 // the sequence of the first event; all before it were removed
-	last   atomic.Int64 // the sequence of the last event on disk
+	events []byte       // the name of the log's bucket
+	index  []byte       // the name of the ID index's bucket
+	keys   []byte       // the name of the key index's bucket; nil without IndexKeys
+	first  atomic.Int64 // the first sequence number that has not been trimmed
+	last   atomic.Int64 // the last committed sequence number
 	ids    recentIDs
 
 	// Only the committer uses these fields:
-	nextFirst int64            // the value of first after the next commit
-	staged    []*encodedEvents // the events that the next commit adds
+	nextFirst int64            // like first, but including trims that are staged in the current batch
+	staged    []*encodedEvents // the events that the current batch will append
 }
 
 func newStream(number uint32, name string, config settings.Stream, createdAt time.Time, watchers *storekit.Hub) *stream {
@@ -125,7 +129,8 @@ func (p *partition) setFirst(sequence int64) {
 	p.first.Store(sequence)
 }
 
-// findPartition returns an error if the stream does not have the partition. The client may remember a deleted stream that had more.
+// findPartition returns ErrNoStream if n is out of range, because the client must then be thinking of a deleted stream
+// that had the same name and more partitions.
 func (s *stream) findPartition(n int) (*partition, error) {
 	if n >= len(s.partitions) {
 		return nil, storekit.ErrNoStream
@@ -140,7 +145,8 @@ func (f *fileStore) EnsureStream(ctx context.Context, name string, wanted rheo.S
 		return err
 	}
 	defer f.endCall()
-	if s, err := d.findStream(name); err == nil && s.checkExists() == nil { // look first, because a commit waits for the disk
+	// If nothing would change, return without queueing behind other calls' commits.
+	if s, err := d.findStream(name); err == nil && s.checkExists() == nil {
 		stored := s.config.Load()
 		edited, err := stored.Ensure(ctx, wanted)
 		if err != nil || edited.Document() == stored.Document() {
@@ -182,7 +188,7 @@ func (b *batch) createStream(name string, config settings.Stream, now time.Time)
 	return nil
 }
 
-// readStream returns the configuration of a stream, with what the transaction has changed already.
+// readStream returns a stream's configuration, including any changes made earlier in this batch.
 func (b *batch) readStream(s *stream) (config settings.Stream, err error) {
 	key := []byte(s.name)
 	if _, _, err := decodeDefinition(streamsBucket, key, b.tx.Bucket(streamsBucket).Get(key), &config); err != nil {
@@ -191,7 +197,6 @@ func (b *batch) readStream(s *stream) (config settings.Stream, err error) {
 	return config, nil
 }
 
-// changeStream changes the configuration of a stream.
 func (b *batch) changeStream(ctx context.Context, s *stream, wanted rheo.StreamConfig) error {
 	config, err := b.readStream(s)
 	if err != nil {
@@ -268,7 +273,7 @@ func (s *stream) describeStream() rheo.StreamInfo {
 	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
 	s.config.Load().Describe(&info)
 	for _, p := range s.partitions {
-		// in this order, because first never passes last+1
+		// Load first before last, so that a concurrent trim cannot make first exceed last+1.
 		first := p.first.Load()
 		last := p.last.Load()
 		info.First = append(info.First, first)

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// initialMmap is the address space that the database reserves. While the file is smaller, it can grow without waiting for calls
-// that read. It needs no disk space.
+// initialMmap is the address space that bbolt reserves up front, at no cost in disk space. Up to this size, the file
+// can grow without a remap, which would have to wait for all read transactions.
 const initialMmap = 1 << 30 * (bits.UintSize / 64)
 
 func tryLock(f *os.File) error {
@@ -24,7 +24,7 @@ func tryLock(f *os.File) error {
 
 func unlock(f *os.File) { _ = unix.Flock(int(f.Fd()), unix.LOCK_UN) }
 
-// syncDir makes sure that new and renamed files of a directory survive a power loss.
+// syncDir makes the creation and renaming of files in dir survive a power loss.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -33,7 +33,6 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// isDiskFull reports whether the write can work once there is free space again.
 func isDiskFull(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) || errors.Is(err, unix.EFBIG)
 }

@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// initialMmap is 0 because Windows would make the file that large.
+// initialMmap is 0 because Windows would grow the file to the size of the mapping.
 const initialMmap = 0
 
-// lockOffset lies after the text in the file, because another process cannot read the locked part.
+// lockOffset puts the locked byte beyond the file's text, because other processes cannot read a locked region.
 const lockOffset = 1 << 30
 
 func tryLock(f *os.File) error {
@@ -28,10 +28,9 @@ func unlock(*os.File) {}
 // syncDir does nothing, because Windows cannot sync directories.
 func syncDir(string) error { return nil }
 
-// isDiskFull reports whether the write can work once there is free space again.
 func isDiskFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL)
 }
 
-// returnFiles has nothing to do, because new files inherit the permissions of their directory.
+// returnFiles does nothing, because new files inherit their directory's permissions.
 func returnFiles(string) {}

@@ -10,10 +10,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A directory of an older release must open without any step by the user. This file converts its database in one
-// transaction, so a process that ends meanwhile leaves the old format intact.
+// A directory from an older release must open without any action by the user. This file converts its database in a
+// single transaction, so that a crash during the upgrade leaves the old format intact.
 
-// upgradeDatabase converts a database that has an older format.
 func upgradeDatabase(db *database, now time.Time) (id storeID, err error) {
 	var version int
 	err = db.view(func(tx *bbolt.Tx) (err error) {
@@ -39,9 +38,11 @@ func upgradeDatabase(db *database, now time.Time) (id storeID, err error) {
 	})
 }
 
-// upgradeFormat2 prepares the database for deletions. Format 2 does not know when a consumer of a group was last heard of, so that is now.
+// upgradeFormat2 adds what format 3 needs for deletion and retention. Format 2 did not record when a group's consumers
+// were last active, so every group counts as active now.
 func upgradeFormat2(tx *bbolt.Tx, now time.Time) error {
-	last := max(tx.Bucket(streamsBucket).Sequence(), tx.Bucket(groupsBucket).Sequence()) // they were also the last numbers
+	// Nothing could be deleted in format 2, so these counts are also the highest stream and group numbers in use.
+	last := max(tx.Bucket(streamsBucket).Sequence(), tx.Bucket(groupsBucket).Sequence())
 	if err := tx.Bucket(metaBucket).SetSequence(last); err != nil {
 		return err
 	}
@@ -62,9 +63,10 @@ func upgradeFormat2(tx *bbolt.Tx, now time.Time) error {
 	})
 }
 
-// upgradeFormat1 converts streams and groups. Format 1 has single settings where format 2 has the whole configuration as JSON.
+// upgradeFormat1 converts streams and groups to format 2, which stores each configuration as JSON instead of as
+// individual fields.
 func upgradeFormat1(tx *bbolt.Tx) error {
-	partitions := make(map[uint32]int) // by the number of the stream
+	partitions := make(map[uint32]int) // by stream number
 	err := convertValues(tx, streamsBucket, func(key []byte, f *fields) ([]byte, error) {
 		number := uint32(f.readUint())
 		config := rheo.StreamConfig{Partitions: int(f.readUint())}
@@ -82,7 +84,7 @@ func upgradeFormat1(tx *bbolt.Tx) error {
 		reads := make([]bool, partitions[stream])
 		for range f.readUint() {
 			partition := f.readUint()
-			f.readUint() // the sequence after which the group has started
+			f.readUint() // the group's starting position
 			if partition >= uint64(len(reads)) {
 				return nil, errMalformed
 			}
@@ -95,8 +97,8 @@ func upgradeFormat1(tx *bbolt.Tx) error {
 	})
 }
 
-// addLedgers lets a group read the partitions that it does not read yet, beginning after their last event. In format 1, a group
-// could read only some of the partitions.
+// addLedgers creates the ledgers that a group lacks because format 1 let it read only some partitions. In those
+// partitions, the group starts after the last event.
 func addLedgers(tx *bbolt.Tx, stream, group uint32, reads []bool) error {
 	for partition, exists := range reads {
 		if exists {
@@ -115,7 +117,6 @@ func addLedgers(tx *bbolt.Tx, stream, group uint32, reads []bool) error {
 	return nil
 }
 
-// convertValues replaces each value of a bucket. Convert reads the fields of the old value, and returns the new one.
 func convertValues(tx *bbolt.Tx, name []byte, convert func(key []byte, f *fields) ([]byte, error)) error {
 	converted := make(map[string][]byte)
 	err := forEachCounted(tx, name, func(key, checksummed []byte) error {
