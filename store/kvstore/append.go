@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// An append is one transaction. For each event it writes two keys: the event under its sequence, and its sequence under
-// its ID. The second key is how a repeated append recognizes its events.
+// An append is one transaction that writes two keys per event: the event under its sequence number, and the sequence
+// number under the event's ID. The second key lets a repeated append recognize its duplicates.
 
 // Append implements [rheo.Store].
 func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
@@ -29,14 +29,15 @@ func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	return stored, duplicates, nil
 }
 
-// appendEvents gives each new event its sequence, and replaces each duplicate by the stored event.
+// appendEvents stores the new events and sets their sequence numbers. It replaces each duplicate in events with the
+// stored original.
 func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (duplicates int, err error) {
 	grown := make(map[int]bounds)
 	for i := range events {
 		e := &events[i]
 		p := events[i].Partition
 		if p >= s.Config.Partitions {
-			return 0, storekit.ErrNoStream // it had more partitions before it was deleted
+			return 0, storekit.ErrNoStream // the client knew an earlier stream with this name and more partitions
 		}
 		if s.tx.getJSON(s.idKey(p, e.ID), &e.Sequence) {
 			first := s.getEvent(p, e.Sequence)
@@ -66,7 +67,6 @@ func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (dupli
 	return duplicates, nil
 }
 
-// isAsExpected reports whether the request may add events to a partition that ends with last.
 func (s *stream) isAsExpected(r store.AppendRequest, p int, last int64) bool {
 	want, isExpected := r.Expected[p]
 	if !isExpected || want == last {

@@ -8,10 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each dead letter is one key, which ends with the partition and the sequence. The keys are sorted, so one scan lists a
-// group's dead letters in order.
+// Each dead letter has its own key, which ends with the partition and sequence number, so one scan lists a group's dead
+// letters in order.
 
-// deadLetter is a dead letter as it is stored. Its event stays under the key that it has in the log.
+// deadLetter is the stored form of a dead letter. The event itself stays under its key in the log.
 type deadLetter struct {
 	Partition int
 	Sequence  int64
@@ -39,7 +39,6 @@ func (k *kvStore) DeadLetters(ctx context.Context, streamName, name string, afte
 	})
 }
 
-// findDeadLetters returns the sequences of the dead letters in the ranges.
 func (g *group) findDeadLetters(p int, ranges ...store.Range) (sequences []int64) {
 	for _, r := range ranges {
 		for entry := range g.tx.scanRange(g.deadKey(p, r.From), g.deadKey(p, r.To)+"\x00") {

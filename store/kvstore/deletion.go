@@ -9,9 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A stream can have more keys than one transaction may delete. So a deletion first removes only the name, and notes the
-// prefix of the other keys under "deleted/". These keys then go in small transactions. If the process ends meanwhile,
-// the next deletion or Trim continues.
+// A stream can have more keys than one transaction may delete. A deletion therefore first removes only the name, and
+// records the prefix of the remaining keys under "deleted/". Those keys are then removed in small transactions. If the
+// process dies before that is done, the next deletion or Trim finishes the job.
 
 // DeleteStream implements [rheo.Store].
 func (k *kvStore) DeleteStream(ctx context.Context, name string) error {
@@ -34,8 +34,9 @@ func (k *kvStore) DeleteGroup(ctx context.Context, streamName, name string) erro
 	}))
 }
 
-// finishDeletion removes the keys that are left after the name of a stream or group was deleted. result is the error of that deletion.
-// It also removes keys if the name was not found, because the caller may be repeating a deletion that was interrupted.
+// finishDeletion removes a deleted stream's or group's remaining keys. result is the error from deleting the name, or
+// nil. Leftover keys are removed even if the name was not found, because the caller may be repeating an interrupted
+// deletion.
 func (k *kvStore) finishDeletion(ctx context.Context, result error) error {
 	if result != nil && !errors.Is(result, rheo.ErrNotFound) {
 		return result
@@ -46,7 +47,6 @@ func (k *kvStore) finishDeletion(ctx context.Context, result error) error {
 	return result
 }
 
-// removeDeleted removes the keys of deleted streams and groups, in small transactions.
 func (k *kvStore) removeDeleted(ctx context.Context) error {
 	for {
 		if more, err := runTx(ctx, k.db.Update, removeDeletedPage); !more {

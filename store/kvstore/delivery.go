@@ -13,15 +13,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The rules of fetching and settling are in package delivery, which all stores share. This file runs each of its steps
-// as one transaction: read the ledgers, let package delivery plan a change, and write the result. The transaction is
-// serializable, so it serves as the lock.
+// Package delivery implements fetching and settling for every store that keeps ledgers. This file runs each of its
+// operations in one transaction, which reads the ledgers, lets package delivery plan a change, and writes the result.
+// No other lock is needed, because the transaction is serializable.
 
-// groupStorage is a [delivery.Locker] and a [delivery.WaitingReader]. Each call is one transaction.
+// groupStorage implements [delivery.Locker] and [delivery.WaitingReader], with one transaction per call.
 type groupStorage struct {
 	store  *kvStore
 	name   store.GroupName
-	prefix string // tells the group from others that have had its name
+	prefix string // distinguishes this group from a recreated one with the same name
 }
 
 // findDelivery is a [delivery.Finder].
@@ -67,7 +67,8 @@ func (g *group) readSnapshot(q *delivery.Query) delivery.Snapshot {
 	for p := range q.InTurn() {
 		errBefore := g.tx.err
 		row := delivery.Row{Partition: p, Ledger: g.getLedger(p)}
-		if q.Resets && errors.Is(g.tx.err, rheo.ErrRefused) { // the ledger is damaged
+		// The ledger is damaged, but this operation replaces it anyway, so continue with an empty one.
+		if q.Resets && errors.Is(g.tx.err, rheo.ErrRefused) {
 			g.tx.err = errBefore
 			row.Ledger = ledger.New(0)
 		}

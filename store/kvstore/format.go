@@ -12,21 +12,23 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The database has these keys. P is a partition, and N a sequence.
+// The database has the following keys, where P is a partition and N a sequence number:
 //
-//	streams/NAME                 a stream, with its prefix STREAM
-//	STREAM/bounds/P              the first and the last sequence of a partition
-//	STREAM/events/P/N            an event; N is below the first sequence if only a group still needs the event
-//	STREAM/ids/P/ID              the sequence of an event
-//	STREAM/groups/NAME           a group, with its prefix GROUP, which begins with STREAM
+//	streams/NAME                 a stream, including its prefix STREAM
+//	STREAM/bounds/P              a partition's first and last sequence numbers
+//	STREAM/events/P/N            an event; a trimmed event stays here while a group needs it
+//	STREAM/ids/P/ID              an event's sequence number
+//	STREAM/groups/NAME           a group, including its prefix GROUP, which starts with STREAM
 //	GROUP/ledgers/P              a ledger
 //	GROUP/dead/P/N               a dead letter, without its event
-//	GROUP/waiting/P/SET/...      the rows of waiting events, sorted in three ways
-//	GROUP/limits/ID              a record of store.LimitKeeper
-//	GROUP/expiries/...           the IDs of these records, by their expiry
-//	deleted/PREFIX               a prefix whose keys are still to be removed
+//	GROUP/waiting/P/SET/...      the waiting rows, in three sort orders
+//	GROUP/limits/ID              a store.LimitRecord; GROUP is "records" if it belongs to no group
+//	GROUP/expiries/...           an index of those records by expiry time
+//	heartbeats/ID                a store.Heartbeat
+//	deleted/PREFIX               a prefix whose keys have yet to be removed
 //
-// Records are JSON with the names of their Go fields, also those of waiting.Row, store.Heartbeat and store.LimitRecord.
+// Except for events and ledgers, values are JSON with the Go field names, so those names must not change. This includes
+// the fields of waiting.Row, store.Heartbeat and store.LimitRecord.
 //
 // Prefixes are random, so that a new stream or group never sees the keys of a deleted one with the same name.
 const (
@@ -36,7 +38,8 @@ const (
 
 func newPrefix(parent string) string { return parent + rand.Text() + "/" }
 
-// prefixEnd returns the key that follows all keys with this prefix, which ends with a slash.
+// prefixEnd returns the exclusive upper bound for keys with this prefix. The prefix must end with "/", which sorts just
+// before "0".
 func prefixEnd(prefix string) string { return prefix[:len(prefix)-1] + "0" }
 
 func (s *stream) boundsKey(p int) string { return fmt.Sprintf("%sbounds/%04d", s.Prefix, p) }
@@ -52,8 +55,8 @@ func (g *group) deadKey(p int, n int64) string {
 	return fmt.Sprintf("%s%04d/%019d", g.deadPrefix(), p, n)
 }
 
-// putEvent writes the fields with a NUL between them, which Rheo allows in none of them. The names and values of the metadata come
-// last. An erased event has an empty payload.
+// putEvent stores an event as NUL-separated fields, which is safe because Rheo allows no NUL in any field. The
+// metadata's names and values come last. An erased event has an empty payload.
 func (s *stream) putEvent(e rheo.Event) {
 	fields := []string{
 		strconv.FormatInt(e.Sequence, 10), strconv.FormatInt(e.Timestamp.UnixMicro(), 10), e.ID, e.Type, e.Key, string(e.Payload),

@@ -13,10 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A group is one record with its configuration, and one ledger for each partition with its progress. This file creates,
-// changes and describes groups. format.go lists their keys.
+// A group is stored as one record for its configuration, plus one ledger per partition for its progress; format.go
+// lists the keys. This file creates, changes and describes groups.
 
-// group is a group in a transaction. The exported fields are stored.
+// group is a group as read in one transaction. Its exported fields are stored as JSON.
 type group struct {
 	tx        *transaction
 	stream    *stream
@@ -25,7 +25,7 @@ type group struct {
 	Config    settings.Group
 	Pause     storekit.Pause
 	CreatedAt time.Time
-	SeenAt    time.Time // when a consumer last ran
+	SeenAt    time.Time // when a consumer was last active
 }
 
 func (g *group) identity() string { return storekit.Identity(g.CreatedAt, g.Prefix) }
@@ -35,7 +35,7 @@ func (s *stream) findGroup(name string) (g *group, found bool) {
 	return g, s.tx.getJSON(s.groupsPrefix()+name, g)
 }
 
-// listGroups returns the named groups that exist, or all if there are no names.
+// listGroups returns those of the named groups that exist, or every group if names is empty.
 func (s *stream) listGroups(names ...string) (groups []*group) {
 	for _, name := range s.tx.selectNames(s.groupsPrefix(), names) {
 		if g, found := s.findGroup(name); found {
@@ -47,7 +47,6 @@ func (s *stream) listGroups(names ...string) (groups []*group) {
 
 func (s *stream) putGroup(g *group) { putRecord(s.tx, s.groupsPrefix()+g.Name, g) }
 
-// withGroup calls run with a group, in a transaction.
 func withGroup[T any](ctx context.Context, begin beginFunc, streamName, name string, run func(*group) (T, error)) (T, error) {
 	return withStream(ctx, begin, streamName, func(s *stream) (none T, _ error) {
 		g, found := s.findGroup(name)
@@ -58,7 +57,6 @@ func withGroup[T any](ctx context.Context, begin beginFunc, streamName, name str
 	})
 }
 
-// changeGroup calls change in a transaction, and then wakes the consumers.
 func (k *kvStore) changeGroup(ctx context.Context, streamName, name string, change func(*group)) error {
 	defer k.hubs.Stream(streamName).Wake()
 	_, err := withGroup(ctx, k.db.Update, streamName, name, func(g *group) (any, error) {
@@ -70,7 +68,8 @@ func (k *kvStore) changeGroup(ctx context.Context, streamName, name string, chan
 
 // EnsureGroup implements [rheo.Store].
 func (k *kvStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
-	isUnchanged, err := withGroup(ctx, k.db.View, streamName, name, func(g *group) (bool, error) { // an update waits for other writers
+	// Check in a read transaction first, so that a call that changes nothing does not wait for other writers.
+	isUnchanged, err := withGroup(ctx, k.db.View, streamName, name, func(g *group) (bool, error) {
 		edited, err := settings.EnsureGroup(ctx, wanted)(g.Config)
 		return err == nil && edited.Document() == g.Config.Document(), err
 	})
@@ -191,7 +190,6 @@ func (g *group) getLedger(p int) *ledger.Ledger {
 	return l
 }
 
-// putLedger writes a ledger, and dead letters for the events that it has just rejected.
 func (g *group) putLedger(p int, l *ledger.Ledger, dead ...ledger.Dead) {
 	value, err := l.MarshalBinary()
 	g.tx.noteError(err)

@@ -8,7 +8,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// heartbeatsPrefix and the ID of a process are the key of its [store.Heartbeat].
 const heartbeatsPrefix = "heartbeats/"
 
 // SaveHeartbeat implements [store.HeartbeatKeeper].

@@ -14,12 +14,13 @@ package kvstore
 
 // # Changing the source
 //
-// Each file implements one subject of [rheo.Store]. format.go lists the keys. They and their values are in the
-// databases of users, so they must stay readable. A transaction is the only lock. It may run again, and it remembers
-// its first error, so single reads and writes return none (tx.go).
+// Each file implements one part of [rheo.Store], and format.go lists the keys. Keys and values end up in users'
+// databases, so they must stay readable. Transactions are the only form of locking, and the database may run a
+// transaction's function more than once. A transaction remembers its first error, which is why individual reads and
+// writes don't return errors (tx.go).
 //
-// The progress of a group in a partition is a ledger: its cursor and its open (unfinished) events. Package delivery
-// changes it, and has the rules of fetching and settling.
+// A group's progress in a partition is a ledger, which holds its cursor and its open (unfinished) events. Package
+// delivery updates the ledgers, and implements fetching and settling.
 
 import (
 	"context"
@@ -41,21 +42,22 @@ type DB interface {
 	// View calls run in a read-only transaction, which must see a consistent snapshot that includes all earlier
 	// commits.
 	View(ctx context.Context, run func(Tx) error) error
-	// Update calls run in a serializable transaction, and commits it. After a conflict with another transaction, it may roll back
-	// and call run again.
+	// Update calls run in a serializable transaction, and commits it. After a conflict with another transaction, it may
+	// roll back and call run again.
 	Update(ctx context.Context, run func(Tx) error) error
 }
 
-// Tx is a transaction of a [DB]. It sees its own changes. Only one goroutine uses it.
+// Tx is a transaction in a [DB]. It must see its own changes, and is used by only one goroutine.
 //
-// Keys are shorter than 512 bytes and are sorted byte by byte. Values are never empty. The store does not change the values that you
-// return, and does not use them after the transaction.
+// Keys are shorter than 512 bytes and must be sorted byte by byte. Values are never empty. The store does not modify
+// the values that you return, or use them after the transaction.
 type Tx interface {
-	// Now returns the time. If several machines share the database, return the time of the database.
+	// Now returns the current time. If several machines share the database, use the database's clock.
 	Now() (time.Time, error)
-	// Get returns the value of a key, or nil if there is none.
+	// Get returns a key's value, or nil if the key does not exist.
 	Get(key string) ([]byte, error)
-	// Scan returns the first entries with from <= key < to, sorted by key. It returns fewer than limit only if there are no more.
+	// Scan returns up to limit entries with from <= key < to, in key order. It must return fewer than limit only if the
+	// range has no more entries.
 	Scan(from, to string, limit int) ([]Entry, error)
 	// Put sets the value of a key.
 	Put(key string, value []byte) error
@@ -80,7 +82,8 @@ type Options struct {
 // Store keeps events in a [DB]. Pass it to [rheo.New]. It is safe for concurrent use.
 type Store struct{ backend }
 
-// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+// backend lists the methods that only Rheo calls. Store embeds them as an interface to keep them out of its
+// documentation.
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
@@ -91,7 +94,7 @@ type backend interface {
 	store.Notifier
 }
 
-// New returns a store that keeps everything in db. Give it a table, a bucket or a prefix of its own.
+// New returns a store that keeps all of its data in db. Give the store its own table, bucket or key prefix.
 func New(db DB, options *Options) *Store {
 	k := &kvStore{db: db}
 	k.Engine = delivery.New(k.findDelivery)
@@ -102,7 +105,7 @@ func New(db DB, options *Options) *Store {
 	return &Store{k}
 }
 
-// kvStore implements [rheo.Store]. Processes coordinate only through the transactions of the database.
+// kvStore implements [rheo.Store]. Processes coordinate only through the database's transactions.
 type kvStore struct {
 	storeparts.Documents
 	*delivery.Engine
@@ -126,7 +129,8 @@ func (k *kvStore) Capabilities() store.Capabilities {
 	}
 }
 
-// Notify implements [store.Notifier], for changes by this process. Consumers find the changes of other processes by polling.
+// Notify implements [store.Notifier], but only for changes made by this process. Consumers find other processes'
+// changes by polling.
 func (k *kvStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
 	return k.hubs.Stream(stream).Watch()
 }

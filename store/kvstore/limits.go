@@ -11,18 +11,19 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Each record of a rate or a throttle has two keys: one by its ID, to read and replace it, and one by its expiry, to
-// find the records that can be removed. The caller does the arithmetic; see [store.LimitKeeper].
+// Each rate limit or throttle record has two keys: one by ID, for reading and replacing the record, and one by expiry
+// time, for finding the records that can be removed. The caller does the arithmetic; see [store.LimitKeeper].
 
 func (g *group) limitKey(id int64) string { return fmt.Sprintf("%slimits/%019d", g.Prefix, id) }
 func (g *group) expiriesPrefix() string   { return g.Prefix + "expiries/" }
 
-// expiryKey sorts the records that expire last to the front. Its value is the ID.
+// expiryKey returns a record's key in the expiry index, whose values are record IDs. The time is inverted so that the
+// latest expiry sorts first.
 func (g *group) expiryKey(expires, id int64) string {
 	return fmt.Sprintf("%s%019d/%019d", g.expiriesPrefix(), math.MaxInt64-expires, id)
 }
 
-// listLimits returns the IDs of up to limit records that have expired by the given time, the latest first.
+// listLimits returns the IDs of up to limit records that expire at or before expiredAt, latest first.
 func (g *group) listLimits(expiredAt int64, limit int) (ids []int64) {
 	for entry := range g.tx.scanRange(g.expiryKey(expiredAt, 0), prefixEnd(g.expiriesPrefix())) {
 		var id int64

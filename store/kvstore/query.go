@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Read and Query return events without any group. The conditions, the order and the pages of a query are the work of
-// storekit. This file only lets it walk through a partition, and find an event by its ID.
+// Read and Query read the log directly, without a group. Package storekit handles a query's conditions, order and
+// paging, so this file only has to walk a partition and find an event by ID.
 
 // Read implements [rheo.Store].
 func (k *kvStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
@@ -61,7 +61,7 @@ func (s source) Walk(ctx context.Context, p int, first, last int64, descending b
 }
 
 func (s source) Locate(_ context.Context, p int, id string) (sequence int64, ok bool, err error) {
-	if len(id) <= store.MaxNameBytes { // no event has a longer ID, and the database may refuse the key
+	if len(id) <= store.MaxNameBytes { // a longer ID cannot exist, and the database might refuse the key
 		s.tx.getJSON(s.idKey(p, id), &sequence)
 	}
 	return sequence, true, nil

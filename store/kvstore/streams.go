@@ -11,10 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A stream is one record with its configuration, and for each partition a key with its first and last sequence. Most
-// calls of the store begin with withStream, which opens a transaction and reads that record.
+// A stream is stored as one record for its configuration, plus one key per partition for its first and last sequence
+// numbers. Most calls start with withStream, which opens a transaction and reads the stream's record.
 
-// stream is a stream in a transaction. The exported fields are stored.
+// stream is a stream as read in one transaction. Its exported fields are stored as JSON.
 type stream struct {
 	tx        *transaction
 	Name      string
@@ -23,7 +23,6 @@ type stream struct {
 	CreatedAt time.Time
 }
 
-// bounds has the sequences of the first and the last event of a partition.
 type bounds struct{ First, Last int64 }
 
 func (t *transaction) findStream(name string) (s *stream, found bool) {
@@ -31,14 +30,13 @@ func (t *transaction) findStream(name string) (s *stream, found bool) {
 	return s, t.getJSON(streamsPrefix+name, s)
 }
 
-// putRecord writes a stream or a group. It keeps the fields of the stored record that a later release has added.
+// putRecord writes a stream or group, preserving any stored fields that only a newer release knows.
 func putRecord[T stream | group](t *transaction, key string, record *T) {
 	encoded, err := settings.KeepUnknown(string(t.getBytes(key)), record)
 	t.noteError(err)
 	t.putBytes(key, []byte(encoded))
 }
 
-// withStream calls run with a stream, in a transaction.
 func withStream[T any](ctx context.Context, begin beginFunc, name string, run func(*stream) (T, error)) (T, error) {
 	return runTx(ctx, begin, func(t *transaction) (none T, _ error) {
 		s, found := t.findStream(name)
@@ -49,7 +47,8 @@ func withStream[T any](ctx context.Context, begin beginFunc, name string, run fu
 	})
 }
 
-// withSameStream is like withStream, but returns an error if the stream has another ID than the request relies on.
+// withSameStream is like withStream, but fails if the stream has been recreated and no longer has the given ID. An
+// empty id matches any stream.
 func withSameStream[T any](ctx context.Context, begin beginFunc, name, id string, run func(*stream) (T, error)) (T, error) {
 	return withStream(ctx, begin, name, func(s *stream) (none T, _ error) {
 		if err := storekit.CheckStreamID(id, s.identity()); err != nil {
@@ -63,7 +62,8 @@ func (s *stream) identity() string { return storekit.Identity(s.CreatedAt, s.Pre
 
 // EnsureStream implements [rheo.Store].
 func (k *kvStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
-	isUnchanged, err := withStream(ctx, k.db.View, name, func(s *stream) (bool, error) { // an update waits for other writers
+	// Check in a read transaction first, so that a call that changes nothing does not wait for other writers.
+	isUnchanged, err := withStream(ctx, k.db.View, name, func(s *stream) (bool, error) {
 		edited, err := s.Config.Ensure(ctx, wanted)
 		return err == nil && edited.Document() == s.Config.Document(), err
 	})
@@ -118,7 +118,7 @@ func (s *stream) getBounds(p int) bounds {
 	return b
 }
 
-// getEvent returns an event. If the event is missing, the result has only its stream, partition and sequence.
+// getEvent reads an event. If the event is missing, only Stream, Partition and Sequence are set.
 func (s *stream) getEvent(p int, sequence int64) rheo.Event {
 	key := s.eventKey(p, sequence)
 	if value := s.tx.getBytes(key); value != nil {
@@ -127,7 +127,7 @@ func (s *stream) getEvent(p int, sequence int64) rheo.Event {
 	return rheo.Event{Stream: s.Name, Partition: p, Sequence: sequence}
 }
 
-// scanEvents yields the events with first <= sequence <= last, also erased events and those that only a group still needs.
+// scanEvents yields the events from first to last, including erased events and trimmed events that a group still needs.
 func (s *stream) scanEvents(p int, first, last int64) iter.Seq[*rheo.Event] {
 	return func(yield func(*rheo.Event) bool) {
 		for entry := range s.tx.scanRange(s.eventKey(p, first), s.eventKey(p, last)+"\x00") {
@@ -138,7 +138,8 @@ func (s *stream) scanEvents(p int, first, last int64) iter.Seq[*rheo.Event] {
 	}
 }
 
-// walkEvents is scanEvents in the form that storekit needs. It yields no error, because the transaction keeps it.
+// walkEvents adapts scanEvents for storekit and package delivery. It never yields an error, because errors are recorded
+// in the transaction.
 func (s *stream) walkEvents(p int, first, last int64) iter.Seq2[*rheo.Event, error] {
 	return func(yield func(*rheo.Event, error) bool) {
 		s.scanEvents(p, first, last)(func(e *rheo.Event) bool { return yield(e, nil) })

@@ -15,18 +15,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Every call of the store reads and writes many keys, and each of these operations can fail. To keep the other files
-// free of error checks, this file wraps the transaction so that it remembers its first error:
+// A store call reads and writes many keys, and any of those operations can fail. To keep error checks out of the other
+// files, this file wraps the transaction so that it remembers its first error:
 //
 //	b := s.getBounds(p)              // may fail
 //	s.tx.putJSON(s.boundsKey(p), b)  // does nothing after a failure
 //	return nil                       // runTx returns the failure, and rolls back
 
-// pageSize is the number of entries that one scan reads.
+// pageSize is the most entries that one Scan reads, or that one cleanup transaction deletes.
 const pageSize = 256
 
-// transaction remembers the first error of a Tx, like a bufio.Writer. After an error, reads find nothing, writes do nothing, and
-// runTx rolls back.
+// transaction wraps a Tx and remembers its first error, like a bufio.Writer. After an error, reads find nothing, writes
+// do nothing, and runTx rolls back.
 type transaction struct {
 	raw     Tx
 	now     time.Time
@@ -34,10 +34,11 @@ type transaction struct {
 	err     error
 }
 
-// beginFunc is the method View or Update of a DB.
+// beginFunc is either DB.View or DB.Update.
 type beginFunc func(context.Context, func(Tx) error) error
 
-// runTx returns the result of run if the transaction commits. The database may call run several times.
+// runTx calls run in a transaction, and returns its result if the transaction commits. The database may call run more
+// than once. Errors are classified as described at [DB].
 func runTx[T any](ctx context.Context, begin beginFunc, run func(*transaction) (T, error)) (T, error) {
 	var result, none T
 	if err := ctx.Err(); err != nil {
@@ -64,7 +65,6 @@ func runTx[T any](ctx context.Context, begin beginFunc, run func(*transaction) (
 	return none, fmt.Errorf("%w: %w", kind, err)
 }
 
-// hasKind reports whether err wraps an error of package rheo.
 func hasKind(err error) bool {
 	for _, kind := range []error{
 		rheo.ErrNotFound, rheo.ErrInvalid, rheo.ErrConflict, rheo.ErrUnavailable, rheo.ErrAmbiguous, rheo.ErrRefused, rheo.ErrClosed,
@@ -76,7 +76,6 @@ func hasKind(err error) bool {
 	return false
 }
 
-// runUpdate is runTx for a change without a result.
 func (k *kvStore) runUpdate(ctx context.Context, run func(*transaction) error) error {
 	_, err := runTx(ctx, k.db.Update, func(t *transaction) (any, error) { return nil, run(t) })
 	return err
@@ -129,7 +128,7 @@ func (t *transaction) putJSON(key string, source any) {
 	t.putBytes(key, value)
 }
 
-// scanRange yields the entries with from <= key < to. You may delete an entry that it has yielded.
+// scanRange yields the entries with from <= key < to. It is safe to delete a yielded entry during the scan.
 func (t *transaction) scanRange(from, to string) iter.Seq[Entry] {
 	return t.scanPages(from, to, pageSize)
 }
@@ -156,7 +155,8 @@ func (t *transaction) scanPrefix(prefix string) iter.Seq[Entry] {
 	return t.scanRange(prefix, prefixEnd(prefix))
 }
 
-// selectNames returns the sorted names without repeats. If there are none, it returns all names that follow the prefix in a key.
+// selectNames returns names sorted and deduplicated. If names is empty, it returns every name that is stored under
+// prefix.
 func (t *transaction) selectNames(prefix string, names []string) []string {
 	if len(names) > 0 {
 		return slices.Compact(slices.Sorted(slices.Values(names)))

@@ -8,18 +8,18 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// A ledger stays small by moving events that wait for long into rows of their own; package waiting explains that. It
-// looks up rows in three orders, and the database has no indexes. So each row is stored under up to three keys; see
-// rowKeys.
+// To stay small, a ledger moves events that have long to wait into separate rows, as package waiting explains. That
+// package looks up rows in three orders, and the database has no secondary indexes, so each row is stored under up to
+// three keys; see rowKeys.
 
-// rowSource is a [waiting.Source]. It reads in the transaction of the group, or else in one of its own.
+// rowSource implements [waiting.Source]. If group is set, it reads in that group's transaction; otherwise it uses
+// storage to start its own.
 type rowSource struct {
 	partition int
 	group     *group
 	storage   *groupStorage
 }
 
-// lockedReader reads in the transaction of a step.
 type lockedReader struct {
 	*stream
 	group *group
@@ -56,7 +56,7 @@ func (s rowSource) Lanes(ctx context.Context, set int64, lanes []int64, limit in
 	return s.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom is the optional method of [waiting.Source].
+// LanesFrom implements the optional method described at [waiting.Source].
 func (s rowSource) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	scans := make([]rowScan, len(lanes))
 	for i, lane := range lanes {
@@ -65,10 +65,9 @@ func (s rowSource) LanesFrom(ctx context.Context, set int64, lanes []int64, rank
 	return s.readRows(ctx, set, limit, scans...)
 }
 
-// rowScan selects the keys of a set that have a prefix, from where the rest of the key is from.
+// rowScan selects the row keys that start with prefix, beginning at prefix+from. The prefix is relative to rowsPrefix.
 type rowScan struct{ prefix, from string }
 
-// readRows returns up to limit rows of each scan.
 func (s rowSource) readRows(ctx context.Context, set int64, limit int, scans ...rowScan) ([]waiting.Row, error) {
 	read := func(g *group) (rows []waiting.Row, _ error) {
 		for _, scan := range scans {
@@ -90,7 +89,7 @@ func (s rowSource) readRows(ctx context.Context, set int64, limit int, scans ...
 	return runOnGroup(ctx, s.storage, s.storage.store.db.View, read)
 }
 
-// rowKeys returns the keys that have a copy of the row.
+// rowKeys returns the keys under which a row is stored, one per sort order. Each key holds a full copy of the row.
 func (g *group) rowKeys(p int, set int64, r *waiting.Row) []string {
 	prefix := g.rowsPrefix(p, set)
 	keys := []string{fmt.Sprintf("%sall/%019d", prefix, r.To), fmt.Sprintf("%slanes/%019d/%019d/%019d", prefix, r.Lane, r.Rank, r.To)}
@@ -116,7 +115,8 @@ func (g *group) putRows(p int, w *waiting.Write) {
 	}
 }
 
-// abandonRows leaves the rows of a ledger to the next trim or deletion. Those of a damaged ledger stay as long as the group.
+// abandonRows marks a ledger's waiting rows for removal by the next trim or deletion. If the ledger is damaged, we
+// can't tell which rows are its own, so they stay until the group is deleted.
 func (g *group) abandonRows(p int) {
 	var l ledger.Ledger
 	if l.UnmarshalBinary(g.tx.getBytes(g.ledgerKey(p))) == nil && l.Rows().Count > 0 {
