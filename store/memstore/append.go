@@ -9,10 +9,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// An append first checks everything and only then adds the events, all under the locks of its partitions. So an append
-// that fails has changed nothing, without any need to undo.
+// An append locks its partitions, runs all of its checks, and only then adds the events, so a failed append has nothing
+// to undo.
 
-// Append implements [rheo.Store]. It holds the locks of all partitions that get events, so that the whole batch appears at once.
+// Append implements [rheo.Store]. It holds the locks of all affected partitions, so that the whole batch appears at
+// once.
 func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	s, err := m.findStream(ctx, r.Stream)
 	if err != nil {
@@ -23,7 +24,7 @@ func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []r
 	}
 	partitions := partitionsOf(events)
 	if len(partitions) > 0 && partitions[len(partitions)-1] >= len(s.partitions) {
-		return nil, 0, storekit.ErrNoStream // it had more partitions before it was deleted
+		return nil, 0, storekit.ErrNoStream // the client knew an earlier stream with this name and more partitions
 	}
 	for _, p := range partitions {
 		s.partitions[p].mu.Lock()
@@ -55,7 +56,7 @@ func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []r
 	return stored, duplicates, nil
 }
 
-// partitionsOf returns the partitions of the events, ascending: everybody takes their locks in this order.
+// partitionsOf returns the events' partitions in ascending order, which is the order for locking them.
 func partitionsOf(events []rheo.Event) []int {
 	var partitions []int
 	for i := range events {
@@ -67,7 +68,8 @@ func partitionsOf(events []rheo.Event) []int {
 	return partitions
 }
 
-// checkExpected returns ErrConflict if the request expects another last sequence and has an event that would be added.
+// checkExpected returns ErrConflict if the partition does not meet the request's Expected and OnlyKey conditions. An
+// append that has only duplicates for this partition always passes.
 func (p *partition) checkExpected(r store.AppendRequest, events []rheo.Event) error {
 	want, expected := r.Expected[p.number]
 	last := p.viewLocked().last()
@@ -82,7 +84,6 @@ func (p *partition) checkExpected(r store.AppendRequest, events []rheo.Event) er
 	return nil
 }
 
-// hasKeyAfter reports whether an event after the sequence has the key.
 func (p *partition) hasKeyAfter(key string, sequence int64) bool {
 	v := p.viewLocked()
 	for e := range v.walkEvents(sequence+1, v.last(), false) {
@@ -93,7 +94,6 @@ func (p *partition) hasKeyAfter(key string, sequence int64) bool {
 	return false
 }
 
-// checkDuplicate returns ErrConflict if the partition has another event with the same ID.
 func (p *partition) checkDuplicate(e *rheo.Event) error {
 	if sequence, exists := p.sequences[e.ID]; exists {
 		return storekit.CheckDuplicate(p.viewLocked().event(sequence), e)
@@ -101,7 +101,6 @@ func (p *partition) checkDuplicate(e *rheo.Event) error {
 	return nil
 }
 
-// appendEvent adds an event, or returns the one that the partition has with the same ID.
 func (p *partition) appendEvent(e *rheo.Event) (stored rheo.Event, duplicate bool) {
 	if sequence, exists := p.sequences[e.ID]; exists {
 		return storekit.CloneEvent(p.viewLocked().event(sequence)), true

@@ -13,11 +13,11 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// The rules of fetching and settling are in package delivery, which all stores share. This file gives it what it needs
-// of a store, in the simplest form: lock the ledgers of some partitions, let it plan a change, and keep the result. It
-// is a good first read if you write a store of your own.
+// Package delivery implements fetching and settling for every store that keeps ledgers. This file is the simplest way
+// to connect a store to it: lock some partitions' ledgers, let package delivery plan a change, and save the result.
+// Read it first if you are writing your own store.
 
-// groupStorage is a [delivery.Locker] and a [delivery.WaitingReader].
+// groupStorage implements [delivery.Locker] and [delivery.WaitingReader].
 type groupStorage struct {
 	store  *memStore
 	stream *stream
@@ -57,7 +57,8 @@ func (g *groupStorage) Load(_ context.Context, q *delivery.Query) (delivery.Snap
 	return s, nil
 }
 
-// newRow returns the row of a partition whose progress the caller has locked.
+// newRow returns a partition's row, which shares the ledger rather than copying it. The caller must hold the lock on
+// the partition's progress.
 func (g *groupStorage) newRow(partition int) delivery.Row {
 	pr := g.group.progress[partition]
 	v := g.stream.partitions[partition].view()
@@ -72,8 +73,8 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	}
 	var s delivery.Snapshot
 	partitions := q.Partitions
-	if q.Due != nil && len(partitions) > 1 { // lock only what is due
-		s, _ = g.Load(ctx, q) // it never fails
+	if q.Due != nil && len(partitions) > 1 { // a fetch locks only the partitions that have work
+		s, _ = g.Load(ctx, q) // never fails
 		partitions = make([]int, len(s.Rows))
 		for i := range s.Rows {
 			partitions[i] = s.Rows[i].Partition
@@ -102,7 +103,9 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	for _, c := range w.Changes {
 		pr := g.group.progress[c.Partition]
 		if c.Ledger.Rows().Count == 0 && pr.ledger.Rows().Count > 0 {
-			c.Waiting = new(waiting.Write) // also after a seek, no row is left
+			// The new ledger has no waiting rows. Clear them with an empty write, because a seek abandons the old rows
+			// without removing them.
+			c.Waiting = new(waiting.Write)
 		}
 		pr.ledger = c.Ledger
 		pr.version = c.NewVersion

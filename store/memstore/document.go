@@ -6,8 +6,8 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
-// editDocument changes the JSON document of a group in one atomic step, with the time of the store.
-// [storeparts.Documents] builds SaveHolds and ChangeHistory on it. No fetch depends on what they write.
+// editDocument atomically edits a group's JSON document, passing the store's current time to edit.
+// [storeparts.Documents] uses it to implement SaveHolds and ChangeHistory, whose changes don't affect fetches.
 func (m *memStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	_, g, err := m.findGroup(ctx, stream, name)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// A group has its configuration, and a ledger with its progress in each partition. This file creates, changes and
-// describes groups. delivery.go connects them to the shared code that fetches and settles.
+// A group consists of its configuration, plus one ledger per partition for its progress. This file creates, changes and
+// describes groups, and delivery.go connects them to the shared code for fetching and settling.
 
 type group struct {
 	name      string
@@ -30,7 +30,7 @@ type group struct {
 
 	mu     sync.Mutex
 	config settings.Group
-	seenAt time.Time // when a consumer was last heard of
+	seenAt time.Time // when a consumer was last active
 	limits map[int64]store.LimitRecord
 }
 
@@ -40,13 +40,13 @@ func (g *group) encodedConfig() string {
 	return g.config.Document()
 }
 
-// progress is the state of a group in one partition.
+// progress is a group's state in one partition.
 type progress struct {
 	mu      sync.Mutex
 	ledger  *ledger.Ledger
 	rows    waiting.Index
-	dead    []deadLetter // by sequence
-	version int64        // see delivery.Row
+	dead    []deadLetter // sorted by sequence number
+	version int64        // changes with the ledger; see delivery.Row.Version
 }
 
 // EnsureGroup implements [rheo.Store].
@@ -105,7 +105,7 @@ func (m *memStore) DeleteGroup(ctx context.Context, stream, name string) error {
 		return err
 	}
 	s.groups.CompareAndDelete(name, g)
-	s.watchers.Wake() // so that consumers notice
+	s.watchers.Wake() // so that consumers notice the deletion
 	return nil
 }
 
@@ -182,7 +182,6 @@ func (pr *progress) describePartition(p *partition, now time.Time) (info rheo.Pa
 	return info, len(pr.dead)
 }
 
-// findGroup returns a group and its stream.
 func (m *memStore) findGroup(ctx context.Context, streamName, name string) (*stream, *group, error) {
 	s, err := m.findStream(ctx, streamName)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// heartbeats has the record of each client by its ID.
+// heartbeats holds each client's heartbeat, by client ID.
 type heartbeats struct {
 	mu      sync.Mutex
 	records map[int64]store.Heartbeat
-	// noGroup has the records of the zero [store.LimitGroup], under its own lock.
+	// noGroup holds the limit records that belong to no group (the zero [store.LimitGroup]). It has its own lock.
 	noGroup group
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The records of a group's rates and throttles are a map under the group's lock. The caller does the arithmetic; see
-// [store.LimitKeeper].
+// A group's rate limit and throttle records are kept in a map, guarded by the group's lock. The caller does the
+// arithmetic; see [store.LimitKeeper].
 
 func (m *memStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
 	if name == (store.LimitGroup{}) {
@@ -26,7 +26,6 @@ func (m *memStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*
 	return g, storekit.CheckGroupID(name.GroupID, g.identity)
 }
 
-// withLimits calls use with the records of a group, under its lock.
 func (m *memStore) withLimits(ctx context.Context, name store.LimitGroup, use func(map[int64]store.LimitRecord)) error {
 	g, err := m.findLimitGroup(ctx, name)
 	if err != nil {
@@ -34,7 +33,7 @@ func (m *memStore) withLimits(ctx context.Context, name store.LimitGroup, use fu
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.limits) == 0 { // a map never shrinks
+	if len(g.limits) == 0 { // replace an emptied map too, since Go maps never release memory
 		g.limits = make(map[int64]store.LimitRecord)
 	}
 	use(g.limits)

@@ -15,12 +15,14 @@ package memstore
 
 // # Changing the source
 //
-// Each file implements one subject of [rheo.Store] or of its optional interfaces. Users test against this store, so it
-// must behave like the others; TestConformance checks that. Nothing is stored, so each structure may change.
+// Each file implements one part of [rheo.Store] or its optional interfaces. Users test against this store, so it must
+// behave like the others, which TestConformance checks. Nothing is persisted, so any data structure may change.
 //
-// The progress of a group in a partition is a ledger: its cursor and its open (unfinished) events. Package delivery
-// changes it, and has the rules of fetching and settling. Each partition and each progress has a lock, and a call takes
-// several of a kind by ascending partition. The stream's trimMu comes before them.
+// A group's progress in a partition is a ledger, which holds its cursor and its open (unfinished) events. Package
+// delivery updates the ledgers, and implements fetching and settling.
+//
+// Each partition and each progress has its own lock. Take the stream's trimMu before any of them, and take several
+// locks of the same kind in ascending partition order.
 
 import (
 	"cmp"
@@ -45,7 +47,8 @@ type Options struct {
 // Store keeps events in memory. Pass it to [rheo.New].
 type Store struct{ backend }
 
-// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+// backend lists the methods that only Rheo calls. Store embeds them as an interface to keep them out of its
+// documentation.
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
@@ -71,7 +74,7 @@ func New(options *Options) *Store {
 	return &Store{m}
 }
 
-// memStore implements [rheo.Store]. Each partition of a stream and each partition of a group has its own lock.
+// memStore implements [rheo.Store].
 type memStore struct {
 	storeparts.Documents
 	*delivery.Engine
@@ -105,10 +108,9 @@ func (m *memStore) Notify(name string) (hints <-chan struct{}, stop func()) {
 	return s.(*stream).watchers.Watch()
 }
 
-// now returns the time as stores keep it.
 func (m *memStore) now() time.Time { return m.clock.Now().UTC().Truncate(time.Microsecond) }
 
-// findStream returns a stream, or the error of ctx if that has ended.
+// findStream also checks whether ctx has been cancelled, so that its callers don't have to.
 func (m *memStore) findStream(ctx context.Context, name string) (*stream, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -120,7 +122,8 @@ func (m *memStore) findStream(ctx context.Context, name string) (*stream, error)
 	return found.(*stream), nil
 }
 
-// findSameStream returns an error if the stream has another ID than the request relies on.
+// findSameStream is like findStream, but fails if the stream has been recreated and no longer has the given ID. An
+// empty id matches any stream.
 func (m *memStore) findSameStream(ctx context.Context, name, id string) (*stream, error) {
 	s, err := m.findStream(ctx, name)
 	if err != nil {

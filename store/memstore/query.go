@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Read and Query return events without any group. The conditions, the order and the pages of a query are the work of
-// storekit. This file only lets it walk through a partition, and find an event by its ID.
+// Read and Query read the log directly, without a group. Package storekit handles a query's conditions, order and
+// paging, so this file only has to walk a partition and find an event by ID.
 
 // Read implements [rheo.Store].
 func (m *memStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {

@@ -8,12 +8,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A query for one key would have to look at every event. With StreamConfig.IndexKeys, each partition has a map instead:
+// Without an index, a query for one key has to examine every event. With StreamConfig.IndexKeys, each partition has a
+// map from key to sequence numbers:
 //
 //	"order-7" → 3, 250
 //	"order-8" → 4
 
-// keyIndex has the sequences of each key in a partition, ascending. A nil index stays empty.
+// keyIndex maps each key to its events' sequence numbers, in ascending order. Adding to a nil index does nothing.
 type keyIndex map[string][]int64
 
 func (x keyIndex) add(e *rheo.Event) {
@@ -29,7 +30,7 @@ func (x keyIndex) remove(e *rheo.Event) {
 	case !found:
 	case len(sequences) == 1:
 		delete(x, e.Key)
-	case i == 0: // the usual case needs no copy
+	case i == 0: // trims remove the oldest event, which needs no copying
 		x[e.Key] = sequences[1:]
 	default:
 		x[e.Key] = slices.Delete(sequences, i, i+1)

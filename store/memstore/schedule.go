@@ -11,17 +11,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A scheduled event waits outside the log until its time comes. A stream has these events twice: in a map, to replace
-// or cancel one by its name, and in a slice sorted by time, to find the next one.
+// A scheduled event waits outside the log until it is due. Each stream keeps these events both in a map, for replacing
+// or cancelling them by name, and in a slice sorted by time, for finding the next one due.
 
-// schedule has the scheduled events of a stream. Take its lock before those of the partitions.
+// schedule holds a stream's scheduled events. Lock it before any partition.
 type schedule struct {
 	mu     sync.Mutex
 	byName map[[2]string]*rheo.ScheduledEvent // by key and name
 	byTime []*rheo.ScheduledEvent
 }
 
-// lockSchedule returns the schedule of a stream. Unlock it unless there is an error. For partitions see [store.AppendRequest].
+// lockSchedule returns a stream's schedule with its lock held, which the caller must release. Unless partitions is 0,
+// the stream must have that many partitions.
 func (m *memStore) lockSchedule(ctx context.Context, name string, partitions int) (*schedule, error) {
 	s, err := m.findStream(ctx, name)
 	if err == nil {
@@ -34,7 +35,7 @@ func (m *memStore) lockSchedule(ctx context.Context, name string, partitions int
 	return &s.schedule, nil
 }
 
-// find returns the waiting event with the same key and name, and with the same version if e has one.
+// find returns the scheduled event with e's key and name, or nil. If e has a version, that must match too.
 func (s *schedule) find(e *rheo.ScheduledEvent) *rheo.ScheduledEvent {
 	if found := s.byName[[2]string{e.Key, e.Name}]; found != nil && (e.Version == "" || e.Version == found.Version) {
 		return found
@@ -46,7 +47,7 @@ func (s *schedule) remove(e *rheo.ScheduledEvent) {
 	delete(s.byName, [2]string{e.Key, e.Name})
 	if i, _ := slices.BinarySearchFunc(s.byTime, e, storekit.CompareScheduled); i > 0 {
 		s.byTime = slices.Delete(s.byTime, i, i+1)
-	} else { // the usual case copies nothing
+	} else { // usually the earliest event is removed, which needs no copying
 		s.byTime[0] = nil
 		s.byTime = s.byTime[1:]
 	}

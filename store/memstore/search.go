@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A search by time skips blocks of events whose timestamps are all outside its range. For that it needs a time mark for
-// each block: its oldest and newest timestamp. This file keeps the marks in a map. docs/design/search.md explains the
-// search itself.
+// A search by time uses time marks, which record the oldest and newest timestamps in a block of events, to skip blocks
+// that cannot match. This file keeps the marks in a map. docs/design/search.md explains the search itself.
 
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {

@@ -14,9 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The log of a partition is a list of arrays with 1,024 events each, so event 1,030 is the sixth in the second array.
-// Appends only add to the end. A reader takes a view of the list under the lock, and then reads without holding up the
-// appends.
+// A partition's log is a list of chunks with 1,024 events each, so event 1,030 is the sixth in the second chunk.
+// Appends only add to the end. A reader holds the lock just long enough to take a view of the list, and can then read
+// without blocking appends.
 
 type stream struct {
 	name       string
@@ -26,7 +26,8 @@ type stream struct {
 	groups     sync.Map // name → *group
 	watchers   storekit.Hub
 	schedule   schedule
-	// trimMu is locked by a trim, and read-locked by calls after which more events may be needed. It is the first lock.
+	// trimMu keeps a trim from removing events that a concurrent call is about to need. Trim locks it, and calls that
+	// create a group, reopen events or change the stream's settings read-lock it. Take it before any other lock.
 	trimMu sync.RWMutex
 
 	mu     sync.Mutex
@@ -72,7 +73,7 @@ func (m *memStore) DeleteStream(ctx context.Context, name string) error {
 		return err
 	}
 	m.streams.CompareAndDelete(name, s)
-	s.watchers.Wake() // so that consumers notice
+	s.watchers.Wake() // so that consumers notice the deletion
 	return nil
 }
 
@@ -112,20 +113,21 @@ func (s *stream) info() rheo.StreamInfo {
 	return info
 }
 
-// chunkSize is the number of events that share one array. Arrays never move, so a reader needs the lock only to learn where the
-// log begins and ends.
+// chunkSize is the number of events per chunk. A chunk is allocated at full capacity, so appending never moves the
+// events that a view refers to.
 const chunkSize = 1024
 
-// partition is one part of a log. The events that it has never change, except that Erase replaces the array of an event by a changed copy.
+// partition is one partition's log. Stored events are immutable, because views read them without the lock: Erase
+// replaces a whole chunk with a modified copy.
 type partition struct {
 	number int
 
 	mu        sync.RWMutex
-	first     int64                // the sequence of the first event
-	chunks    [][]rheo.Event       // all full but the last; nil if all of their events were removed
-	sequences map[string]int64     // by ID
+	first     int64                // the first sequence number that has not been trimmed
+	chunks    [][]rheo.Event       // all but the last are full; a fully trimmed chunk is nil
+	sequences map[string]int64     // by event ID
 	keys      keyIndex             // nil without IndexKeys
-	kept      map[int64]rheo.Event // removed events that a group still needs
+	kept      map[int64]rheo.Event // retained copies of trimmed events that a group still needs
 	marks     map[store.Block]store.TimeMark
 }
 
@@ -137,7 +139,7 @@ func newPartition(number int, indexKeys bool) *partition {
 	return p
 }
 
-// view is a partition as it was at one moment.
+// view is a snapshot of a partition's log, which can be read without the lock.
 type view struct {
 	first int64
 	full  [][]rheo.Event
@@ -150,7 +152,8 @@ func (p *partition) view() view {
 	return p.viewLocked()
 }
 
-// viewLocked copies the slice header of the last chunk. The other chunks are full and never change again.
+// viewLocked is like view, for a caller that holds p.mu. It copies the last chunk's slice header because appends modify
+// that header, whereas the other chunks are full.
 func (p *partition) viewLocked() view {
 	n := len(p.chunks)
 	if n == 0 {
@@ -159,10 +162,9 @@ func (p *partition) viewLocked() view {
 	return view{first: p.first, full: p.chunks[:n-1], rest: p.chunks[n-1]}
 }
 
-// last returns the sequence of the last event.
 func (v view) last() int64 { return int64(len(v.full)*chunkSize + len(v.rest)) }
 
-// event returns an event that the log has: its sequence is not below first, and not above last.
+// event returns the event with a sequence number between v.first and v.last().
 func (v view) event(sequence int64) *rheo.Event {
 	i := int(sequence - 1)
 	if chunk := i / chunkSize; chunk < len(v.full) {
@@ -171,7 +173,6 @@ func (v view) event(sequence int64) *rheo.Event {
 	return &v.rest[i%chunkSize]
 }
 
-// walkEvents yields the events with first <= sequence <= last that the log has.
 func (v view) walkEvents(first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
 	return func(yield func(*rheo.Event, error) bool) {
 		first := max(first, v.first)
@@ -187,7 +188,7 @@ func (v view) walkEvents(first, last int64, descending bool) iter.Seq2[*rheo.Eve
 	}
 }
 
-// findEvent returns an event that the log has, or that was removed and a group still needs. If there is none, ok is false.
+// findEvent returns a copy of an event, from the log or from the retained copies.
 func (p *partition) findEvent(v view, sequence int64) (e rheo.Event, ok bool) {
 	if sequence >= v.first && sequence <= v.last() {
 		return storekit.CloneEvent(v.event(sequence)), true
