@@ -11,20 +11,21 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The unique index protects a place in the log only as long as a commit has it:
+// The unique index protects a position in the log only while a commit occupies it, so a stalled append can be lost:
 //
 //  1. A writer sees that the partition ends at 100, and stalls.
 //  2. Others append 101 and 102, and retention deletes the commit with 101.
-//  3. The writer inserts its commit at 101. No group will ever get these events.
+//  3. The writer inserts its commit at 101, where no group will ever read it.
 //
-// MongoDB cannot make an insert depend on another document without a transaction. So an append that has taken long reads afterwards
-// where its partitions begin. An append in a transaction needs no such check: its insert conflicts with the deleted commit.
+// Without a transaction, MongoDB cannot make an insert conditional on another document, so a slow append checks
+// afterwards where its partitions start. An append in a transaction needs no check, because its insert conflicts with
+// the deletion.
 
-// lateAppend is how long an append may take without that check, which costs a round trip. A faster one is safe unless retention removes
-// events that are younger than this. TestStalledAppendIsNotLost needs the check.
+// lateAppend is the duration from which an append pays a round trip for that check. A faster append is safe unless
+// retention removes events younger than this. See TestStalledAppendIsNotLost.
 const lateAppend = 2 * time.Second
 
-// localTime returns a time for measuring how long something takes. Unlike mongoStore.now, it never asks the server.
+// localTime is for measuring durations. Unlike mongoStore.now, it never asks the server.
 func (m *mongoStore) localTime() time.Time {
 	if m.options.Clock != nil {
 		return m.options.Clock.Now()
@@ -32,8 +33,8 @@ func (m *mongoStore) localTime() time.Time {
 	return time.Now()
 }
 
-// checkPlaces returns an error unless it is sure that groups will get the events that the run has added. The other events lose their
-// sequence, so that the call reports ErrAmbiguous for them.
+// checkPlaces returns an error unless groups are certain to receive the newly added events. It clears the sequence
+// numbers of doubtful events, so that their calls report ErrAmbiguous.
 func (a *appendRun) checkPlaces(ctx context.Context) error {
 	if !slices.ContainsFunc(a.partitions, func(p *partitionAppend) bool { return len(p.addedEvents()) > 0 }) {
 		return nil
@@ -61,7 +62,7 @@ func (a *appendRun) checkPlaces(ctx context.Context) error {
 	return failure
 }
 
-// addedEvents returns the events of the run's own commit, in order.
+// addedEvents returns the events that this append wrote, in order and without duplicates.
 func (p *partitionAppend) addedEvents() []*stagedEvent {
 	var added []*stagedEvent
 	for _, e := range p.events {
@@ -74,13 +75,14 @@ func (p *partitionAppend) addedEvents() []*stagedEvent {
 
 var errPassedByRetention = fmt.Errorf("%w: the append was so slow that retention has trimmed past its position in the log", rheo.ErrUnavailable)
 
-// checkPlace checks the run's commit with the sequences from first to last.
+// checkPlace returns an error if retention may have trimmed past our commit, which spans first to last, before we
+// inserted it.
 func (a *appendRun) checkPlace(ctx context.Context, p *partitionAppend, first, last int64) error {
 	logBegins := a.stream.first(p.partition)
 	if first >= logBegins {
 		return nil
 	}
-	if last < logBegins { // nothing shows whether retention came before the insert or after it
+	if last < logBegins { // we can't tell whether the trim came before or after the insert
 		return errPassedByRetention
 	}
 	log := a.store.collections.log
@@ -89,7 +91,8 @@ func (a *appendRun) checkPlace(ctx context.Context, p *partitionAppend, first, l
 		{Key: "partition", Value: p.partition},
 		{Key: "first", Value: bson.D{{Key: "$gt", Value: first}, {Key: "$lte", Value: last}}},
 	})
-	if err != nil || overlapping == 0 { // then the place was free, and retention has since removed the first events of the commit
+	// If no other commit overlaps ours, the position was free, and retention removed our first events later.
+	if err != nil || overlapping == 0 {
 		return a.store.readError(ctx, err)
 	}
 	a.stream.forgetLog()

@@ -12,22 +12,26 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 )
 
-// An insert names the place of its commit, which the writer has read one round trip earlier. If twenty writers do that, nineteen find the place
-// taken. So a writer that others have overtaken lets the server choose the place: one aggregation finds the end of the partition, and writes the
-// commit behind it with $merge. For example, the writer has seen 100 events, and its commit gets the sequence 120.
+// An insert has to name its commit's position, which the writer read one round trip earlier. With twenty concurrent
+// writers, nineteen find that position taken. A writer that has been overtaken therefore lets the server choose the
+// position: a single aggregation finds the end of the partition and writes the commit there with $merge. For example, a
+// writer that has seen events up to 100 may get sequence number 120.
 //
-// The aggregation writes nothing if a commit after the 100 has one of its IDs, or the key that must not have changed, or if Trim has
-// removed such a commit. It returns nothing either, so the writer then reads what the log has, as after a lost reply.
+// The aggregation writes nothing if a commit after 100 contains one of our IDs or the request's OnlyKey, or if Trim has
+// removed a commit after 100. Since $merge returns no result, the writer then reads the log to learn what happened, as
+// it does after a lost reply.
 //
-// The server builds the _id, which must equal that of commitID.
+// The _id that the server builds must match what commitID returns.
 
-// maxMergedBytes keeps the aggregation below the limit of a document.
+// maxMergedBytes keeps the aggregation command below MongoDB's document size limit.
 const maxMergedBytes = 12 << 20
 
-// crowd is the number of commits by which others must overtake a writer, until an insert has too little chance.
+// A partition counts as crowded once a writer is overtaken by this many commits, since plain inserts then rarely
+// succeed.
 const crowd = 3
 
-// countOvertakers returns how many commits of others have come between the last look of this process at one of the partitions and its write.
+// countOvertakers returns how many commits other writers added between this process's last read of a partition and its
+// write, taking the maximum over the partitions.
 func (a *appendRun) countOvertakers(partitions []*partitionAppend) (most int64) {
 	for _, p := range partitions {
 		most = max(most, a.stream.overtakers[p.partition].Load())
@@ -35,7 +39,7 @@ func (a *appendRun) countOvertakers(partitions []*partitionAppend) (most int64) 
 	return most
 }
 
-// noteOvertakers counts the commits of others that findEvents has found after a merge.
+// noteOvertakers records how many commits other writers added, according to the read that follows a merge.
 func (a *appendRun) noteOvertakers(partitions []*partitionAppend, found []foundCommit) {
 	counts := make(map[int]int64)
 	for i := range found {
@@ -48,7 +52,8 @@ func (a *appendRun) noteOvertakers(partitions []*partitionAppend, found []foundC
 	}
 }
 
-// canMerge reports whether the commits may get later places than those that the writer has seen. The aggregation needs a commit to start from.
+// canMerge reports whether the server may choose the commits' positions. The request must not expect an exact position,
+// the command must be small enough, and each partition needs an existing commit for the aggregation to start from.
 func (a *appendRun) canMerge(partitions []*partitionAppend) bool {
 	if a.avoidsMerge || len(a.request.Expected) > 0 && (a.request.OnlyKey == "" || len(a.partitions) > 1) {
 		return false
@@ -69,15 +74,14 @@ func (a *appendRun) canMerge(partitions []*partitionAppend) bool {
 	return bytes <= maxMergedBytes && !slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound })
 }
 
-// untilGapEnds returns how long the writers of a crowded partition must wait. They leave a gap at the beginning of each second, for writers that can
-// only insert and would never find a free place: your transactions, very large appends, and processes of earlier
-// versions. The gap has room for their longest backoff, and for some round trips.
+// untilGapEnds returns how long to wait before merging into a crowded partition. Merging writers pause at the start of
+// each second so that they don't starve writers that can only insert: users' transactions, very large appends and older
+// releases. The gap covers an inserter's longest backoff plus a few round trips.
 func untilGapEnds(now time.Time, roundTrip time.Duration) time.Duration {
 	gap := min(64*time.Millisecond+4*roundTrip, 500*time.Millisecond)
 	return max(0, gap-time.Duration(now.Nanosecond()))
 }
 
-// awaitGap returns when the partitions are not crowded, or their gap is over.
 func (a *appendRun) awaitGap(ctx context.Context, partitions []*partitionAppend) error {
 	wait := untilGapEnds(time.Now(), a.roundTrip)
 	if wait == 0 || a.countOvertakers(partitions) < crowd {
@@ -91,9 +95,11 @@ func (a *appendRun) awaitGap(ctx context.Context, partitions []*partitionAppend)
 	}
 }
 
-// mergeCommits adds a commit with the missing events to the end of each partition, unless a commit that the writer has not seen is in the way.
+// mergeCommits adds a commit with the missing events to the end of each partition, unless it conflicts with a commit
+// that the writer has not seen.
 //
-// It reads commits that no majority has yet. That is safe: its own write follows them in the oplog, so it is never confirmed without them.
+// Reading commits that have not reached a majority yet is safe here, because our write follows them in the oplog and
+// cannot be confirmed without them.
 func (a *appendRun) mergeCommits(ctx context.Context, partitions []*partitionAppend) error {
 	log := a.store.collections.log.Clone(options.Collection().SetReadConcern(readconcern.Local()))
 	cursor, err := log.Aggregate(ctx, a.newMerge(partitions))
@@ -107,7 +113,8 @@ func (a *appendRun) newMerge(partitions []*partitionAppend) mongo.Pipeline {
 	var filters bson.A
 	var numbers []int
 	var lasts []int64
-	var commits []*commit // each as if it began its partition, and with only the beginning of its _id
+	// These commits are numbered from 1 and their _id lacks the sequence number. The pipeline fills in both.
+	var commits []*commit
 	var ids []string
 	for _, p := range partitions {
 		filters = append(filters, a.selectFrom(p))

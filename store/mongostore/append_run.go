@@ -15,51 +15,49 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Events need sequences without gaps, and MongoDB may have no transactions. So a writer takes the next sequences by
-// inserting a commit, and a unique index refuses a second commit that begins at the same sequence:
+// Sequence numbers must have no gaps, even on a server without transactions. A writer claims the next numbers by
+// inserting a commit, and a unique index rejects a second commit that starts at the same number:
 //
-//  1. Look: where does the partition end, and does it have one of our IDs? It ends at 100, and has none.
-//  2. Insert a commit that begins at 101.
-//  3. If another writer was faster, or the reply was lost, go back to step 1.
+//  1. Read where the partition ends and whether it contains any of our IDs. Say it ends at 100 and contains none.
+//  2. Insert a commit that starts at 101.
+//  3. If another writer was faster or the reply was lost, go back to step 1.
 //
-// Each commit has a random token. By that token, step 1 recognizes a commit whose insert got no reply, so no event is
-// stored twice. A writer that was overtaken replaces step 2 by a merge (append_merge.go).
+// Each commit carries a random token, by which step 1 recognizes our own commit after a lost reply, so no event is
+// stored twice. A writer that has been overtaken uses a merge for step 2 (append_merge.go).
 //
-// Append, AppendTx and the move of scheduled events all use an appendRun. AppendTx does not call run, but only
-// findMissing and insertCommits, once, on a stream.copyForTx.
+// Append, AppendTx and scheduled events all use an appendRun. AppendTx skips the retry loop and calls findMissing and
+// insertCommits once, on a stream.copyForTx.
 //
-// A change must keep two rules. An insert relies on one look for both the end and the IDs, so it fails if that look is
-// outdated. And while a write may have stored events that no look has seen, unclear or mayMergeLater is set, which
-// makes an error ambiguous.
+// Two rules must hold. The end and the IDs must come from the same read, so that the insert fails if either is stale.
+// And while a write's outcome is unknown, unclear or mayMergeLater must be set, so that errors are reported as
+// ambiguous.
 
-// appendRun puts the events of one or more calls into the log, as one commit for each partition.
+// appendRun writes the events of one or more calls to the log, as one commit per partition.
 type appendRun struct {
 	store      *mongoStore
 	stream     *stream
 	partitions []*partitionAppend  // ascending
-	request    store.AppendRequest // for what it expects
-	unclear    bool                // a write may have stored events, and we have not looked yet what the log has
-	// confirm is called between each look at the log and the write that relies on it. Its error ends the run. It may be nil.
+	request    store.AppendRequest // only Expected and OnlyKey are used
+	unclear    bool                // a write may have stored events since we last read the log
+	// confirm, if set, is called between each read of the log and the write based on it. An error aborts the append.
 	confirm func(context.Context) error
 
-	hasMerged     bool          // the last write was a merge that the server has confirmed; see append_merge.go
-	avoidsMerge   bool          // a merge has failed, or has stored nothing
-	mayMergeLater bool          // a merge got no reply. Unlike an insert, it can still succeed after others have appended
-	roundTrip     time.Duration // of the last look at the log
+	hasMerged     bool          // the last write was a merge, and the server confirmed it
+	avoidsMerge   bool          // a merge failed or stored nothing, so use inserts from now on
+	mayMergeLater bool          // a merge got no reply; unlike an insert, it can succeed after others append
+	roundTrip     time.Duration // duration of the last read of the log
 }
 
-// partitionAppend has the events for one partition.
 type partitionAppend struct {
 	partition int
-	events    []*stagedEvent // only one with each ID
+	events    []*stagedEvent // at most one per ID
 	byID      map[string]*stagedEvent
-	token     int64 // of our commits
-	last      int64 // the sequence of the partition's last event, as far as we know
-	lastFound bool  // the log has this event
-	keyLast   int64 // the sequence of the last event with the OnlyKey of the request, if that may be after the expected one
+	token     int64 // identifies the commits that we write
+	last      int64 // the last sequence number that we know of in the partition
+	lastFound bool  // the latest read confirmed that the log reaches last
+	keyLast   int64 // the highest sequence number seen with the request's OnlyKey
 }
 
-// runAppends puts the events of the calls into the log.
 func (m *mongoStore) runAppends(ctx context.Context, s *stream, calls []*appendCall, r store.AppendRequest) error {
 	a, err := m.newAppendRun(s, calls, r)
 	if err != nil {
@@ -69,7 +67,8 @@ func (m *mongoStore) runAppends(ctx context.Context, s *stream, calls []*appendC
 	return markAmbiguous(err, a.unclear || a.mayMergeLater)
 }
 
-// newAppendRun returns ErrConflict if two calls have events with the same ID and another content. Then each call must run alone.
+// newAppendRun returns ErrConflict if two events have the same ID but different content. The calls must then be retried
+// one by one.
 func (m *mongoStore) newAppendRun(s *stream, calls []*appendCall, r store.AppendRequest) (*appendRun, error) {
 	a := &appendRun{store: m, stream: s, request: r}
 	byPartition := make(map[int]*partitionAppend)
@@ -94,7 +93,8 @@ func (m *mongoStore) newAppendRun(s *stream, calls []*appendCall, r store.Append
 	return a, nil
 }
 
-// run puts the events into the log. If that has taken long, it checks their places; see append_late.go.
+// run writes the events to the log. If that was slow, it also checks that retention did not trim past them in the
+// meantime (append_late.go).
 func (a *appendRun) run(ctx context.Context) error {
 	began := a.store.localTime()
 	err := a.addMissing(ctx)
@@ -104,7 +104,7 @@ func (a *appendRun) run(ctx context.Context) error {
 	return cmp.Or(err, a.checkPlaces(ctx))
 }
 
-// addMissing looks which events are new, and adds them after the last event of each partition, until the log has all of them.
+// addMissing alternates between reading the log and writing the events that it lacks, until all events are stored.
 func (a *appendRun) addMissing(ctx context.Context) error {
 	var delay backoff
 	for lostReplies := 0; ; {
@@ -117,7 +117,7 @@ func (a *appendRun) addMissing(ctx context.Context) error {
 				return err
 			}
 		}
-		if a.hasMerged { // a commit was in its way
+		if a.hasMerged { // the merge stored nothing because of a conflicting commit
 			a.avoidsMerge = true
 			a.hasMerged = false
 		}
@@ -131,8 +131,8 @@ func (a *appendRun) addMissing(ctx context.Context) error {
 		switch {
 		case err == nil:
 			return nil
-		case onlyDuplicates(err): // another writer has taken the place of a commit
-			a.unclear = len(missing) > 1 // the others are in the log
+		case onlyDuplicates(err): // another writer took one of our positions
+			a.unclear = len(missing) > 1 // our commits to the other partitions may be in the log
 			for _, p := range missing {
 				a.stream.overtakers[p.partition].CompareAndSwap(0, 1)
 			}
@@ -153,8 +153,8 @@ func (a *appendRun) addMissing(ctx context.Context) error {
 	}
 }
 
-// mergeUntilPlaced repeats a merge while others take its place within the server. It leaves all other failures to the next look and to an insert, and
-// returns only the error of ctx.
+// mergeUntilPlaced retries a merge for as long as it loses the race for a position inside the server. It returns only
+// context errors. After any other failure, the caller reads the log again and falls back to an insert.
 func (a *appendRun) mergeUntilPlaced(ctx context.Context, missing []*partitionAppend) error {
 	var delay backoff
 	for {
@@ -176,8 +176,8 @@ func (a *appendRun) mergeUntilPlaced(ctx context.Context, missing []*partitionAp
 	}
 }
 
-// findMissing returns the partitions that lack some of the events. It returns ErrConflict if the log has another event with the same
-// ID, or another last event than expected.
+// findMissing returns the partitions that still lack some of the events. It returns ErrConflict if the log has one of
+// our IDs with different content, or if a partition doesn't end where the request expects.
 func (a *appendRun) findMissing(ctx context.Context) ([]*partitionAppend, error) {
 	if incomplete := a.incompletePartitions(); len(incomplete) > 0 {
 		if err := a.findEvents(ctx, incomplete); err != nil {
@@ -219,7 +219,7 @@ func (p *partitionAppend) missingEvents() []*stagedEvent {
 	return missing
 }
 
-// foundCommit is a commit without its events.
+// foundCommit is the projection of a commit that an append reads.
 type foundCommit struct {
 	Partition int      `bson:"partition"`
 	First     int64    `bson:"first"`
@@ -229,7 +229,7 @@ type foundCommit struct {
 	IDs       []string `bson:"ids"`
 	Events    []struct {
 		Key string `bson:"key"`
-	} `bson:"events"` // only for a request with OnlyKey
+	} `bson:"events"` // read only if the request has OnlyKey
 }
 
 var foundCommitFields = bson.D{
@@ -242,8 +242,9 @@ var foundCommitFields = bson.D{
 	{Key: "ids", Value: 1},
 }
 
-// findEvents reads which IDs the log has, and where each partition ends. That usually takes one command. It looks for the ends first if others
-// have appended much, or if the log lacks an event that this process has seen, as after a failover.
+// findEvents reads which of our IDs are in the log and where each partition ends, usually in one command. It has to
+// read the ends separately if others have appended many commits, or if an event that this process has seen is gone, as
+// can happen after a failover.
 func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppend) error {
 	const (
 		fewCommits  = 30
@@ -278,7 +279,8 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 		}
 	}
 	if slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound }) ||
-		slices.ContainsFunc(found, func(c foundCommit) bool { return a.stream.isOther(c.Born) }) { // no commit shows that the stream is still there
+		// The commits don't prove that the stream still exists, so check its document.
+		slices.ContainsFunc(found, func(c foundCommit) bool { return a.stream.isOther(c.Born) }) {
 		if _, err := a.store.findSameStream(ctx, a.stream.name, a.stream.identity); err != nil {
 			return err
 		}
@@ -297,13 +299,13 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 	return nil
 }
 
-// selectFrom returns a filter for the commit with the last event that we know of, and later ones.
+// selectFrom returns a filter for the last commit that we know of and all later commits.
 func (a *appendRun) selectFrom(p *partitionAppend) bson.D {
 	return bson.D{{Key: "stream", Value: a.stream.log}, {Key: "partition", Value: p.partition}, {Key: "last", Value: bson.D{{Key: "$gte", Value: p.last}}}}
 }
 
-// findCommits reads up to limit commits that have one of the IDs, or the last event that we know of, or later ones. If the request has OnlyKey, it
-// also reads the commits with that key after the expected sequence. 0 means no limit.
+// findCommits reads the commits that contain one of our IDs, plus those that selectFrom matches. If the request has
+// OnlyKey, it also reads the commits with that key after the expected position. A limit of 0 means no limit.
 func (a *appendRun) findCommits(ctx context.Context, partitions []*partitionAppend, limit int) ([]foundCommit, error) {
 	var filters bson.A
 	for _, p := range partitions {
@@ -327,7 +329,7 @@ func (a *appendRun) findCommits(ctx context.Context, partitions []*partitionAppe
 	}
 	o := options.Find().SetProjection(fields)
 	if limit > 0 {
-		o.SetLimit(int64(limit)).SetBatchSize(int32(limit) + 1) // all commits in one reply
+		o.SetLimit(int64(limit)).SetBatchSize(int32(limit) + 1) // fetch all commits in one reply
 	}
 	cursor, err := a.store.collections.log.Find(ctx, anyOf(filters), o)
 	var found []foundCommit
@@ -353,8 +355,9 @@ func (a *appendRun) findPartition(partition int) *partitionAppend {
 	return a.partitions[at]
 }
 
-// awaitJournal returns when the commits are durable, if they have some of the events. A replica set shows only what a majority has. But a
-// single server also shows what is not in its journal yet. A write waits for the journal, even if it changes nothing.
+// awaitJournal makes sure that commits containing our IDs are durable before we report those events as stored. A
+// replica set only returns majority-committed data, but a standalone server also returns data that is not journaled
+// yet. The no-op delete forces a wait for the journal.
 func (a *appendRun) awaitJournal(ctx context.Context, found []foundCommit) error {
 	if !slices.ContainsFunc(found, func(c foundCommit) bool {
 		p := a.findPartition(c.Partition)
@@ -370,7 +373,8 @@ func (a *appendRun) awaitJournal(ctx context.Context, found []foundCommit) error
 	return a.store.writeError(ctx, err)
 }
 
-// noteCommit takes over what a commit says about the events and the end of the partition, whose first event has the sequence first.
+// noteCommit updates the partition's end from c, and assigns sequence numbers to those of our events that c contains.
+// Events before first have been trimmed and don't count.
 func (p *partitionAppend) noteCommit(c *foundCommit, first int64, onlyKey string) {
 	p.last = max(p.last, c.Last)
 	for i, e := range c.Events {
@@ -389,8 +393,8 @@ func (p *partitionAppend) noteCommit(c *foundCommit, first int64, onlyKey string
 	}
 }
 
-// insertCommits adds a commit with the missing events to each of the partitions. After an error, some of the partitions may have
-// theirs.
+// insertCommits adds a commit with the missing events to each partition. After an error, some of the commits may still
+// have been inserted.
 func (a *appendRun) insertCommits(ctx context.Context, partitions []*partitionAppend) error {
 	commits := make([]*commit, len(partitions))
 	for i, p := range partitions {
@@ -410,7 +414,6 @@ func (a *appendRun) insertCommits(ctx context.Context, partitions []*partitionAp
 	return nil
 }
 
-// newCommit returns a commit with the missing events of a partition.
 func (a *appendRun) newCommit(p *partitionAppend, first int64) *commit {
 	var ids []string
 	var entries []entry
@@ -431,7 +434,7 @@ func (a *appendRun) newCommit(p *partitionAppend, first int64) *commit {
 	return c
 }
 
-// readDuplicates reads the events that the log had under the same IDs before, and compares their content.
+// readDuplicates reads the earlier events that have the same IDs as ours, and checks that their content matches.
 func (a *appendRun) readDuplicates(ctx context.Context) error {
 	var duplicates []*stagedEvent
 	var ranges []eventRange
@@ -446,7 +449,8 @@ func (a *appendRun) readDuplicates(ctx context.Context) error {
 	if len(duplicates) == 0 {
 		return nil
 	}
-	found, err := a.store.findCommits(ctx, a.stream, joinRanges(ranges)) // not from the cache, because others may have erased them
+	// Bypass the cache, because another process may have erased the events.
+	found, err := a.store.findCommits(ctx, a.stream, joinRanges(ranges))
 	if err != nil {
 		return err
 	}
@@ -465,7 +469,7 @@ func (a *appendRun) readDuplicates(ctx context.Context) error {
 	return nil
 }
 
-// appendConfirmed is like Append, with appendRun.confirm. The call shares no commit with others.
+// appendConfirmed is like Append, but calls confirm before each write and never shares a commit with other calls.
 func (m *mongoStore) appendConfirmed(ctx context.Context, s *stream, events []rheo.Event, confirm func(context.Context) error) error {
 	r := store.AppendRequest{Stream: s.name, Partitions: len(s.lasts)}
 	s, call, err := m.prepareAppend(ctx, r, events)

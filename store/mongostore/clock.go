@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// now returns the time of the MongoDB server, so that all processes agree on when a lease ends. It rarely asks the server.
+// now estimates the MongoDB server's time, so that all processes agree on when a lease expires. It rarely needs a round
+// trip.
 func (m *mongoStore) now(ctx context.Context) (time.Time, error) {
 	return m.clock.Now(ctx, m.askForTime)
 }

@@ -12,37 +12,37 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// commit is a document of the log. It holds the events that one write has added to one partition, so either all of them are in
-// the log or none. The next commit of the partition begins with the sequence after Last.
+// commit is a document in the log. It holds the events that one write added to one partition, which makes that write
+// atomic. The partition's next commit starts at Last+1.
 //
-// Only Trim and Erase change a commit: they remove the content of events. Trim deletes a commit when nothing of it is left, except for
-// the last one of the partition, from which the next one follows.
+// Only Trim and Erase modify a commit, by removing the content of events. Trim deletes a commit once it is empty,
+// unless it is the partition's last commit, which appends need in order to find the next sequence number.
 //
-// Times are Unix microseconds, because the times of MongoDB have only milliseconds.
+// Times are Unix microseconds, because BSON dates only have millisecond precision.
 //
-// Filters and projections name the fields as text. Fetches lose a new field unless projectUnless lists it.
+// Filters and projections refer to these fields by name. Add any new field to projectUnless, or fetches won't see it.
 type commit struct {
-	ID        string   `bson:"_id"`    // commitID
-	Stream    string   `bson:"stream"` // stream.log, or stream.keptLog
+	ID        string   `bson:"_id"`    // see commitID
+	Stream    string   `bson:"stream"` // stream.log, or its keptLog
 	Partition int      `bson:"partition"`
-	First     int64    `bson:"first"` // sequence of the first event
-	Last      int64    `bson:"last"`  // sequence of the last event
-	Token     int64    `bson:"token"` // random, so that a writer recognizes its own commit
+	First     int64    `bson:"first"` // sequence number of the first event
+	Last      int64    `bson:"last"`  // sequence number of the last event
+	Token     int64    `bson:"token"` // random, so that a writer can recognize its own commit
 	Oldest    int64    `bson:"oldest"`
 	Newest    int64    `bson:"newest"`
-	IDs       []string `bson:"ids"` // of the events
+	IDs       []string `bson:"ids"` // the events' IDs
 	Events    []entry  `bson:"events"`
 	Born      int64    `bson:"born,omitempty"`    // when the stream was created; see stream.isOther
-	Hashes    []int64  `bson:"terms,omitempty"`   // for the payload index, see payload_index.go
-	Trimmed   int64    `bson:"trimmed,omitempty"` // up to this sequence, Trim has removed the content of the events
-	Edit      int64    `bson:"edit,omitempty"`    // random, another one with each change
+	Hashes    []int64  `bson:"terms,omitempty"`   // see payload_index.go
+	Trimmed   int64    `bson:"trimmed,omitempty"` // Trim has cleared the events up to this sequence number
+	Edit      int64    `bson:"edit,omitempty"`    // random, and replaced on every modification
 }
 
-// withoutHashes leaves out the hashes when commits are read. Only the index needs them.
+// withoutHashes is a projection that omits the hashes, which only the payload index needs.
 var withoutHashes = bson.D{{Key: "terms", Value: 0}}
 
-// entry is an event in its commit. The payload is JSON text, because BSON changes some JSON: it has no numbers with any number of
-// digits.
+// entry is an event as stored in a commit. The payload is JSON text because BSON cannot represent all JSON exactly, for
+// example numbers of arbitrary precision.
 type entry struct {
 	Type     string          `bson:"type,omitempty"`
 	Key      string          `bson:"key,omitempty"`
@@ -51,7 +51,7 @@ type entry struct {
 	Payload  string          `bson:"payload"`
 }
 
-// metadataEntry is one entry of the metadata. As the name of a field, its name could not have every character.
+// metadataEntry stores the name as a value, because MongoDB restricts the characters in field names.
 type metadataEntry struct {
 	Name  string `bson:"name"`
 	Value string `bson:"value"`
@@ -65,12 +65,11 @@ func newEntry(e *rheo.Event) entry {
 	return made
 }
 
-// commitID returns the _id of the commit that begins with a sequence.
 func commitID(log string, partition int, first int64) string {
 	return joinID(log, partition, first)
 }
 
-// newCommit returns a commit that begins with the sequence first. It has at least one event.
+// newCommit returns a commit that starts at first. It requires at least one event.
 func newCommit(log string, partition int, first int64, ids []string, events []entry) *commit {
 	c := &commit{
 		ID: commitID(log, partition, first), Stream: log, Partition: partition,
@@ -85,7 +84,7 @@ func newCommit(log string, partition int, first int64, ids []string, events []en
 	return c
 }
 
-// checkContent returns an error if somebody else has changed the document.
+// checkContent returns an error if the document is inconsistent, which means that it was edited outside Rheo.
 func (c *commit) checkContent() error {
 	if len(c.Events) > 0 && len(c.Events) == len(c.IDs) && c.Last-c.First == int64(len(c.Events))-1 {
 		return nil
@@ -93,13 +92,13 @@ func (c *commit) checkContent() error {
 	return fmt.Errorf("%w: the document %s in the log is damaged", rheo.ErrRefused, c.ID)
 }
 
-// eventAt returns the event with a sequence that the commit has. If the event was removed or erased, it has no payload.
+// eventAt returns the event at sequence, which must lie within the commit. A trimmed or erased event has no payload.
 func (c *commit) eventAt(sequence int64) rheo.Event {
 	i := sequence - c.First
 	return c.Events[i].toEvent(streamOf(c.Stream), c.Partition, sequence, c.IDs[i])
 }
 
-// hasEvent reports whether the commit has the content of an event.
+// hasEvent reports whether the event at sequence still has its content.
 func (c *commit) hasEvent(sequence int64) bool { return c.Events[sequence-c.First].Payload != "" }
 
 // streamOf returns the name of the stream that a log belongs to; see stream.log.
@@ -125,7 +124,7 @@ func (e *entry) toEvent(stream string, partition int, sequence int64, id string)
 	return made
 }
 
-// countBytes returns about how many bytes the entry and its ID take, in a document as well as in memory.
+// countBytes estimates the size of the entry and its ID, both in a document and in memory.
 func (e *entry) countBytes(id string) int {
 	const (
 		fixed            = 100
@@ -138,7 +137,6 @@ func (e *entry) countBytes(id string) int {
 	return n
 }
 
-// countBytes returns about how many bytes the commit takes in memory.
 func (c *commit) countBytes() int {
 	n := 0
 	for i := range c.Events {

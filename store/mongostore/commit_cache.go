@@ -6,15 +6,16 @@ import (
 	"sync"
 )
 
-// A consumer usually fetches the events that were just appended, and several groups fetch the same ones. The cache
-// saves the server from sending them each time. All calls share the cached commits, so nobody may change one.
-
-// commitCache keeps the commits that this process has written or read last. Consumers often need them next. When
-// events are erased, [stream.noteErased] removes the commits of their stream. The zero value is ready. It is safe for concurrent use.
+// commitCache holds the commits that this process most recently wrote or read. Consumers usually fetch events that were
+// just appended, and several groups fetch the same events, so the cache saves the server from sending them each time.
+// After an erasure, [stream.noteErased] evicts the stream's commits.
+//
+// Cached commits are shared between calls and must not be modified. The zero value is ready and safe for concurrent
+// use.
 type commitCache struct {
 	mu      sync.Mutex
-	commits map[partitionName][]*commit // by sequence
-	queue   []*commit                   // the oldest entry of the cache first
+	commits map[partitionName][]*commit // sorted by sequence number
+	queue   []*commit                   // in insertion order, for eviction
 	size    int
 }
 
@@ -23,13 +24,12 @@ type partitionName struct {
 	partition int
 }
 
-// maxCacheSize limits the cache, in bytes. It holds two of the server's largest replies, because fetches take the
-// partitions in turn, and would otherwise evict each commit just before they need it again (TestFetchesReceiveACommitOnce).
+// maxCacheSize, in bytes, leaves room for two of the server's largest replies. Fetches rotate through the partitions,
+// so a smaller cache would evict each commit just before it is needed again (TestFetchesReceiveACommitOnce).
 const maxCacheSize = 32 << 20
 
 func compareFirst(c *commit, first int64) int { return cmp.Compare(c.First, first) }
 
-// add puts a commit into the cache. If the cache is full, the oldest entries go.
 func (r *commitCache) add(c *commit) {
 	size := c.countBytes()
 	r.mu.Lock()
@@ -64,7 +64,7 @@ func (r *commitCache) removeOldest() {
 	}
 }
 
-// removeStream removes all commits of a stream, also those of its kept log.
+// removeStream evicts all of a stream's commits, including its retained copies.
 func (r *commitCache) removeStream(log string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,14 +78,13 @@ func (r *commitCache) removeStream(log string) {
 	})
 }
 
-// findCommit returns the commit that has an event, or nil.
 func (r *commitCache) findCommit(log string, partition int, sequence int64) *commit {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return searchCommits(r.commits[partitionName{log, partition}], sequence)
 }
 
-// searchCommits returns the commit that has an event, or nil. The commits belong to one partition and are sorted.
+// searchCommits returns the commit that contains sequence, or nil. All the commits must be from one partition.
 func searchCommits(sorted []*commit, sequence int64) *commit {
 	i, exact := slices.BinarySearchFunc(sorted, sequence, compareFirst)
 	if !exact {

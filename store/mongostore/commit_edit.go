@@ -7,10 +7,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// Trim and Erase change stored commits only with setContent. It gives a commit a new field edit, by which other writers
-// and the caches of all processes notice the change (commit.revision).
+// Trim and Erase modify stored commits only through setContent. It gives the commit's edit field a new random value, by
+// which other writers and every process's cache detect the change (see commit.revision).
 
-// selectUnedited selects a commit if nobody has changed it since it was read.
+// selectUnedited returns a filter that matches c only if it has not been modified since it was read.
 func selectUnedited(c *commit) bson.D {
 	edit := bson.E{Key: "edit", Value: c.Edit}
 	if c.Edit == 0 {
@@ -19,9 +19,8 @@ func selectUnedited(c *commit) bson.D {
 	return bson.D{{Key: "_id", Value: c.ID}, edit}
 }
 
-// setContent returns the update that saves the changed content of a commit.
 func (m *mongoStore) setContent(c *commit) bson.D {
-	terms := bson.E{Key: "terms", Value: nil} // queries find it all the same
+	terms := bson.E{Key: "terms", Value: nil} // queries always select commits that have no hashes
 	if m.schema.hasPayloadIndex.Load() {
 		terms.Value = hashValues(c.Events)
 	}
@@ -34,8 +33,8 @@ func (m *mongoStore) setContent(c *commit) bson.D {
 	)
 }
 
-// editCommit changes the content of a commit in the database. If another process changes it at the same time, editCommit reads it again and
-// calls change once more. It does nothing if the commit no longer exists, or if change returns false.
+// editCommit applies change to a stored commit with compare-and-swap. After a conflict, it rereads the commit and calls
+// change again. It writes nothing if the commit is gone or change returns false.
 func (m *mongoStore) editCommit(ctx context.Context, c *commit, change func(c *commit) bool) error {
 	var delay backoff
 	for {

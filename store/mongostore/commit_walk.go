@@ -13,34 +13,34 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads the commits for a fetch (delivery_events.go). Small fetches need the same large commit many times, so
-// the process caches commits.
+// This file reads commits for a fetch (delivery_events.go). Commits are cached, because a series of small fetches can
+// need the same large commit many times.
 //
-// The cache may have commits from before a restore or an Erase. So walkCommits always asks the server, and names the revisions that it has. The server
-// leaves out the events of those commits that are still the same. A change must keep that: no commit is passed on from the cache alone.
+// A cached commit may predate a restore or an erasure, so it must never be used without asking the server. walkCommits
+// sends the revisions that it has cached, and the server omits the events of the commits that are unchanged.
 
-// allCommits tells walkCommits to read as many replies as it takes.
+// allCommits tells walkCommits to read the cursor to its end.
 const allCommits = 0
 
-// A walk may name fewRevisions cached commits however small its first reply is, because more replies can follow.
+// fewRevisions is how many cached revisions a query may list even if its first batch is small, since more batches can
+// follow.
 const fewRevisions = 100
 
-// walkCommits calls visit with the commits that have events of the ranges, in order, until it returns false. Unless most is allCommits, it reads only one
-// reply with at most so many commits.
+// walkCommits calls visit, in order, for each commit that overlaps the ranges, until visit returns false. Unless most
+// is allCommits, it reads a single reply of at most that many commits.
 func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
 	return g.walkCommitsIn(ctx, commitSource{collection: g.collections.log, batchSize: 10 * store.MaxBatch}, log, ranges, most, visit)
 }
 
-// commitSource says how to ask for commits.
 type commitSource struct {
-	collection *mongo.Collection // the log, with a read concern
-	content    bson.D            // a filter that they must also meet
-	batchSize  int64             // the most commits in a reply
+	collection *mongo.Collection // the log, with the desired read concern
+	content    bson.D            // an additional filter
+	batchSize  int64             // the maximum number of commits in the first reply
 }
 
 func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
 	s := g.group.stream
-	erasedAt := s.erasedAt.Load() // before the read, so that the cache refuses what an Erase has changed meanwhile
+	erasedAt := s.erasedAt.Load() // load before reading, so that a concurrent erasure prevents caching
 	if most == allCommits {
 		ranges = s.closeCachedGaps(log, ranges)
 	}
@@ -63,13 +63,13 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 	if err != nil {
 		return g.readError(ctx, err)
 	}
-	defer func() { _ = cursor.Close(ctx) }() // if it fails, the server closes the cursor later
+	defer func() { _ = cursor.Close(ctx) }() // on failure, the server times the cursor out
 	for cursor.Next(ctx) {
 		c := new(commit)
 		if err := cursor.Decode(c); err != nil {
 			return g.readError(ctx, err)
 		}
-		if c.Last == closedLast { // the mark of a deleted stream
+		if c.Last == closedLast { // the stream has been deleted
 			return g.forgetStream(c.Stream)
 		}
 		if same := cached[c.revision()]; same != nil && same.ID == c.ID {
@@ -83,7 +83,8 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 		if !visit(c) {
 			return nil
 		}
-		if cursor.RemainingBatchLength() == 0 { // few events have matched, so the caller may need many more
+		// The caller still wants more after a whole batch, so matches are sparse. Use larger batches.
+		if cursor.RemainingBatchLength() == 0 {
 			from.batchSize = min(8*from.batchSize, 10*store.MaxBatch)
 			cursor.SetBatchSize(int32(from.batchSize))
 		}
@@ -91,8 +92,8 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 	return g.readError(ctx, cursor.Err())
 }
 
-// closeCachedGaps joins sorted ranges that have only a few cached commits between them. To confirm these costs the
-// server less than to plan another filter.
+// closeCachedGaps joins sorted ranges that are separated by only a few cached commits. Revalidating those commits costs
+// the server less than planning another filter.
 func (s *stream) closeCachedGaps(log string, ranges []eventRange) (joined []eventRange) {
 	for _, r := range ranges {
 		last := len(joined) - 1
@@ -117,8 +118,9 @@ func (s *stream) isInFewCachedCommits(log string, r eventRange) bool {
 	return true
 }
 
-// findCachedCommits returns at most so many cached commits with events of the ranges, by revision. It also widens the ranges to these commits, so that the ranges
-// of one commit join: MongoDB plans each filter by itself.
+// findCachedCommits returns up to most cached commits that overlap the ranges, keyed by revision. It also widens the
+// ranges to the bounds of those commits, so that ranges within one commit can be joined. Fewer ranges are cheaper,
+// because MongoDB plans each filter separately.
 func (s *stream) findCachedCommits(log string, ranges []eventRange, most int) (cached map[int64]*commit, widened []eventRange) {
 	cached = make(map[int64]*commit)
 	widened = slices.Clone(ranges)
@@ -137,10 +139,11 @@ func (s *stream) findCachedCommits(log string, ranges []eventRange, most int) (c
 	return cached, widened
 }
 
-// revision returns a number that changes with the content of the commit, or 0 if there is none.
+// revision returns a number that changes whenever the commit's content changes, or 0 if the commit has no token and was
+// never edited.
 func (c *commit) revision() int64 { return cmp.Or(c.Edit, c.Token) }
 
-// projectUnless returns a projection that leaves out the events of the commits with these revisions.
+// projectUnless returns a projection that includes a commit's events unless the commit has one of these revisions.
 func projectUnless(revisions []int64) bson.D {
 	if len(revisions) == 0 {
 		return withoutHashes

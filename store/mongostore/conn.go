@@ -16,24 +16,21 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file sets up what every command needs: the collections, with the read and write concerns that the store's
-// promises rest on, and what the server says about itself, such as whether it has transactions.
-
-// collections are the collections of the store. Each write waits until a majority of the servers has it on disk, and each read
-// returns only such data. So what a caller has seen survives the loss of a server. A command that needs other concerns
-// uses a Clone.
+// collections holds the store's collections. Writes wait until a majority of servers has journaled them, and reads
+// return only majority-committed data, so whatever a caller has seen survives the loss of a server. Commands that need
+// other concerns use Clone.
 type collections struct {
 	named       func(suffix string) *mongo.Collection
-	schema      *mongo.Collection // one document with the version
+	schema      *mongo.Collection // a single document with the schema version
 	streams     *mongo.Collection
 	groups      *mongo.Collection
 	ledgers     *mongo.Collection
 	deadLetters *mongo.Collection // pages of dead letters
 	log         *mongo.Collection // commits
 	scheduled   *mongo.Collection
-	waiting     *mongo.Collection // rows of events that wait
+	waiting     *mongo.Collection // waiting rows; see waiting.go
 	limits      *mongo.Collection // records of store.LimitKeeper
-	deletions   *mongo.Collection // streams and groups that are deleted, until all of their documents are
+	deletions   *mongo.Collection // deletions of streams and groups that are still in progress
 }
 
 func collectionsOf(database *mongo.Database, prefix string) collections {
@@ -64,7 +61,7 @@ func onMajorityDisks() *writeconcern.WriteConcern {
 	return &writeconcern.WriteConcern{W: writeconcern.WCMajority, Journal: &journaled}
 }
 
-// serverInfo has the server's last reply to the command hello.
+// serverInfo holds the server's latest reply to the hello command.
 type serverInfo struct{ last atomic.Pointer[helloReply] }
 
 type helloReply struct {
@@ -74,11 +71,11 @@ type helloReply struct {
 	IsPrimary bool      `bson:"isWritablePrimary"`
 }
 
-// hasTransactions reports whether the server belongs to a replica set or a sharded cluster. These have transactions and change
-// streams.
+// hasTransactions reports whether the server is part of a replica set or sharded cluster, which transactions and change
+// streams require.
 func (h *helloReply) hasTransactions() bool { return h.SetName != "" || h.Message == "isdbgrid" }
 
-// runHello asks the primary server for its kind and its time.
+// runHello asks the primary for its topology and time, and caches both.
 func (m *mongoStore) runHello(ctx context.Context) (*helloReply, error) {
 	reply := new(helloReply)
 	sent := time.Now()
@@ -91,8 +88,8 @@ func (m *mongoStore) runHello(ctx context.Context) (*helloReply, error) {
 	return reply, nil
 }
 
-// checkPrimary returns an error if the server was no primary when it last told the time, and still is none. A client with
-// directConnection also reads from a secondary.
+// checkPrimary returns an error if we are connected to a secondary, which directConnection allows. It asks the server
+// only if the cached hello reply came from a secondary.
 func (m *mongoStore) checkPrimary(ctx context.Context) error {
 	if last := m.server.last.Load(); last == nil || last.IsPrimary {
 		return nil
@@ -103,7 +100,8 @@ func (m *mongoStore) checkPrimary(ctx context.Context) error {
 	return fmt.Errorf("%w: the server is not the primary; connect to the replica set, without directConnection", rheo.ErrUnavailable)
 }
 
-// hasTransactions reports whether the server has transactions and change streams. It asks the server once.
+// hasTransactions reports whether the server supports transactions and change streams, using the cached hello reply if
+// there is one.
 func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
 	reply := m.server.last.Load()
 	if reply == nil {
@@ -115,7 +113,7 @@ func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
 	return reply.hasTransactions(), nil
 }
 
-// ownCollections has the names of the collections whose settings Advise checks, without the prefix.
+// ownCollections lists the collections whose settings Advise checks, without their prefix.
 var ownCollections = []string{
 	"schema", "streams", "groups", "ledgers", "waiting", "limits", "dead_letters", "log", "scheduled", "deletions",
 	"time_marks",

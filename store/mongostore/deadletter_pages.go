@@ -14,16 +14,16 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// An event must leave the ledger and become a dead letter in one atomic step, and MongoDB changes only one document at
-// a time. So new dead letters go into the ledger's own document. A document has at most 16 MB, so they move on to pages
-// when there are 500 ranges:
+// An event must leave the ledger and become a dead letter in one atomic step, but MongoDB only writes single documents
+// atomically. New dead letters therefore go into the ledger's own document. To stay below the 16 MB limit, they are
+// moved to separate documents, called pages, once there are 500 ranges:
 //
-//  1. Insert the page. Nobody reads it yet.
-//  2. Replace the ledger by one that names the page and no longer has these dead letters.
+//  1. Insert the page, which nothing refers to yet.
+//  2. Replace the ledger with a version that refers to the page instead of containing those dead letters.
 //
-// If step 2 fails, the page is unused, and the dead letters are where they were.
+// If step 2 fails, the page is unused and the dead letters stay in the ledger.
 
-// deadRange has the dead letters of consecutive events that the group has given up on at the same time and for the same reason.
+// deadRange describes consecutive events that became dead letters at the same time and for the same reason.
 type deadRange struct {
 	From     int64  `bson:"from"`
 	To       int64  `bson:"to"`
@@ -32,17 +32,17 @@ type deadRange struct {
 	At       int64  `bson:"at"` // Unix microseconds
 }
 
-// pageInfo says where to find dead letters that no longer fit into the ledger's document. A page counts only if a ledger has its
-// pageInfo. Other pages are left from changes that failed.
+// pageInfo is a ledger's reference to a page. A page that no ledger refers to is left over from a failed write, and is
+// ignored.
 type pageInfo struct {
 	ID   bson.ObjectID `bson:"id"`
-	From int64         `bson:"from"` // the range of its sequences; pages can overlap
+	From int64         `bson:"from"` // sequence numbers; the ranges of different pages can overlap
 	To   int64         `bson:"to"`
-	// At is the latest time of its dead letters. It is 0 if an earlier release has written the ledger.
+	// At is the time of the page's newest dead letter. It is 0 if an older release wrote the ledger.
 	At int64 `bson:"at,omitempty"`
 }
 
-// pageDocument is a page of dead letters. It never changes.
+// pageDocument is an immutable page of dead letters.
 type pageDocument struct {
 	ID     bson.ObjectID `bson:"_id"`
 	Ledger string        `bson:"ledger"`
@@ -55,7 +55,6 @@ const (
 	maxReasonBytes = 1 << 20
 )
 
-// addDeadLetters adds what the ledger has rejected.
 func (u *ledgerUpdate) addDeadLetters(dead []ledger.Dead, now time.Time) {
 	for _, d := range dead {
 		u.new.Dead = append(u.new.Dead, deadRange{d.From, d.To, d.Attempts, d.Reason, now.UnixMicro()})
@@ -64,7 +63,7 @@ func (u *ledgerUpdate) addDeadLetters(dead []ledger.Dead, now time.Time) {
 	u.moveToPages()
 }
 
-// moveToPages moves the dead letters from the ledger's document to new pages if there are too many.
+// moveToPages moves the dead letters out of the ledger's document into new pages, once they reach either limit.
 func (u *ledgerUpdate) moveToPages() {
 	bytes := 0
 	for i := range u.new.Dead {
@@ -90,8 +89,8 @@ func (u *ledgerUpdate) moveToPages() {
 	u.new.Dead = []deadRange{}
 }
 
-// loadDeadLetters reads the pages that may have dead letters in the ranges, and moves these dead letters into the ledger's
-// document.
+// loadDeadLetters reads the pages that overlap the ranges and moves their dead letters back into u.new, where they can
+// be inspected or removed. If the update is written, those pages are deleted.
 func (m *mongoStore) loadDeadLetters(ctx context.Context, u *ledgerUpdate, ranges []store.Range) error {
 	pages := u.new.Pages
 	u.new.Pages = []pageInfo{}
@@ -107,7 +106,7 @@ func (m *mongoStore) loadDeadLetters(ctx context.Context, u *ledgerUpdate, range
 	return err
 }
 
-// removeDeadLetters removes the dead letters in the ranges. They must have been loaded.
+// removeDeadLetters removes the dead letters in the ranges. Call loadDeadLetters first.
 func (u *ledgerUpdate) removeDeadLetters(ranges []store.Range) {
 	rest := []deadRange{}
 	for _, d := range u.new.Dead {
@@ -127,7 +126,7 @@ func (u *ledgerUpdate) removeDeadLetters(ranges []store.Range) {
 	u.moveToPages()
 }
 
-// deadIn returns the dead letters in the ranges, as sorted ranges. They must have been loaded.
+// deadIn returns the dead letters in the ranges, as sorted ranges. Call loadDeadLetters first.
 func (u *ledgerUpdate) deadIn(ranges []store.Range) []store.Range {
 	slices.SortFunc(u.new.Dead, func(x, y deadRange) int { return cmp.Compare(x.From, y.From) })
 	var dead []store.Range
@@ -143,7 +142,7 @@ func (d deadRange) cutTo(from, to int64) deadRange {
 	return d
 }
 
-// insertPages writes new pages. The ledgers that need them are written afterwards.
+// insertPages writes the updates' new pages, which must exist before the ledgers that refer to them.
 func (m *mongoStore) insertPages(ctx context.Context, updates []*ledgerUpdate) error {
 	var pages []*pageDocument
 	for _, u := range updates {
@@ -158,12 +157,14 @@ func (m *mongoStore) insertPages(ctx context.Context, updates []*ledgerUpdate) e
 		case err == nil || lostReplies > 0 && onlyDuplicates(err):
 			return nil
 		case !m.mayBeDone(ctx, err) || lostReplies == maxLostReplies:
-			return m.readError(ctx, err) // without a ledger that needs them, the pages change nothing
+			// This is not an ambiguous write, because a page has no effect until a ledger refers to it.
+			return m.readError(ctx, err)
 		}
 	}
 }
 
-// deletePages deletes pages that no ledger needs any longer. If this fails, they stay until an erasure or the deletion of the group finds them.
+// deletePages deletes pages that their ledger no longer refers to. If that fails, the pages remain until an erasure or
+// the group's deletion removes them.
 func (m *mongoStore) deletePages(ctx context.Context, pages []pageInfo) {
 	if len(pages) > 0 {
 		_, _ = m.collections.deadLetters.DeleteMany(ctx, withPageID(pages))
@@ -178,7 +179,8 @@ func withPageID(pages []pageInfo) bson.D {
 	return bson.D{{Key: "_id", Value: bson.D{{Key: "$in", Value: ids}}}}
 }
 
-// errPageDeleted means that another process has replaced a page since we read the ledger. Read the ledger again.
+// errPageDeleted means that another process replaced a page after we read the ledger. The caller should reread the
+// ledger.
 var errPageDeleted = errors.New("a page of dead letters was deleted")
 
 func (m *mongoStore) readPages(ctx context.Context, pages []pageInfo) ([]deadRange, error) {

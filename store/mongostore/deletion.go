@@ -14,21 +14,19 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Deleting a stream removes many documents, which no single command can do, and other processes may still be appending
-// to it. So a deletion takes steps that any process can repeat:
+// No single command can remove all of a stream's documents, and other processes may still be appending to the stream. A
+// deletion therefore consists of idempotent steps that any process can finish:
 //
-//  1. Write a document that says what is being deleted.
-//  2. Remove the document of the stream, which frees its name.
-//  3. End each partition with a closing commit, so that nobody can append.
+//  1. Insert a deletion document that records what is being deleted.
+//  2. Remove the stream's document, which frees its name.
+//  3. End each partition with a closing commit, which blocks further appends.
 //  4. Remove the groups and the events.
-//  5. An hour later, when no process has the stream in its cache, remove the closing commits and the document of step
-//     1.
+//  5. An hour later, when no process has the stream cached, remove the closing commits and the deletion document.
 
-// deletion is a document for a stream or a group that is being deleted. It is written first, so that another process can finish the
-// deletion.
+// deletion records that a stream or group is being deleted, so that another process can finish the job.
 type deletion struct {
-	ID         string        `bson:"_id"`                // stream.log, or for a group a line feed and its ID
-	Stream     string        `bson:"stream,omitempty"`   // the name; empty if only a group is deleted
+	ID         string        `bson:"_id"`                // stream.log, or a newline followed by the group's ID
+	Stream     string        `bson:"stream,omitempty"`   // the stream's name; empty when deleting a group
 	GroupKey   string        `bson:"key,omitempty"`      // groupDocument.Key
 	GroupID    bson.ObjectID `bson:"group_id,omitempty"` // groupDocument.ID
 	Partitions int           `bson:"partitions"`
@@ -37,14 +35,15 @@ type deletion struct {
 }
 
 const (
-	// closedLast is the field last of a closing commit. A deleted stream has one at the end of each partition, so that a process that does not
-	// know of the deletion cannot append.
+	// closedLast is the Last value that marks a closing commit. Each partition of a deleted stream ends with such a
+	// commit, so that a process that is unaware of the deletion cannot append.
 	closedLast = math.MaxInt64
-	// closedFor is the time for which the closing commits stay. Each process reads the document of a stream again before half of it is over.
+	// closedFor is how long closing commits are kept. Processes cache a stream for at most half as long.
 	closedFor = time.Hour
 )
 
-// chooseLog returns stream.log for a new stream, or "" if it is the name.
+// chooseLog returns streamDocument.Log for a new stream. The result is empty, which stands for the name itself, unless
+// a deleted stream with that name is still being cleaned up.
 func (m *mongoStore) chooseLog(ctx context.Context, name string) (string, error) {
 	err := m.collections.deletions.FindOne(ctx, bson.D{{Key: "_id", Value: name}}).Err()
 	if errors.Is(err, mongo.ErrNoDocuments) {
@@ -77,7 +76,8 @@ func (m *mongoStore) DeleteGroup(ctx context.Context, stream, name string) error
 	return m.deleteFound(ctx, stream, err, func() *deletion { return newGroupDeletion(g) })
 }
 
-// deleteFound deletes what newDeletion says. If that was not found, notFound says so, and deleteFound only continues earlier deletions.
+// deleteFound deletes the stream or group that newDeletion describes. The argument notFound is the error from looking
+// it up. Even if the lookup found nothing, earlier deletions are finished, so that an interrupted call can be retried.
 func (m *mongoStore) deleteFound(ctx context.Context, stream string, notFound error, newDeletion func() *deletion) error {
 	if notFound != nil && !errors.Is(notFound, rheo.ErrNotFound) {
 		return notFound
@@ -90,7 +90,7 @@ func (m *mongoStore) deleteFound(ctx context.Context, stream string, notFound er
 	if err := m.continueDeletions(ctx, math.MaxInt); err != nil {
 		return markAmbiguous(err, true)
 	}
-	m.hubs.Stream(stream).Wake() // so that consumers notice
+	m.hubs.Stream(stream).Wake() // so that consumers notice the deletion
 	if err := m.removeOrphans(ctx, m.orphans.RemoveAll); err != nil {
 		return markAmbiguous(err, true)
 	}
@@ -113,7 +113,7 @@ func (m *mongoStore) insertDeletion(ctx context.Context, d *deletion) error {
 	return nil
 }
 
-// continueDeletions removes what is left of deleted streams and groups, in at most so many steps.
+// continueDeletions works on all unfinished deletions, removing at most maxSteps batches of commits.
 func (m *mongoStore) continueDeletions(ctx context.Context, maxSteps int) error {
 	now, err := m.now(ctx)
 	if err != nil {
@@ -147,16 +147,18 @@ func (m *mongoStore) continueDeletions(ctx context.Context, maxSteps int) error 
 	return nil
 }
 
-// removeGroup deletes the document of a group, and then its progress. Consumers notice that their ledger is missing.
+// removeGroup deletes a group's document and then its progress. Consumers find out because their ledgers are missing.
 func (m *mongoStore) removeGroup(ctx context.Context, d *deletion) error {
 	if _, err := m.collections.groups.DeleteOne(ctx, bson.D{{Key: "_id", Value: d.GroupKey}, {Key: "id", Value: d.GroupID}}); err != nil {
 		return m.writeError(ctx, err)
 	}
 	ofGroup := bson.Regex{Pattern: "^" + d.GroupID.Hex() + "/"}
-	if _, err := m.collections.ledgers.DeleteMany(ctx, bson.D{{Key: "_id", Value: ofGroup}}); err != nil { // and the notes of transactions
+	// The prefix also matches the group's notes, which share the collection with its ledgers.
+	if _, err := m.collections.ledgers.DeleteMany(ctx, bson.D{{Key: "_id", Value: ofGroup}}); err != nil {
 		return m.writeError(ctx, err)
 	}
-	if _, err := m.collections.deadLetters.DeleteMany(ctx, bson.D{{Key: "ledger", Value: ofGroup}}); err != nil { // also pages that no ledger names
+	// Deleting by prefix also removes pages that no ledger refers to.
+	if _, err := m.collections.deadLetters.DeleteMany(ctx, bson.D{{Key: "ledger", Value: ofGroup}}); err != nil {
 		return m.writeError(ctx, err)
 	}
 	if _, err := m.collections.limits.DeleteMany(ctx, bson.D{{Key: "_id", Value: ofGroup}}); err != nil {
@@ -170,7 +172,7 @@ func (m *mongoStore) endDeletion(ctx context.Context, d *deletion) error {
 	return m.writeError(ctx, err)
 }
 
-// removeStream frees the name, closes the partitions, and deletes the groups and the events.
+// removeStream performs steps 2 to 4 of a deletion.
 func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *int) error {
 	if _, err := m.collections.streams.DeleteOne(ctx, selectStream(d.Stream, d.ID)); err != nil {
 		return m.writeError(ctx, err)
@@ -193,7 +195,8 @@ func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *in
 	for _, g := range groups {
 		m.groups.Delete(groupName{s.log, g.name})
 		ofGroup := newGroupDeletion(g)
-		if err := m.insertDeletion(ctx, ofGroup); err != nil { // without the document of the group, nothing else leads to its ledgers
+		// Record the group's deletion first, because its ledgers could not be found again once its document is gone.
+		if err := m.insertDeletion(ctx, ofGroup); err != nil {
 			return err
 		}
 		if err := m.removeGroup(ctx, ofGroup); err != nil {
@@ -213,13 +216,13 @@ func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *in
 	return nil
 }
 
-// closePartitions inserts a closing commit after the last one of each partition.
+// closePartitions appends a closing commit to each partition.
 func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 	var delay backoff
 	for p := 0; p < len(s.lasts); {
 		err := m.readLast(ctx, s, p)
 		if errors.Is(err, storekit.ErrNoStream) {
-			p++ // it is closed already
+			p++ // already closed
 			continue
 		}
 		if err != nil {
@@ -242,7 +245,7 @@ func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 	return nil
 }
 
-// deleteEvents deletes a small number of commits, and reports whether that were the last ones.
+// deleteEvents deletes one batch of commits, and reports whether only closing commits remain.
 func (m *mongoStore) deleteEvents(ctx context.Context, s *stream) (done bool, err error) {
 	const step = 500
 	var found []commit
@@ -266,9 +269,10 @@ func (m *mongoStore) deleteEvents(ctx context.Context, s *stream) (done bool, er
 	return len(found) < step, m.writeError(ctx, err)
 }
 
-// removeClosing deletes the closing commits of a stream when no process can remember it.
+// removeClosing is step 5 of a deletion. It runs once no process can still have the stream cached.
 func (m *mongoStore) removeClosing(ctx context.Context, d *deletion) error {
-	if err := m.deleteScheduled(ctx, d.ID); err != nil { // of calls that were under way during the deletion
+	// Calls that raced with the deletion may have scheduled more events.
+	if err := m.deleteScheduled(ctx, d.ID); err != nil {
 		return err
 	}
 	if _, err := m.collections.log.DeleteMany(ctx, bson.D{{Key: "stream", Value: d.ID}}); err != nil {

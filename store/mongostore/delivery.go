@@ -12,24 +12,25 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The rules of fetching and settling are in package delivery, which all stores share. This file connects the store with
-// that package, and loads ledgers for it. delivery_due.go loads them for a fetch, delivery_swap.go writes them, and
-// delivery_events.go reads the events.
+// The rules for fetching and settling are in package delivery, which the ledger stores share. This file connects the
+// store to that package and loads ledgers for it. delivery_due.go loads ledgers for a fetch, delivery_swap.go writes
+// them, and delivery_events.go reads the events.
 //
-// MongoDB cannot check the group's document in the write of a ledger. So each ledger has a hash of the group's configuration, and whoever changes the
-// configuration resets that hash. A change here must keep the check in currentConfig, or processes go on with an old filter or ordering.
+// A ledger write cannot be made conditional on the group's document. Instead, each ledger stores a hash of the group's
+// configuration, which is reset whenever the configuration changes. Without the check in currentConfig, processes would
+// keep using an old filter or ordering.
 //
-// None of these calls may join a transaction that the caller's context carries, so each begins with withoutSession or begin.
+// These calls must not join a transaction from the caller's context, so each starts with withoutSession or begin.
 
-// groupStorage is a [delivery.Swapper]. The field Own of its rows is the *ledgerDocument.
+// groupStorage implements [delivery.Swapper] for one group. It stores the *ledgerDocument in each row's Own field.
 type groupStorage struct {
 	*mongoStore
-	group    *group                 // only for what never changes
-	config   atomic.Pointer[string] // as it was read last
-	isShared atomic.Bool            // the last fetch that found events has met other processes
+	group    *group                 // may be stale, so use only its immutable fields
+	config   atomic.Pointer[string] // the most recently read configuration
+	isShared atomic.Bool            // a recent fetch saw other processes consuming the group
 	delivery *delivery.Group
 
-	eventsPerCommit atomic.Int64 // the mean of the commits that the last Select has read
+	eventsPerCommit atomic.Int64 // average over the commits that the last Select read
 }
 
 func (m *mongoStore) newStorage(g *group) *groupStorage {
@@ -40,17 +41,18 @@ func (m *mongoStore) newStorage(g *group) *groupStorage {
 	return s
 }
 
-// encodeConfig returns what deliveries need. It leaves out the revision, so that releases without one arrive at the same hash.
+// encodeConfig returns the settings that affect delivery. It omits the revision so that older releases, which have no
+// revisions, compute the same hash.
 func (g *group) encodeConfig() string {
 	config := g.config.GroupConfig
 	config.Revision = 0
 	return g.config.AddAnnounced(delivery.EncodeConfig(config, storekit.Pause{}))
 }
 
-// hashConfig returns the value for ledgerDocument.Config. It is never 0, which stands for a reset hash.
+// hashConfig returns the value for ledgerDocument.Config. The result is never 0, because 0 marks a reset hash.
 func hashConfig(encoded string) int64 {
 	hash := fnv.New64a()
-	_, _ = hash.Write([]byte(encoded)) // a hash takes everything
+	_, _ = hash.Write([]byte(encoded)) // never fails
 	return int64(hash.Sum64() | 1)
 }
 
@@ -87,7 +89,7 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 	var delay backoff
 	for {
 		s, err = load(ctx, q)
-		if !errors.Is(err, errPageDeleted) { // another process has changed the ledger, and deleted a page of its dead letters
+		if !errors.Is(err, errPageDeleted) { // otherwise reload, because the ledger has changed
 			return s, err
 		}
 		if err := delay.wait(ctx); err != nil {
@@ -96,7 +98,8 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 	}
 }
 
-// readDocuments reads the ledgers of the partitions, in this order, and what a snapshot has besides its rows.
+// readDocuments reads the partitions' ledgers in the given order, and returns them with a snapshot that has no rows
+// yet.
 func (g *groupStorage) readDocuments(ctx context.Context, q *delivery.Query, partitions []int) (s delivery.Snapshot, documents []*ledgerDocument, err error) {
 	documents, err = g.readLedgers(ctx, g.group, partitions, q.Notes...)
 	if err != nil || !q.WithConfig {
@@ -110,8 +113,9 @@ func (g *groupStorage) readDocuments(ctx context.Context, q *delivery.Query, par
 	return s, documents, err
 }
 
-// currentConfig returns the configuration of the group. It reads the group again only if a ledger has another hash, and then gives the documents the
-// new hash, which their next write stores. That is safe: if the group changes again, so does the version of the ledger.
+// currentConfig returns the group's configuration. It rereads the group only if a ledger's hash differs from the cached
+// configuration, and then puts the new hash into the documents for their next write. That write cannot hide a later
+// configuration change, because such a change also gives the ledgers new versions.
 func (g *groupStorage) currentConfig(ctx context.Context, documents []*ledgerDocument) (string, error) {
 	known := *g.config.Load()
 	hash := hashConfig(known)
@@ -138,7 +142,7 @@ func (g *groupStorage) newRow(d *ledgerDocument) delivery.Row {
 	}
 }
 
-// loadAll loads each ledger of a query, with the notes of transactions (notes.go) and the dead letters that it asks for.
+// loadAll loads all of the query's ledgers, along with the notes (notes.go) and dead letters that the query asks for.
 func (g *groupStorage) loadAll(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	s, documents, err := g.readDocuments(ctx, q, q.Partitions)
 	if err == nil && q.WithBounds {
@@ -149,7 +153,7 @@ func (g *groupStorage) loadAll(ctx context.Context, q *delivery.Query) (delivery
 	}
 	if !q.OnlyReads {
 		err := g.removeNeedlessNotes(ctx, documents)
-		if err != nil && q.Reopens { // an old note would finish a reopened event; otherwise it does no harm
+		if err != nil && q.Reopens { // a leftover note is harmless, unless its event is being reopened
 			return s, err
 		}
 	}
@@ -167,7 +171,7 @@ func (g *groupStorage) loadAll(ctx context.Context, q *delivery.Query) (delivery
 	return s, nil
 }
 
-// readBounds asks where each partition begins and ends. What the process knows of that may be from before a trim or a restore.
+// readBounds refreshes where each partition starts and ends, since the cached bounds may predate a trim or a restore.
 func (g *groupStorage) readBounds(ctx context.Context) error {
 	s := g.group.stream
 	if _, err := g.findSameStream(ctx, s.name, s.identity); err != nil {

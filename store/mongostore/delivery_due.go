@@ -7,15 +7,16 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file answers the poll of a fetch: which of a group's ledgers have something to fetch? A ledger has work if a
-// retry is due, or if the partition ends beyond its cursor.
+// This file finds which of a group's ledgers have work for a fetch. A ledger has work if a retry is due or if the
+// partition extends beyond the ledger's cursor.
 //
-// The ledger does not say where the partition ends. The process remembers that (stream.first and stream.last), and to ask again costs a command.
-// So chooseDue asks only if what it remembers is not enough, and has a case for each reason.
+// Ledgers don't record where their partition ends. The process caches the bounds (stream.first and stream.last), and
+// because refreshing them costs a round trip, chooseDue does so only when the cached values are not enough.
 //
-// A change must keep this: a poll reports nothing only after it has asked for new events. TestCommands counts the commands.
+// A poll must never come back empty without having asked the server for new events. TestCommands counts the round
+// trips.
 
-// loadDue reads the ledgers of some partitions at a time, until one has something to fetch.
+// loadDue reads the ledgers in batches until a batch has something to fetch.
 func (g *groupStorage) loadDue(ctx context.Context, q *delivery.Query) (s delivery.Snapshot, err error) {
 	const partitionsAtOnce = 128 // bounds the size of a reply
 	var sumOfCursors int64
@@ -38,13 +39,15 @@ func (g *groupStorage) loadDue(ctx context.Context, q *delivery.Query) (s delive
 		s.More = s.More || len(remaining) > 0
 	}
 	hasSeenWholeGroup := len(remaining) == 0 && len(q.Partitions) == g.group.plan.Partitions
-	if hasSeenWholeGroup { // if the sum rises without this process, others fetch, and it need not answer each notification
+	// If the sum grows without our fetching, other processes are consuming the group, and this process need not react
+	// to every notification.
+	if hasSeenWholeGroup {
 		g.hubs.NoteCursors(g.group.stream.name, g.group.name, sumOfCursors)
 	}
 	return s, nil
 }
 
-// chooseDue returns a copy of an empty snapshot, with the ledgers that have something to fetch.
+// chooseDue returns a copy of the snapshot empty, filled with the ledgers that have something to fetch.
 func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty delivery.Snapshot, documents []*ledgerDocument) (_ delivery.Snapshot, err error) {
 	rows := make([]delivery.Row, len(documents))
 	for i, d := range documents {
@@ -61,22 +64,23 @@ func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty d
 	switch {
 	case len(rows) == 0 || !wantsNewEvents:
 		return remembered, nil
-	case isBehindTrim: // the fetch will count events as missed, so it needs the true beginning
+	case isBehindTrim: // the fetch will count events as missed, so it needs the exact start
 		err = g.readBounds(ctx)
-	case g.findFetchState(ctx).isShared: // it knows the ends, and counts the backlog of all partitions
+	// readWithEnds has refreshed the ends. Return all due partitions, so that the fetch sees the whole backlog.
+	case g.findFetchState(ctx).isShared:
 		empty.Rows = slices.DeleteFunc(rows, func(r delivery.Row) bool { return !q.Wants(r.Ledger, r.Last, empty.Now) })
 		return empty, nil
-	case q.Due.HasFilter: // the fetch will pass events without reading them, so it needs the true end
+	case q.Due.HasFilter: // the fetch will skip events without reading them, so it needs the exact end
 		err = g.updateLasts(ctx, g.group.stream)
-	case remembered.More: // that is enough for the fetch
+	case remembered.More: // the cached bounds already show enough work
 		return remembered, nil
-	default: // one command finds the end and reads the events
+	default: // find the end and read the events in one round trip
 		empty.Reader, err = g.readAhead(ctx, rows, q.Due.Max, empty.Now)
 	}
 	return g.addDueRows(empty, q, rows), err
 }
 
-// addDueRows adds the rows that have something to fetch, by what the process now knows of the partitions' bounds.
+// addDueRows adds the rows that have something to fetch according to the currently cached bounds.
 func (g *groupStorage) addDueRows(s delivery.Snapshot, q *delivery.Query, rows []delivery.Row) delivery.Snapshot {
 	for _, r := range rows {
 		r.First = g.group.stream.first(r.Partition)

@@ -18,20 +18,22 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reads events for a fetch. To save a round trip, the fetch reads ahead: the command that finds out whether
-// there are new events also returns them, together with the events that are due for a retry. When the fetch has leased
-// events, they are usually in memory already.
+// This file reads the events for a fetch. To save a round trip, the command that checks for new events also returns
+// them, together with the events that are due for a retry. By the time the fetch has leased its events, they are
+// usually in memory.
 //
-// What is read ahead is only a guess, so a change to it costs or saves only commands (TestCommands). But Read must pass on each event that the store
-// has, because package delivery finishes a leased event that it cannot find.
+// Reading ahead is only an optimization, and affects nothing but the number of round trips (TestCommands). Read,
+// however, must return every requested event that the store has, because package delivery marks a leased event as
+// finished if it cannot be found.
 
-// commitReader is a [delivery.Reader] that has the commits which its fetch has just read.
+// commitReader is a [delivery.Reader] that first tries the commits that its fetch has read ahead.
 type commitReader struct {
 	storage *groupStorage
 	found   loadedCommits
 }
 
-// readAhead looks for up to limit new events in each partition, and notes the ends that it finds. The same command reads up to limit due events.
+// readAhead reads each partition's new events, up to limit beyond its cached end, and updates the cached ends. The same
+// command reads up to limit events that are due for a retry.
 func (g *groupStorage) readAhead(ctx context.Context, rows []delivery.Row, limit int, now time.Time) (delivery.Reader, error) {
 	const maxCommits = 1000
 	s := g.group.stream
@@ -42,13 +44,13 @@ func (g *groupStorage) readAhead(ctx context.Context, rows []delivery.Row, limit
 		return true
 	})
 	mayBeCutShort := len(found) == maxCommits || countBytes(found) > maxReplyBytes/2
-	if err == nil && mayBeCutShort { // so it says nothing about the later partitions
+	if err == nil && mayBeCutShort { // a truncated reply says nothing about the later partitions
 		err = g.updateLasts(ctx, s)
 	}
 	return commitReader{g, newLoadedCommits(found)}, err
 }
 
-// listLikelyEvents returns the events that a fetch of limit events will probably lease in the ledgers.
+// listLikelyEvents guesses which events a fetch of up to limit events will lease from these ledgers.
 func listLikelyEvents(rows []delivery.Row, limit, now int64) []eventRange {
 	var ranges []eventRange
 	roomForDue := limit
@@ -57,7 +59,7 @@ func listLikelyEvents(rows []delivery.Row, limit, now int64) []eventRange {
 		if r.Ledger.Due() > now {
 			continue
 		}
-		for run := range r.Ledger.All() { // a run is a range of unfinished events, which are due at the same time
+		for run := range r.Ledger.All() { // a run is a range of unfinished events with the same due time
 			n := min(run.To-run.From+1, roomForDue)
 			if run.At <= now && n > 0 {
 				ranges = append(ranges, eventRange{r.Partition, run.From, run.From + n - 1})
@@ -96,7 +98,7 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 		for _, part := range intersectRanges(delivery.RangesIn(r.Ranges, found.Partition), found.First, found.Last) {
 			for sequence := part.From; sequence <= part.To && hasRoom; sequence++ {
 				entry := &found.Events[sequence-found.First]
-				exists := entry.At != 0 || entry.Payload != "" // an erased event still has its time
+				exists := entry.At != 0 || entry.Payload != "" // an erased event keeps its timestamp
 				if exists {
 					e := found.eventAt(sequence)
 					missing--
@@ -114,7 +116,8 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 		}
 		return nil
 	}
-	for _, log := range []string{s.log, keptLog(s.log)} { // Trim moves events in this direction
+	// Trim moves events from the log to the retained copies, so reading in this order cannot miss an event.
+	for _, log := range []string{s.log, keptLog(s.log)} {
 		err := c.storage.walkCommits(withoutSession(ctx), log, ranges, allCommits, receive)
 		if err != nil || missing <= 0 || !hasRoom {
 			return err
@@ -123,9 +126,10 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	return nil
 }
 
-// Select implements [delivery.Storage]. It reads only the commits that can have a selected event.
+// Select implements [delivery.Storage]. It reads only the commits that may contain a matching event.
 //
-// The majority reads of a new primary can be older than those of the old one. But it has all that a majority had, so Select reads its own data.
+// It uses the local read concern. After a failover, the new primary's majority reads can lag behind what the old
+// primary returned, but its local data includes everything that was majority-committed.
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	s := g.group.stream
 	q := &query{QueryPlan: storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, len(s.lasts)), store: g.mongoStore, stream: s}
@@ -165,8 +169,8 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 	})
 }
 
-// estimateCommits returns how many commits probably have so many events. The server counts a reply in commits, and one
-// commit can have a thousand events.
+// estimateCommits converts a number of events to a number of commits. The server's batch size counts commits, and a
+// single commit can hold a thousand events.
 func (g *groupStorage) estimateCommits(events int) int64 {
 	return int64(events) / max(g.eventsPerCommit.Load(), 1)
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// In a group that several processes share, a fetch needs the true ends of the partitions. The events that it reads
-// ahead would hide a backlog, and the consumers would go on with small fetches. But each command between the read of a
-// ledger and its swap lets another process win. So the fetch asks for the ends once, while it reads the ledgers.
-// TestSharedFetchSeesTheBacklog needs that.
+// When several processes share a group, a fetch needs the exact ends of the partitions. Reading ahead would reveal only
+// part of a backlog, and the consumers would keep making small fetches. But every round trip between reading a ledger
+// and swapping it gives another process a chance to win, so the fetch reads the ends once, concurrently with the
+// ledgers. See TestSharedFetchSeesTheBacklog.
 
-// fetchState is shared by the loads of one fetch. Its context carries it through package delivery.
+// fetchState is shared by all the loads of one fetch. It travels through package delivery in the context.
 type fetchState struct {
 	storage  *groupStorage
 	isShared bool
-	versions map[string]int64 // of the ledgers for which the ends are known, by their ID
+	versions map[string]int64 // by ledger ID, the versions that this fetch last read
 }
 
 type fetchStateKey struct{}
 
-// findFetchState returns the state of the fetch to which a context belongs.
+// findFetchState returns the fetch state in ctx, or a fresh state outside a fetch.
 func (g *groupStorage) findFetchState(ctx context.Context) *fetchState {
 	f, isFetch := ctx.Value(fetchStateKey{}).(*fetchState)
 	if !isFetch {
@@ -37,7 +37,7 @@ func (g *groupStorage) findFetchState(ctx context.Context) *fetchState {
 	return f
 }
 
-// readWithEnds is readDocuments. For a shared fetch, it also makes sure that the process knows the partitions' ends.
+// readWithEnds is like readDocuments, but also refreshes the partitions' ends if other processes share the group.
 func (g *groupStorage) readWithEnds(ctx context.Context, q *delivery.Query, partitions []int) (delivery.Snapshot, []*ledgerDocument, error) {
 	f := g.findFetchState(ctx)
 	var reading sync.WaitGroup
@@ -57,7 +57,8 @@ func (g *groupStorage) readWithEnds(ctx context.Context, q *delivery.Query, part
 	hasLostRace := slices.ContainsFunc(documents, func(d *ledgerDocument) bool {
 		return f.versions[d.ID] != 0 && f.versions[d.ID] != d.Version
 	})
-	// A filter passes events without reading them. If a ledger descends from the one before, no restore has removed any.
+	// A filter skips events without reading them, so it must not rely on ends from before a restore. If each ledger
+	// descends from the version that we last read, there has been no restore.
 	mayBeRestored := slices.ContainsFunc(documents, func(d *ledgerDocument) bool { return !d.knowsVersion(f.versions[d.ID]) })
 	becomesShared := hasLostRace && !f.isShared
 	if becomesShared || f.isShared && !isFirst && q.Due.HasFilter && mayBeRestored {
@@ -77,7 +78,8 @@ func (m *mongoStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.D
 	if f.storage != nil && (report.IsShared || len(deliveries) > 0) {
 		f.storage.isShared.Store(report.IsShared)
 	}
-	report.LeavesNothing = report.LeavesNothing && m.isWatching.Load() // only a notification would end the wait
+	// LeavesNothing makes the consumer wait for a notification, which requires the change stream.
+	report.LeavesNothing = report.LeavesNothing && m.isWatching.Load()
 	m.hubs.NoteFetch(&r, len(deliveries), &report, err)
 	return deliveries, report, err
 }

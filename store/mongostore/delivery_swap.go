@@ -8,13 +8,13 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file stores what package delivery has changed in ledgers. Each change becomes a ledgerUpdate, which
+// This file stores the ledger changes that package delivery has made. Each change becomes a ledgerUpdate, which
 // ledger_write.go writes with compare-and-swap.
 //
-// Any change may be left out without an error. Package delivery treats that as a conflict, reads the ledger again, and repeats its work. So if a change
-// is doubtful, leave it out. But set Written only for a change that is stored.
+// It is always safe to skip a change without an error, because package delivery treats that as a conflict and retries
+// with a freshly read ledger. Written, on the other hand, must be set only if the change was stored.
 
-// Swap implements [delivery.Swapper]. Usually that is one command. Waiting rows, pages, notes and repairs need more.
+// Swap implements [delivery.Swapper]. It takes one command, unless waiting rows, pages, notes or repairs are involved.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	ctx = withoutSession(ctx)
 	isCurrent, err := g.fenceReopening(ctx, w)
@@ -34,7 +34,7 @@ func (g *groupStorage) writeChanges(ctx context.Context, w *delivery.Write) erro
 		return err
 	}
 	var updates []*ledgerUpdate
-	var changes []*delivery.Change // one for each update
+	var changes []*delivery.Change // parallel to updates
 	for _, c := range w.Changes {
 		if isOutdated(w, c.Own.(*ledgerDocument), now) {
 			continue
@@ -61,21 +61,22 @@ func (g *groupStorage) writeChanges(ctx context.Context, w *delivery.Write) erro
 			g.deletePages(ctx, u.oldPages)
 		}
 	}
-	_ = g.removeNotes(ctx, written) // a note that stays does no harm, and the next step that reads it tries again
+	_ = g.removeNotes(ctx, written) // a leftover note is harmless, and its next reader deletes it
 	if w.Wakes {
 		g.hubs.Stream(g.group.stream.name).Wake()
 	}
 	return nil
 }
 
-// isOutdated reports whether a write relies on a state of the group that the ledger, as it was read, contradicts.
+// isOutdated reports whether the ledger shows a configuration change or a pause that the write did not take into
+// account.
 func isOutdated(w *delivery.Write, d *ledgerDocument, now time.Time) bool {
 	hasOtherConfig := w.Config != "" && d.Config != hashConfig(w.Config)
 	leasesDuringPause := len(w.Leased.Ranges) > 0 && d.Pause.IsActive(now)
 	return hasOtherConfig || leasesDuringPause
 }
 
-// newUpdate returns the update for a change. It reads the pages that have dead letters to remove.
+// newUpdate converts a change to a ledgerUpdate, reading any pages from which dead letters must be removed.
 func (g *groupStorage) newUpdate(ctx context.Context, c *delivery.Change, now time.Time) (*ledgerUpdate, error) {
 	u := newLedgerUpdate(c.Own.(*ledgerDocument), c.Ledger)
 	u.new.Version = c.NewVersion

@@ -9,9 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// editDocument changes the JSON document of a group in one atomic step, with the time of the store.
-// [storeparts.Documents] builds SaveHolds and ChangeHistory on it. No fetch depends on what they write. It leaves the
-// ledgers as they are.
+// editDocument atomically edits a group's JSON settings document, using the store's clock. [storeparts.Documents]
+// implements SaveHolds and ChangeHistory on top of it. Since fetches don't depend on those fields, the configuration
+// hashes in the ledgers need no reset.
 func (m *mongoStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	ctx, err := m.begin(ctx)
 	if err != nil {
@@ -24,7 +24,7 @@ func (m *mongoStore) editDocument(ctx context.Context, stream, name string, edit
 	return m.swapDocument(ctx, stream, name, edit(now))
 }
 
-// swapDocument applies an edit with compare-and-swap.
+// swapDocument applies edit with compare-and-swap, retrying after a conflict.
 func (m *mongoStore) swapDocument(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	var delay backoff
 	for {

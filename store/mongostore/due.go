@@ -14,10 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A process with many idle groups must not fetch from each of them all the time. The calls here ask about many groups
-// with two commands: one reads their ledgers, and one looks for commits after their cursors.
+// Polling each of many idle groups separately would be expensive. This file checks any number of groups with two
+// commands: one reads their ledgers, and the other looks for commits beyond their cursors.
 
-// groupPart is a partition of a group.
+// groupPart is one partition of a group.
 type groupPart struct {
 	name      store.GroupName
 	group     *group
@@ -25,7 +25,7 @@ type groupPart struct {
 	cursor    int64
 }
 
-// FindDue implements [store.DueFinder]. It reads the ledgers of all groups with one command, and looks for new events with another one.
+// FindDue implements [store.DueFinder].
 func (m *mongoStore) FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error) {
 	return m.findWork(ctx, groups, false)
 }
@@ -39,7 +39,8 @@ func (m *mongoStore) FindQuiet(ctx context.Context, groups []store.GroupName) (q
 	return storeparts.WithoutGroups(groups, busy), m.isWatching.Load(), nil
 }
 
-// findWork returns the groups for which a fetch may find something now. If countsLater is true, it returns all that have an unfinished event.
+// findWork returns the groups for which a fetch may find something now. With countsLater, it returns every group that
+// has an unfinished event, even if that event is not due yet.
 func (m *mongoStore) findWork(ctx context.Context, groups []store.GroupName, countsLater bool) (due []store.GroupName, err error) {
 	if ctx, err = m.begin(ctx); err != nil {
 		return nil, err
@@ -47,7 +48,7 @@ func (m *mongoStore) findWork(ctx context.Context, groups []store.GroupName, cou
 	if err := m.checkPrimary(ctx); err != nil {
 		return nil, err
 	}
-	parts := make(map[string]*groupPart) // by the ID of the ledger
+	parts := make(map[string]*groupPart) // by ledger ID
 	for _, name := range groups {
 		g, err := m.group(ctx, name.Stream, name.Group)
 		if errors.Is(err, rheo.ErrNotFound) {
@@ -79,8 +80,8 @@ func (m *mongoStore) findWork(ctx context.Context, groups []store.GroupName, cou
 	return slices.AppendSeq(due, maps.Keys(isDue)), err
 }
 
-// findDueLedgers returns the partitions in which a fetch may find something, and those in which it finds only events that are new to this
-// process.
+// findDueLedgers returns the partitions whose ledgers show work (due), and those that have work only if the log has
+// grown beyond its cached end (idle). Paused or delayed partitions are in neither list, unless countsLater is set.
 func (m *mongoStore) findDueLedgers(ctx context.Context, parts map[string]*groupPart, countsLater bool) (due, idle []*groupPart, err error) {
 	now, err := m.now(ctx)
 	if err != nil {
@@ -120,13 +121,13 @@ func (m *mongoStore) findDueLedgers(ctx context.Context, parts map[string]*group
 			idle = append(idle, part)
 		}
 	}
-	for _, part := range parts { // their ledgers do not exist: somebody may have deleted the group
+	for _, part := range parts { // these ledgers are missing, perhaps because the group was deleted
 		due = append(due, part)
 	}
 	return due, idle, nil
 }
 
-// findNewEvents returns the partitions that have events after the cursor of the group.
+// findNewEvents returns the partitions that have events beyond their group's cursor.
 func (m *mongoStore) findNewEvents(ctx context.Context, parts []*groupPart) (found []*groupPart, err error) {
 	byPartition := make(map[partitionName][]*groupPart)
 	for _, part := range parts {

@@ -18,11 +18,13 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// An erasure writes to commits, to the ledgers of all groups, and to pages of dead letters. If it ends after the commits, a repeated call
-// finds no event with the key, although a dead letter may still say "the card of ada was declined". So an erasure first records its ranges in
-// the document of the stream, and removes the record last. Each erasure, and Confirm, finishes all erasures that have a record.
+// An erasure modifies commits, every group's ledgers, and pages of dead letters. If it were interrupted after the
+// commits, a retry would find no events with the key, even though a dead letter might still say "Ada's card was
+// declined". An erasure therefore starts by recording its ranges in the stream's document, and removes that record
+// last. Erase and Confirm both finish every recorded erasure.
 
-// pendingErasures has the part of a stream's document that lists unfinished erasures. Each record is the field Ranges of its request, as JSON.
+// pendingErasures is the part of a stream's document that lists unfinished erasures. Each record is a request's Ranges,
+// encoded as JSON.
 type pendingErasures struct {
 	Records []string `bson:"erasures"`
 }
@@ -36,7 +38,8 @@ func (m *mongoStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	if err != nil {
 		return 0, err
 	}
-	commits, err := m.findToErase(ctx, s, r.Ranges) // to count them before another call can finish this erasure
+	// Read the events for the count first, because any call may finish this erasure once it is recorded.
+	commits, err := m.findToErase(ctx, s, r.Ranges)
 	if err != nil {
 		return 0, err
 	}
@@ -50,7 +53,7 @@ func (m *mongoStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	return countContent(commits, r.Ranges), nil
 }
 
-// Confirm implements [store.Confirmer]. It finishes the erasures that were interrupted.
+// Confirm implements [store.Confirmer]. It finishes interrupted erasures.
 func (m *mongoStore) Confirm(ctx context.Context, name string) error {
 	ctx, err := m.begin(ctx)
 	if err != nil {
@@ -71,7 +74,7 @@ func (m *mongoStore) Confirm(ctx context.Context, name string) error {
 	return markAmbiguous(m.finishErasures(ctx, s, found.Records), true)
 }
 
-// recordErasure returns the records of all unfinished erasures, with the new one.
+// recordErasure records a new erasure, and returns the records of all unfinished erasures, including the new one.
 func (m *mongoStore) recordErasure(ctx context.Context, s *stream, ranges map[int][]store.Range) ([]string, error) {
 	record, err := json.Marshal(ranges)
 	if err != nil {
@@ -87,7 +90,7 @@ func (m *mongoStore) recordErasure(ctx context.Context, s *stream, ranges map[in
 	return found.Records, m.writeError(ctx, err)
 }
 
-// finishErasures does all steps of the erasures. Any number of processes may do so at once.
+// finishErasures carries out the recorded erasures. Several processes may safely do so at once.
 func (m *mongoStore) finishErasures(ctx context.Context, s *stream, records []string) error {
 	for _, record := range records {
 		var ranges map[int][]store.Range
@@ -105,8 +108,8 @@ func (m *mongoStore) finishErasures(ctx context.Context, s *stream, records []st
 	return nil
 }
 
-// eraseRanges first removes the content of the events, and then tells all processes to forget what they have in memory. In the other order, they
-// could read it again.
+// eraseRanges removes the events' content before it tells processes to clear their caches. In the opposite order, a
+// process could cache the content again.
 func (m *mongoStore) eraseRanges(ctx context.Context, s *stream, ranges map[int][]store.Range) error {
 	for range 2 { // a trim may copy an event during the first pass; see deleteErasedCopies
 		if err := m.eraseContent(ctx, s, ranges); err != nil {
@@ -139,7 +142,7 @@ func (m *mongoStore) eraseContent(ctx context.Context, s *stream, ranges map[int
 	return nil
 }
 
-// findToErase returns the commits that have the events, and the copies that Trim has kept.
+// findToErase returns the commits that overlap the ranges, including retained copies.
 func (m *mongoStore) findToErase(ctx context.Context, s *stream, ranges map[int][]store.Range) ([]*commit, error) {
 	var filters bson.A
 	for p, selected := range ranges {
@@ -158,7 +161,8 @@ func (m *mongoStore) findToErase(ctx context.Context, s *stream, ranges map[int]
 	return m.findCommitsWhere(ctx, anyOf(filters), options.Find())
 }
 
-// countContent returns how many events in the ranges still have their content. After an interrupted Trim, two commits can have the same event.
+// countContent counts the events in the ranges that still have content. It deduplicates them, because after an
+// interrupted Trim an event can be both in the log and in a retained copy.
 func countContent(commits []*commit, ranges map[int][]store.Range) int64 {
 	found := make(map[eventRange]bool)
 	for _, c := range commits {
@@ -171,7 +175,7 @@ func countContent(commits []*commit, ranges map[int][]store.Range) int64 {
 	return int64(len(found))
 }
 
-// eraseEvents removes the content of the events in the ranges, and reports whether there was any.
+// eraseEvents clears the events in the ranges, and reports whether any of them had content.
 func (c *commit) eraseEvents(ranges []store.Range) (isChanged bool) {
 	for sequence := c.First; sequence <= c.Last; sequence++ {
 		if e := &c.Events[sequence-c.First]; e.Payload != "" && storekit.InRanges(ranges, sequence) {
@@ -184,7 +188,7 @@ func (c *commit) eraseEvents(ranges []store.Range) (isChanged bool) {
 	return isChanged
 }
 
-// finishErased ends the events for all groups, and removes their dead letters.
+// finishErased marks the erased events as finished in every group, and removes their dead letters.
 func (m *mongoStore) finishErased(ctx context.Context, s *stream, ranges map[int][]store.Range, at int64) error {
 	groups, err := m.findGroups(ctx, s, nil)
 	if err != nil {
@@ -202,15 +206,15 @@ func (m *mongoStore) finishErased(ctx context.Context, s *stream, ranges map[int
 			u.rows, _, err = waiting.Finish(ctx, u.ledger, waitingRows{m}, storekit.LedgerRanges(selected))
 			return true, err
 		})
-		if err != nil && !errors.Is(err, storekit.ErrNoGroup) { // somebody may have just deleted the group
+		if err != nil && !errors.Is(err, storekit.ErrNoGroup) { // the group may just have been deleted
 			return err
 		}
 	}
 	return m.deleteLeftPages(ctx, groups, ranges)
 }
 
-// deleteLeftPages deletes the pages that still have dead letters of erased events. No ledger names them: changes that were interrupted, or that came
-// too late, have left them.
+// deleteLeftPages deletes any pages that still contain dead letters of the erased events. Such pages are left over from
+// interrupted or conflicting writes, and no ledger refers to them.
 func (m *mongoStore) deleteLeftPages(ctx context.Context, groups []*group, ranges map[int][]store.Range) error {
 	var filters bson.A
 	for p, selected := range ranges {

@@ -23,7 +23,7 @@ func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []r
 	if err := found.checkPartition(r.Partition); err != nil {
 		return nil, err
 	}
-	const step = 2000 // the other events may be large
+	const step = 2000 // bounds memory, since the events that aren't erased may be large
 	last := r.After + int64(r.Limit)
 	for first := max(r.After+1, found.first(r.Partition)); first <= last && found.erasedAt.Load() != 0; first += step {
 		wanted := eventRange{r.Partition, first, min(first+step-1, last)}

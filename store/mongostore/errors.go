@@ -15,14 +15,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The caller of a store must learn from an error what it can do next. This file sorts the errors of MongoDB and of its
-// driver accordingly:
+// This file translates server and driver errors into errors that tell the caller what to do next:
 //
-//	no server can be reached                     rheo.ErrUnavailable   nothing has changed; try again later
-//	the user lacks a role                        rheo.ErrRefused       nothing has changed; somebody must correct the setup
-//	a write got no reply, or no majority in time rheo.ErrAmbiguous     it may have worked; repeat the call
+//	the server is unreachable               rheo.ErrUnavailable   nothing has changed; try again later
+//	the user lacks a role                   rheo.ErrRefused       nothing has changed; the setup needs fixing
+//	a write got no reply, or no majority    rheo.ErrAmbiguous     the write may have succeeded; repeat the call
 
-// Error codes of the server.
+// MongoDB server error codes.
 const (
 	codeUnauthorized         = 13
 	codeAuthenticationFailed = 18
@@ -36,26 +35,28 @@ const (
 )
 
 var (
-	// codesNotDone mean that the server cannot run the command now, and has changed nothing.
+	// codesNotDone mean that the server cannot run the command right now and has changed nothing.
 	codesNotDone = []int{6, 7, 24, 89, 112, 134, 244, 246, 251, 262, 371, 9001, 10058, 10107, 13435, 13436}
-	// codesRefused blame the command, its data or the account. [storekit.UnknownError] has the rule for all other codes.
+	// codesRefused mean that the command, its data or the account is at fault. Codes in neither list are left to
+	// [storekit.UnknownError].
 	codesRefused = []int{
 		2, 9, 14, 20, codeNamespaceNotFound, 48, 59, 61, 66, 67, 72, 73, codeIndexOptionsConflict, codeIndexKeysConflict, 115, 121, 166, 168,
 		238, 263, 291, 292, 322, 323, 334, 8000, codeDuplicateKey, 40324, 40415, 40573,
 	}
 )
 
-// readError returns the error of the driver as an error of package rheo, if the command changes nothing that callers see.
+// readError translates the driver's error for a command that has no effect visible to callers.
 func (m *mongoStore) readError(ctx context.Context, err error) error {
 	return m.convertError(ctx, err, false)
 }
 
-// writeError returns the error of the driver after a command that may have changed something, as an error of package rheo.
+// writeError translates the driver's error for a command that may have changed something.
 func (m *mongoStore) writeError(ctx context.Context, err error) error {
 	return m.convertError(ctx, err, true)
 }
 
-// convertError returns the error of the context if ctx has ended and nothing was changed.
+// convertError classifies err. If the server seems unavailable only because ctx is done, it returns the context's error
+// instead of ErrUnavailable.
 func (m *mongoStore) convertError(ctx context.Context, err error, write bool) error {
 	if err == nil {
 		return nil
@@ -85,21 +86,23 @@ func (m *mongoStore) classifyError(err error, write bool) error {
 	return fmt.Errorf("%w: cannot reach MongoDB: %w", rheo.ErrUnavailable, err)
 }
 
-// isDriverError reports whether the driver has made the error, for example because it has just closed its connections. It has the type
-// of an error of the server, but no code.
+// isDriverError reports whether err originated in the driver, for example because it just closed its connections. Such
+// errors have the same type as server errors, but no code.
 func isDriverError(err error) bool {
 	var command mongo.CommandError
 	return errors.As(err, &command) && command.Code == 0
 }
 
-// hasRefusedLogin reports whether the driver has sent no command because the server had just refused the login of another connection. The
-// driver then closes all connections, and returns the reason only as text until it has heard of the server again.
+// hasRefusedLogin reports whether the command was never sent because another connection had just failed to
+// authenticate. The driver then clears its pool, and until it rediscovers the server, the cause appears only in the
+// error text.
 func hasRefusedLogin(err error) bool {
 	return isPoolCleared(err) && strings.Contains(err.Error(), "(AuthenticationFailed)")
 }
 
-// isPoolCleared reports whether the driver has sent no command because another one had just lost its connection. The
-// driver retries that other read, but not always this one. So a call that reads concurrently repeats it afterwards.
+// isPoolCleared reports whether the command was never sent because a concurrent command had just lost its connection.
+// The driver retries the read that lost its connection, but not always the unsent one, so code that reads concurrently
+// has to retry that read itself.
 func isPoolCleared(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "was cleared because another operation failed")
 }
@@ -108,15 +111,15 @@ func refusedLogin(err error) error {
 	return fmt.Errorf("%w: MongoDB does not accept the user or the password of your client: %w", rheo.ErrRefused, err)
 }
 
-// isConnectError reports whether a network error came while the driver connected, so before it sent the command. Only then does it
-// add this label to a network error.
+// isConnectError reports whether a network error occurred while connecting, before the command was sent. That is the
+// only case in which the driver adds this label to a network error.
 func isConnectError(err error) bool {
 	var labeled mongo.LabeledError
 	return errors.As(err, &labeled) && labeled.HasErrorLabel("SystemOverloadedError")
 }
 
-// contextError returns why ctx has ended, if it has. Shortly before the deadline of ctx, the driver sends no more commands, and the
-// server stops those that still run.
+// contextError is like ctx.Err, but also recognizes a deadline that is about to expire. Shortly before the deadline,
+// the driver stops sending commands and the server aborts those that are running.
 func contextError(ctx context.Context, err error) error {
 	deadline, ok := ctx.Deadline()
 	if !ok || ctx.Err() != nil {
@@ -131,7 +134,7 @@ func contextError(ctx context.Context, err error) error {
 	return nil
 }
 
-// isDriverRefusal reports whether the driver has refused the arguments of a command.
+// isDriverRefusal reports whether the driver rejected a command's arguments without sending it.
 func isDriverRefusal(err error) bool {
 	var marshal mongo.MarshalError
 	var argument mongo.InvalidArgumentError
@@ -157,7 +160,7 @@ func (m *mongoStore) convertServerError(err error, server mongo.ServerError, wri
 	return storekit.UnknownError("MongoDB", write, err)
 }
 
-// markAmbiguous returns err. If the call may have changed something before it failed, it makes err an ErrAmbiguous.
+// markAmbiguous wraps err in ErrAmbiguous if the call may have changed something before it failed.
 func markAmbiguous(err error, mayHaveChanged bool) error {
 	if err == nil || !mayHaveChanged || errors.Is(err, rheo.ErrAmbiguous) {
 		return err
@@ -165,19 +168,19 @@ func markAmbiguous(err error, mayHaveChanged bool) error {
 	return fmt.Errorf("%w: the call failed halfway and may have changed something; repeat it: %w", rheo.ErrAmbiguous, err)
 }
 
-// mayBeDone reports whether a write may have happened although the driver returned an error.
+// mayBeDone reports whether a write may have been applied even though the driver returned err.
 func (m *mongoStore) mayBeDone(ctx context.Context, err error) bool {
 	return errors.Is(m.writeError(ctx, err), rheo.ErrAmbiguous)
 }
 
-// hasConcernError reports whether a write was done, but not confirmed by a majority of the servers.
+// hasConcernError reports whether a write was applied but not confirmed by a majority of servers.
 func hasConcernError(err error) bool {
 	var one mongo.WriteException
 	var bulk mongo.BulkWriteException
 	return errors.As(err, &one) && one.WriteConcernError != nil || errors.As(err, &bulk) && bulk.WriteConcernError != nil
 }
 
-// onlyDuplicates reports whether a write of several documents failed only because some of them exist already.
+// onlyDuplicates reports whether a write failed with duplicate key errors and nothing else.
 func onlyDuplicates(err error) bool {
 	var bulk mongo.BulkWriteException
 	if !errors.As(err, &bulk) {
@@ -189,13 +192,13 @@ func onlyDuplicates(err error) bool {
 	return !slices.ContainsFunc(bulk.WriteErrors, func(e mongo.BulkWriteError) bool { return e.Code != codeDuplicateKey })
 }
 
-// maxLostReplies is how often a call tries again after it lost the connection.
+// maxLostReplies is how many times a write is retried after its reply was lost.
 const maxLostReplies = 3
 
-// backoff is the delay before a call tries again because another writer was faster.
+// backoff delays the retries of a call that has lost a race with another writer.
 type backoff struct{ tries int }
 
-// wait returns at once the first time, and after a longer delay each further time. It returns an error if ctx ends.
+// wait returns immediately the first time, and after that uses exponential backoff with full jitter.
 func (p *backoff) wait(ctx context.Context) error {
 	p.tries++
 	if p.tries == 1 {

@@ -15,21 +15,23 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// MongoDB checks nothing at a commit. So once AckTx has written its note, nobody can stop that transaction, and its event must not be given up.
-// Nobody can read the note before the commit, but a second transaction that writes it gets a conflict. So a give-up writes the notes of its events
-// in a transaction of its own, changes the ledger outside of it, and rolls back:
+// An operator can give up an event, which moves it to the dead-letter queue. That must not happen once AckTx has
+// written a note (its acknowledgement) for the event, because MongoDB checks nothing at commit and the transaction can
+// no longer be stopped. An uncommitted note is invisible, but writing it from a second transaction causes a conflict. A
+// give-up therefore uses the notes as locks: it inserts them in its own transaction, changes the ledger outside that
+// transaction, and rolls back.
 //
-//	AckTx comes first       the give-up gets a conflict, and tries again until the event is finished or the note is gone
-//	the give-up is first    AckTx gets a conflict, or finds afterwards that the event was given up
+//	AckTx is first         the give-up conflicts, and retries until the event is finished or the note is gone
+//	the give-up is first   AckTx conflicts, or finds afterwards that the event was given up
 
-// listGivenUp returns the IDs for the notes of the leased events that a write gives up.
+// listGivenUp returns the note IDs of the leased events that w gives up.
 func (g *groupStorage) listGivenUp(w *delivery.Write) (ids []string) {
-	if !w.TookLeases || !w.Wakes { // a repair does both
+	if !w.TookLeases || !w.Wakes { // only a repair can give up events, and a repair sets both flags
 		return nil
 	}
 	for _, c := range w.Changes {
 		before, err := c.Own.(*ledgerDocument).decodeLedger()
-		if err != nil { // only Seek goes on with a damaged ledger
+		if err != nil { // only Seek gets this far with a damaged ledger
 			continue
 		}
 		for run := range before.All() {
@@ -46,14 +48,16 @@ func (g *groupStorage) listGivenUp(w *delivery.Write) (ids []string) {
 	return ids
 }
 
-// givesUp reports whether a change gives up a leased event. If the lease has expired, the event is a dead letter at once.
+// givesUp reports whether c gives up a leased event. The event is either marked as given up or, if its lease has
+// expired, dead-lettered immediately.
 func givesUp(c *delivery.Change, event ledger.Ref) bool {
 	return c.Ledger.IsGivenUp(event) || slices.ContainsFunc(c.Rejected, func(d ledger.Dead) bool {
 		return d.Reason == ledger.ReasonGivenUp && d.From <= event.Sequence && event.Sequence <= d.To
 	})
 }
 
-// withNotesLocked calls write while no transaction can write one of the notes. If a transaction has written one already, it does nothing.
+// withNotesLocked calls write while blocking transactions from writing these notes. If a transaction has already
+// written one of them, it returns nil without calling write, which package delivery treats as a conflict.
 func (m *mongoStore) withNotesLocked(ctx context.Context, ids []string, write func() error) error {
 	supported, err := m.hasTransactions(ctx)
 	if err != nil {
@@ -67,7 +71,8 @@ func (m *mongoStore) withNotesLocked(ctx context.Context, ids []string, write fu
 		return m.readError(ctx, err)
 	}
 	defer func() {
-		const patience = 3 * time.Second // otherwise the server rolls back, after a minute
+		// If the rollback times out, the server aborts the transaction by itself after a minute.
+		const patience = 3 * time.Second
 		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 		defer cancel()
 		session.EndSession(detached)

@@ -16,33 +16,33 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A group is one document with its configuration, and one ledger for each partition with its progress. This file
+// A group consists of one document with its configuration, and one ledger per partition with its progress. This file
 // creates, changes and describes groups.
 //
-// A fetch reads the ledgers, and not the group's document. So everything that it must notice is written into them: a
-// pause of the group, and a hash of the configuration. When the hash differs, the fetch reads the document again.
+// A fetch reads only the ledgers, so they also carry the group's pause state and a hash of its configuration. When the
+// hash changes, the fetch rereads the group's document.
 
-// groupDocument is a group in the database. The group exists as soon as this document does. Its ledgers can follow later.
+// groupDocument is a group as stored. The group exists once this document does, even if its ledgers are created later.
 type groupDocument struct {
-	Key       string        `bson:"_id"`    // joinID of stream.log and group
-	ID        bson.ObjectID `bson:"id"`     // differs from that of an earlier group with the same name
+	Key       string        `bson:"_id"`    // joinID(stream.log, group name)
+	ID        bson.ObjectID `bson:"id"`     // distinguishes groups that reuse a name
 	Stream    string        `bson:"stream"` // stream.log
 	Group     string        `bson:"group"`
-	Config    string        `bson:"config,omitempty"` // the document of package settings
+	Config    string        `bson:"config,omitempty"` // encoded by package settings
 	CreatedAt int64         `bson:"created_at"`       // Unix microseconds
-	SeenAt    int64         `bson:"seen_at"`          // when a consumer was last heard of, in Unix microseconds
-	// IsChanging says that the ledgers may not know the latest Config yet. If the change was interrupted, its repetition finishes it.
+	SeenAt    int64         `bson:"seen_at"`          // when a consumer was last active, in Unix microseconds
+	// IsChanging is true until the ledgers' hashes have been reset after a change of Config, so that a retry can finish
+	// an interrupted change.
 	IsChanging bool `bson:"changing,omitempty"`
-	// Starts has, for each of Partitions, the sequence after which the group began.
+	// Starts[i] is the sequence number after which the group started in partition Partitions[i].
 	Partitions []int   `bson:"partitions"`
 	Starts     []int64 `bson:"starts"`
 
-	// MaxAttempts and Ordering are set only in groups that were created before there was Config.
+	// MaxAttempts and Ordering are set only in old groups that predate the Config field.
 	MaxAttempts int           `bson:"max_attempts,omitempty"`
 	Ordering    rheo.Ordering `bson:"ordering,omitempty"`
 }
 
-// decodeConfig returns the settings.
 func (d *groupDocument) decodeConfig() (settings.Group, error) {
 	if d.Config == "" {
 		return settings.DecodeGroup(string(rheo.JSON(rheo.GroupConfig{MaxAttempts: d.MaxAttempts, Ordering: d.Ordering})))
@@ -50,15 +50,15 @@ func (d *groupDocument) decodeConfig() (settings.Group, error) {
 	return settings.DecodeGroup(d.Config)
 }
 
-// group is what this process knows about a group.
+// group is this process's cached view of a group.
 type group struct {
 	stream     *stream
 	name       string
 	id         bson.ObjectID
 	identity   string
 	config     settings.Group
-	stored     string // the field config of the document
-	isChanging bool   // as in the document
+	stored     string // groupDocument.Config, verbatim
+	isChanging bool
 	createdAt  time.Time
 	seenAt     time.Time
 	startAfter []int64 // by partition
@@ -66,10 +66,9 @@ type group struct {
 	storage    *groupStorage
 }
 
-// groupName names a group by stream.log and its own name.
+// groupName is the key of the group cache.
 type groupName struct{ log, group string }
 
-// allPartitions returns the numbers of all partitions.
 func (g *group) allPartitions() []int {
 	partitions := make([]int, g.plan.Partitions)
 	for p := range partitions {
@@ -78,13 +77,13 @@ func (g *group) allPartitions() []int {
 	return partitions
 }
 
-// cacheGroup returns the group of a document.
+// cacheGroup decodes a group's document and caches the result.
 func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 	config, err := d.decodeConfig()
 	if err != nil {
 		return nil, err
 	}
-	if len(d.Partitions) > len(s.lasts) { // the group belongs to a later stream with the same log
+	if len(d.Partitions) > len(s.lasts) { // the stream was recreated with more partitions
 		return nil, m.forgetStream(s.log)
 	}
 	g := &group{
@@ -93,7 +92,8 @@ func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 		createdAt:  time.UnixMicro(d.CreatedAt).UTC(), seenAt: time.UnixMicro(d.SeenAt).UTC(),
 		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config.GroupConfig),
 	}
-	for i, p := range d.Partitions { // a group of an earlier version may have only some; the others begin at 0
+	// A group from an older release may list only some partitions. The others start at 0.
+	for i, p := range d.Partitions {
 		g.startAfter[p] = d.Starts[i]
 	}
 	name := groupName{s.log, d.Group}
@@ -108,7 +108,7 @@ func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 	return g, nil
 }
 
-// group returns a group. It asks the database only the first time. Another process may have changed the group since.
+// group returns a group from the cache if possible, so its configuration may be stale.
 func (m *mongoStore) group(ctx context.Context, streamName, name string) (*group, error) {
 	s, err := m.stream(ctx, streamName)
 	if err != nil {
@@ -118,13 +118,13 @@ func (m *mongoStore) group(ctx context.Context, streamName, name string) (*group
 		return known.(*group), nil
 	}
 	g, err := m.findGroup(ctx, s, name)
-	if errors.Is(err, storekit.ErrNoGroup) { // perhaps its stream was deleted, too
+	if errors.Is(err, storekit.ErrNoGroup) { // the cached stream may be stale too
 		return m.readGroup(ctx, streamName, name)
 	}
 	return g, err
 }
 
-// readGroup reads a group and its stream from the database.
+// readGroup reads both the stream and the group from the database.
 func (m *mongoStore) readGroup(ctx context.Context, streamName, name string) (*group, error) {
 	s, err := m.findStream(ctx, streamName)
 	if err != nil {
@@ -133,7 +133,7 @@ func (m *mongoStore) readGroup(ctx context.Context, streamName, name string) (*g
 	return m.findGroup(ctx, s, name)
 }
 
-// findGroup reads a group from the database.
+// findGroup reads a group from the database, without rereading its stream.
 func (m *mongoStore) findGroup(ctx context.Context, s *stream, name string) (*group, error) {
 	var d groupDocument
 	err := m.collections.groups.FindOne(ctx, bson.D{{Key: "_id", Value: joinID(s.log, name)}}).Decode(&d)
@@ -175,7 +175,7 @@ func (m *mongoStore) EnsureGroup(ctx context.Context, stream, name string, wante
 	}
 }
 
-// changeGroup changes the configuration of a group. It returns false if another process has changed it first.
+// changeGroup updates a group's configuration. It returns false if another process changed the group first.
 func (m *mongoStore) changeGroup(ctx context.Context, g *group, wanted rheo.GroupConfig) (done bool, err error) {
 	edited, err := settings.EnsureGroup(ctx, wanted)(g.config)
 	if err != nil || edited.Document() == g.config.Document() && !g.isChanging {
@@ -204,8 +204,9 @@ func (m *mongoStore) SetOrdering(ctx context.Context, stream, name string, order
 	return err
 }
 
-// replaceConfig is like changeGroup, for a whole configuration. It also resets the hash in the ledgers. swapDocument
-// does not, so it is only for edits that leave the result of encodeConfig as it is.
+// replaceConfig swaps in a new configuration and resets the hash in every ledger. It returns false if another process
+// changed the group first. Any edit that affects encodeConfig must use replaceConfig, because swapDocument doesn't
+// reset the hashes.
 func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config string) (done bool, err error) {
 	withConfig := func(config string) bson.D {
 		return bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, hasText("config", config)}
@@ -231,7 +232,7 @@ func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config string)
 	return true, markAmbiguous(m.writeError(ctx, err), true)
 }
 
-// createGroup creates a group. It returns false if another process has created it in the meantime.
+// createGroup returns false if another process created the group first.
 func (m *mongoStore) createGroup(
 	ctx context.Context, s *stream, name string, wanted rheo.GroupConfig, after []int64,
 ) (done bool, err error) {
@@ -265,7 +266,8 @@ func (m *mongoStore) createGroup(
 	if err != nil {
 		return false, err
 	}
-	_ = m.createLedgers(ctx, g, g.allPartitions()) // if it fails, the first call that needs the ledgers creates them
+	// If this fails, the first call that needs the ledgers creates them.
+	_ = m.createLedgers(ctx, g, g.allPartitions())
 	return true, markAmbiguous(m.fenceNewGroup(ctx, g), true)
 }
 
@@ -311,7 +313,8 @@ func (m *mongoStore) KeepAlive(ctx context.Context, groups []store.GroupName) er
 	return m.writeError(ctx, err)
 }
 
-// Groups implements [rheo.Store]. It reads the ledgers before the ends of the log, so that no group seems to be ahead of the log.
+// Groups implements [rheo.Store]. It reads the ledgers before the partitions' ends, so that no group appears to be
+// ahead of the log.
 func (m *mongoStore) Groups(ctx context.Context, stream string, names ...string) ([]rheo.GroupInfo, error) {
 	ctx, err := m.begin(ctx)
 	if err != nil {
@@ -330,7 +333,7 @@ func (m *mongoStore) Groups(ctx context.Context, stream string, names ...string)
 	for _, g := range groups {
 		documents, err := m.readLedgers(ctx, g, g.allPartitions(), g.allNotes()...)
 		if errors.Is(err, storekit.ErrNoGroup) {
-			continue // somebody has deleted it
+			continue // deleted in the meantime
 		}
 		if err != nil {
 			return nil, err
@@ -383,7 +386,8 @@ func (m *mongoStore) findGroups(ctx context.Context, s *stream, names []string) 
 	return groups, nil
 }
 
-// describeGroup needs the commit with the oldest unfinished event of each partition. It reads them, unless commits has them all.
+// describeGroup builds a group's info from its ledgers. It needs each partition's oldest unfinished event, and reads
+// those events from the log unless they are all in commits.
 func (m *mongoStore) describeGroup(
 	ctx context.Context, g *group, ledgers []*ledgerDocument, commits loadedCommits, now time.Time,
 ) (rheo.GroupInfo, error) {

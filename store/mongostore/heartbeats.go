@@ -13,9 +13,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Heartbeats are records of limits that belong to no group: their limitDocument.Group is the nil ID.
-
-// inNoGroup selects the heartbeats among the records of limits.
+// inNoGroup selects heartbeats, which are stored in the limits collection with a nil group ID.
 var inNoGroup = bson.E{Key: "group", Value: bson.NilObjectID}
 
 // SaveHeartbeat implements [store.HeartbeatKeeper].

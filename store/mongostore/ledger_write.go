@@ -15,26 +15,27 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file writes ledgers. MongoDB has no locks that a client can keep, so each change is a compare-and-swap:
+// MongoDB has no locks that a client can hold, so every ledger write is a compare-and-swap:
 //
 //	read the ledger       it has version 71
 //	change it in memory   it gets the random version 508
-//	replace it            only if it still has version 71; if not, read it again
+//	replace it            only if it still has version 71; otherwise start over
 //
-// If the reply to the replacement is lost, the writer looks for 508 among the document's last versions, and so knows whether it has won.
+// If the reply is lost, the writer looks for 508 among the document's recent versions to learn whether its write
+// succeeded.
 //
-// A change must keep this: ledgerUpdate.written is never a guess. If the writer cannot tell, the error is rheo.ErrAmbiguous.
-// TestLostReplyAndOtherWriter and TestLostReplyAndManyOtherWrites check both cases.
+// ledgerUpdate.written must never be a guess. If the writer cannot tell, it returns rheo.ErrAmbiguous.
+// TestLostReplyAndOtherWriter and TestLostReplyAndManyOtherWrites cover both cases.
 
-// ledgerUpdate is a change of one ledger. Change the ledger and the dead letters of new, and then write it.
+// ledgerUpdate is a pending change to one ledger. Callers modify its ledger and new fields, then call writeLedgers.
 type ledgerUpdate struct {
 	partition int
 	old, new  *ledgerDocument
 	ledger    *ledger.Ledger
 	rows      *waiting.Write
 	newPages  []*pageDocument
-	oldPages  []pageInfo // pages to delete after new was written
-	written   bool       // false if another process has changed the ledger first
+	oldPages  []pageInfo // to be deleted once new has been written
+	written   bool       // false if another process changed the ledger first
 }
 
 func newLedgerUpdate(old *ledgerDocument, l *ledger.Ledger) *ledgerUpdate {
@@ -47,12 +48,12 @@ func newLedgerUpdate(old *ledgerDocument, l *ledger.Ledger) *ledgerUpdate {
 	return &ledgerUpdate{partition: old.Partition, old: old, new: &changed, ledger: l}
 }
 
-// ledgerChange changes a ledger, and reports whether it did. It can be called more than once for a partition, and the last call
-// counts.
+// ledgerChange modifies a ledger and reports whether it needs writing. After a conflict, it is called again for the
+// same partition, and only the last call takes effect.
 type ledgerChange func(u *ledgerUpdate) (changed bool, err error)
 
-// updateLedgers changes the ledgers of the partitions. It reads all of them with one command and writes the changed ones with
-// another one. If another process changes some of them in between, it reads these again.
+// updateLedgers applies change to the partitions' ledgers, reading them with one command and writing them with another.
+// It retries any ledgers that another process modified in between.
 func (m *mongoStore) updateLedgers(ctx context.Context, g *group, partitions []int, change ledgerChange) error {
 	var delay backoff
 	hasWritten := false
@@ -62,7 +63,7 @@ func (m *mongoStore) updateLedgers(ctx context.Context, g *group, partitions []i
 			err = m.writeLedgers(ctx, updates)
 		}
 		switch {
-		case errors.Is(err, errPageDeleted): // another process has changed a ledger, so try all again
+		case errors.Is(err, errPageDeleted): // another process changed a ledger, so retry all partitions
 		case err != nil:
 			return markAmbiguous(err, hasWritten)
 		default:
@@ -85,7 +86,7 @@ func (m *mongoStore) updateLedgers(ctx context.Context, g *group, partitions []i
 	return nil
 }
 
-// prepareUpdates reads the ledgers of the partitions, and returns an update for each that change has changed.
+// prepareUpdates reads the partitions' ledgers, applies change, and returns the updates that need writing.
 func (m *mongoStore) prepareUpdates(ctx context.Context, g *group, partitions []int, change ledgerChange) ([]*ledgerUpdate, error) {
 	documents, err := m.readLedgers(ctx, g, partitions)
 	if err != nil {
@@ -109,10 +110,10 @@ func (m *mongoStore) prepareUpdates(ctx context.Context, g *group, partitions []
 	return updates, nil
 }
 
-// writeLedgers writes the ledgers that nobody else has changed since they were read, and sets written for these. It returns an
-// error only if nothing was written, or if it is unknown what was written.
+// writeLedgers writes each ledger that is unchanged since it was read, and sets its written flag. An error means that
+// either nothing was written or the outcome is unknown.
 //
-// The order matters. Pages of dead letters and waiting rows are in other collections, and must exist before a ledger names them.
+// Dead-letter pages and waiting rows live in other collections, and must be inserted before a ledger refers to them.
 func (m *mongoStore) writeLedgers(ctx context.Context, updates []*ledgerUpdate) error {
 	if len(updates) == 0 {
 		return nil
@@ -129,8 +130,8 @@ func (m *mongoStore) writeLedgers(ctx context.Context, updates []*ledgerUpdate) 
 	return m.finishRows(ctx, updates)
 }
 
-// swapLedgers replaces the documents, and sets written. If a reply is lost, it sends the command again. That is safe, because a
-// document that was replaced no longer has the old version.
+// swapLedgers replaces the documents and sets their written flags. Resending the command after a lost reply is safe,
+// because a replaced document no longer matches the old version.
 func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) error {
 	for lostReplies := 0; ; lostReplies++ {
 		count, err := m.replaceLedgers(ctx, updates)
@@ -140,13 +141,14 @@ func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) e
 				u.written = true
 			}
 			return nil
-		case err == nil && lostReplies > 0: // the count omits what an earlier try has written
+		case err == nil && lostReplies > 0: // count doesn't include what an earlier attempt wrote
 			return m.findWritten(ctx, updates, len(updates))
-		case err == nil && count == 0: // other processes have changed all ledgers first
+		case err == nil && count == 0: // every ledger had a conflict
 			return nil
 		case err == nil:
 			return m.findWritten(ctx, updates, count)
-		case !m.mayBeDone(ctx, err): // a definite failure, but an earlier try or a part of this one may have been written
+		// The command definitely failed, but an earlier attempt or part of the bulk write may have been applied.
+		case !m.mayBeDone(ctx, err):
 			return markAmbiguous(m.writeError(ctx, err), lostReplies > 0 || len(updates) > 1)
 		case lostReplies == maxLostReplies || hasConcernError(err):
 			return m.writeError(ctx, err)
@@ -154,7 +156,7 @@ func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) e
 	}
 }
 
-// replaceLedgers replaces the documents that still have the version that was read, with one command, and returns how many.
+// replaceLedgers sends all the swaps in one command, and returns how many succeeded.
 func (m *mongoStore) replaceLedgers(ctx context.Context, updates []*ledgerUpdate) (int, error) {
 	models := make([]mongo.WriteModel, len(updates))
 	for i, u := range updates {
@@ -169,8 +171,8 @@ func (m *mongoStore) replaceLedgers(ctx context.Context, updates []*ledgerUpdate
 	return int(result.MatchedCount), nil
 }
 
-// findWritten finds out which of the updates were written, and sets written for these. No more than atMost were written.
-// If others have changed a ledger so often that it can no longer tell, the error is [rheo.ErrAmbiguous].
+// findWritten sets the updates' written flags from the ledgers' version histories, given that no more than atMost
+// updates succeeded. It returns [rheo.ErrAmbiguous] if a ledger has since changed too often to tell.
 func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate, atMost int) error {
 	ids := make([]string, len(updates))
 	byID := make(map[string]*ledgerUpdate, len(updates))
@@ -209,7 +211,8 @@ func (d *ledgerDocument) knowsVersion(version int64) bool {
 	return d.Version == version || slices.Contains(d.Before, version)
 }
 
-// mayHaveForgotten reports whether the document has changed so often since it had the version that it cannot tell which one came next.
+// mayHaveForgotten reports whether version has dropped out of the document's history, so that we cannot tell which
+// version replaced it.
 func (d *ledgerDocument) mayHaveForgotten(version int64) bool {
 	return len(d.Before) == maxVersionsBefore && !d.knowsVersion(version)
 }

@@ -19,52 +19,54 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file defines the document of a ledger, and reads it; ledger_write.go writes it. Beside the ledger, the document
-// has copies of all that a fetch must know of its stream and group, so that a fetch reads only one collection.
+// This file defines and reads ledger documents, and ledger_write.go writes them. Each document also carries copies of
+// the stream and group state that a fetch needs, so that the fetch doesn't have to read those collections.
 //
-// A missing ledger is created by the first read, at the position where its group began.
+// The first read of a missing ledger creates it at the group's starting position.
 //
-// The document is a stored format, which processes of earlier releases read and replace whole. So keep the names and meanings of its fields, and
-// expect that such a process drops a field that you add.
+// Older releases read and replace these documents whole. Keep the names and meanings of the fields, and expect an older
+// process to drop any field that you add.
 
-// ledgerDocument has the progress of a group in one partition, and its dead letters. A change of these replaces the whole document, and
-// only if it still has the version that was read. So a change and its dead letters are one atomic step.
+// ledgerDocument holds a group's progress and dead letters in one partition. Every change replaces the whole document
+// with compare-and-swap, so the progress and the dead letters change atomically.
 type ledgerDocument struct {
-	ID        string `bson:"_id"` // ledgerID
+	ID        string `bson:"_id"` // see ledgerID
 	Stream    string `bson:"stream"`
 	Group     string `bson:"group"`
 	Partition int    `bson:"partition"`
-	// Version is random, so that a writer recognizes what it has written. Before has the versions before it, the latest first. With
-	// them a writer that lost the reply finds its own version even if others have changed the document since.
+	// Version is random, so that a writer can recognize its own write. Before lists the preceding versions, newest
+	// first, which lets a writer whose reply was lost find its version even after further changes.
 	Version int64   `bson:"version"`
 	Before  []int64 `bson:"before"`
-	Data    []byte  `bson:"data"` // the ledger
-	// Cursor and Frontier are in Data, too. They serve readers that do not or cannot decode it.
+	Data    []byte  `bson:"data"` // the encoded ledger
+	// Cursor and Frontier duplicate parts of Data for readers that don't decode it.
 	Cursor   int64 `bson:"cursor"`
 	Frontier int64 `bson:"frontier"`
 
 	Dead    []deadRange `bson:"dead"`
-	Pages   []pageInfo  `bson:"pages"`   // where to find more dead letters
-	Letters int64       `bson:"letters"` // the number of all dead letters
+	Pages   []pageInfo  `bson:"pages"`   // references to more dead letters
+	Letters int64       `bson:"letters"` // total dead letters, including those in pages
 
-	// ErasedAt is a copy of streamDocument.ErasedAt, the time of the last Erase. It is here because each fetch reads the ledger. If the
-	// time has advanced, the process drops the stream's events from its cache, so that it delivers no erased content.
+	// ErasedAt is a copy of streamDocument.ErasedAt, kept here because every fetch reads the ledger. When it advances,
+	// the process evicts the stream's cached events so that erased content is never delivered.
 	ErasedAt int64 `bson:"erased_at,omitempty"`
-	// Pause is the pause of the group. It is here for the same reason.
+	// Pause is the group's pause state, which every fetch must also see.
 	Pause storekit.Pause `bson:"pause"`
-	// Config is a hash of the group's configuration. Whoever changes that sets it to 0, so that each process reads the group again.
+	// Config is a hash of the group's configuration. A configuration change resets it to 0, which makes every process
+	// reread the group.
 	Config int64 `bson:"config,omitempty"`
-	// Waiting lists the waiting rows that this version adds and removes. They are in another collection, so the swap cannot change them.
-	// The writer applies the list after the swap. If it fails, the next readLedgers does; see waiting.go.
+	// Waiting lists the waiting rows that this version adds and removes. The rows live in another collection, so the
+	// writer applies the list after the swap, and if that fails, the next readLedgers applies it. See waiting.go.
 	Waiting *rowChanges `bson:"waiting,omitempty"`
 
-	notes []note // acknowledgements by users' transactions, read together with the ledger
+	notes []note // acknowledgements from users' transactions, read along with the ledger
 }
 
-// maxVersionsBefore is the number of versions in ledgerDocument.Before.
+// maxVersionsBefore limits the length of ledgerDocument.Before.
 const maxVersionsBefore = 16
 
-// ledgerID begins with the ID of the group and a slash. Deletions and surveys find ledgers and notes by that prefix.
+// ledgerID starts with the group's ID and a slash, because removeGroup and readLedgersOf find ledgers and notes by that
+// prefix.
 func ledgerID(g *group, partition int) string { return g.id.Hex() + "/" + strconv.Itoa(partition) }
 
 func (d *ledgerDocument) setLedger(l *ledger.Ledger) {
@@ -77,8 +79,8 @@ func (d *ledgerDocument) decodeLedger() (*ledger.Ledger, error) {
 	return storekit.DecodeLedger(d.Data, d.Cursor, d.Partition)
 }
 
-// readLedgers returns the ledgers of a group for the partitions, in this order. If a ledger does not exist yet, it creates it.
-// It also reads the notes in the ranges.
+// readLedgers returns a group's ledgers in the order of partitions, creating any that are missing. It also reads the
+// notes in the given ranges.
 func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int, notes ...delivery.Range) ([]*ledgerDocument, error) {
 	documents, err := m.readLedgersIn(ctx, m.collections.ledgers, g, partitions, notes)
 	if err != nil {
@@ -87,8 +89,8 @@ func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int
 	return documents, m.applyRows(ctx, documents...)
 }
 
-// readLedgersIn is like readLedgers, but does not apply ledgerDocument.Waiting. It takes the collection so that the caller can
-// choose the read concern.
+// readLedgersIn is like readLedgers, but does not apply ledgerDocument.Waiting. It takes the collection so that the
+// caller can choose the read concern.
 func (m *mongoStore) readLedgersIn(
 	ctx context.Context, ledgers *mongo.Collection, g *group, partitions []int, notes []delivery.Range,
 ) ([]*ledgerDocument, error) {
@@ -97,7 +99,7 @@ func (m *mongoStore) readLedgersIn(
 			return nil, err
 		}
 	}
-	const maxCreations = 2 // the reply to the first may be lost
+	const maxCreations = 2 // the first attempt may be lost
 	for creations := 0; ; creations++ {
 		documents, err := m.findLedgers(ctx, ledgers, g, partitions, notes)
 		if err != nil {
@@ -124,7 +126,7 @@ func (m *mongoStore) readLedgersIn(
 	}
 }
 
-// findLedgers returns the ledgers for the partitions, in this order. If a ledger does not exist, it returns nil in its place.
+// findLedgers returns the ledgers in the order of partitions, with nil for each missing ledger.
 func (m *mongoStore) findLedgers(
 	ctx context.Context, ledgers *mongo.Collection, g *group, partitions []int, notes []delivery.Range,
 ) ([]*ledgerDocument, error) {
@@ -165,13 +167,14 @@ func (m *mongoStore) findLedgers(
 	return documents, nil
 }
 
-// checkGroupExists reads a group again. It returns an error if somebody has deleted the group or its stream, even if the name has a new one.
+// checkGroupExists rereads a group. It returns an error if the group or its stream was deleted, even if the name has
+// since been reused.
 func (m *mongoStore) checkGroupExists(ctx context.Context, g *group) (*group, error) {
 	current, err := m.findGroup(ctx, g.stream, g.name)
 	if errors.Is(err, storekit.ErrNoGroup) {
 		s, noStream := m.findStream(ctx, g.stream.name)
 		if noStream == nil && s != g.stream {
-			noStream = storekit.ErrNoStream // there is a new one with the same name
+			noStream = storekit.ErrNoStream // the stream was deleted and recreated
 		}
 		return nil, cmp.Or(noStream, err)
 	}
@@ -193,12 +196,13 @@ func (m *mongoStore) createLedgers(ctx context.Context, g *group, partitions []i
 	}
 	_, err := m.collections.ledgers.InsertMany(ctx, documents, options.InsertMany().SetOrdered(false))
 	if err == nil || onlyDuplicates(err) || m.mayBeDone(ctx, err) {
-		return nil // the caller reads them and sees which exist
+		return nil // the caller rereads the ledgers to see which exist
 	}
 	return m.writeError(ctx, err)
 }
 
-// findLedger returns a ledger by its ID, or an empty document. Like readLedgers, it applies ledgerDocument.Waiting.
+// findLedger returns the ledger with this ID, or an empty document if it is missing. Like readLedgers, it applies
+// ledgerDocument.Waiting.
 func (m *mongoStore) findLedger(ctx context.Context, id string) (*ledgerDocument, error) {
 	d := new(ledgerDocument)
 	if err := m.collections.ledgers.FindOne(ctx, bson.D{{Key: "_id", Value: id}}).Decode(d); err != nil && !errors.Is(err, mongo.ErrNoDocuments) {

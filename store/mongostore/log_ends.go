@@ -12,10 +12,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// This file finds out where each partition ends, which is the last sequence of its last commit. It leaves the result in
-// stream.lasts, which all calls of the process share.
+// This file reads where each partition ends, and caches the result in stream.lasts for all calls in the process.
 
-// commitEnd is the part of a commit that says where it ends.
+// commitEnd is the projection of a commit that says where it ends.
 type commitEnd struct {
 	Stream    string `bson:"stream"`
 	Partition int    `bson:"partition"`
@@ -24,9 +23,10 @@ type commitEnd struct {
 
 var commitEndFields = bson.D{{Key: "_id", Value: 0}, {Key: "stream", Value: 1}, {Key: "partition", Value: 1}, {Key: "last", Value: 1}}
 
-// updateLasts finds out the sequence of the last event of each partition.
+// updateLasts refreshes the cached end of every partition.
 func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
-	const maxAge = time.Minute // after which so much may be new that it is cheaper to read each partition
+	// After this long, there may be so many new commits that reading only each partition's last commit is cheaper.
+	const maxAge = time.Minute
 	now := time.Now().UnixNano()
 	read := m.readNewLasts
 	if at := s.lastsReadAt.Load(); at == 0 || now-at > int64(maxAge) {
@@ -39,7 +39,8 @@ func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
 	return err
 }
 
-// readNewLasts reads, with one command, the ends of the last commit that this process knows and of all later ones.
+// readNewLasts reads the ends of each partition's last known commit and all later commits, with one command. If a known
+// commit is gone, as after a restore, it reads that partition's end separately.
 func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 	filters := make(bson.A, len(s.lasts))
 	unconfirmed := make([]int64, len(s.lasts))
@@ -72,10 +73,11 @@ func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 	return err
 }
 
-// readAllLasts reads the end of each partition, several at the same time.
+// readAllLasts reads the last commit of every partition.
 func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 	const parallel = 8
-	if len(s.lasts) > parallel { // One command reads them all. If it fails, the single reads below find out why.
+	// With many partitions, try a single aggregation first. If it fails, the separate reads below report the cause.
+	if len(s.lasts) > parallel {
 		isRead, err := m.readLastsOf(ctx, []string{s.name}, []*stream{s})
 		if err == nil && isRead[s] {
 			return nil
@@ -115,7 +117,8 @@ func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int) err
 	return m.applyLast(s, partition, known, end.Last)
 }
 
-// readLastsOf reads the end of each partition of the streams with one command. It returns the streams that still exist.
+// readLastsOf refreshes the ends of all the streams' partitions with one command, and reports which streams still
+// exist.
 func (m *mongoStore) readLastsOf(ctx context.Context, names []string, streams []*stream) (map[*stream]bool, error) {
 	byLog := make(map[string]*stream, len(streams))
 	known := make(map[*stream][]int64, len(streams))
@@ -152,8 +155,9 @@ func (m *mongoStore) readLastsOf(ctx context.Context, names []string, streams []
 	return isRead, err
 }
 
-// lookUpCommit returns a stage for documents with the fields stream and partition. It sets their field commit to a list with the first
-// (direction 1) or the last (-1) commit of that partition that ends after a sequence. The sequence is a number or the name of a field.
+// lookUpCommit returns a $lookup stage for documents that have stream and partition fields. Among that partition's
+// commits that end beyond after, the stage picks the first (direction 1) or last (direction -1), and stores it in the
+// array field commit. The argument after is a sequence number or a field path.
 func (m *mongoStore) lookUpCommit(after any, direction int, fields bson.D) bson.D {
 	compare := func(op, field, variable string) bson.D { return bson.D{{Key: op, Value: bson.A{field, variable}}} }
 	conditions := bson.A{compare("$eq", "$stream", "$$stream"), compare("$eq", "$partition", "$$partition"), compare("$gt", "$last", "$$after")}

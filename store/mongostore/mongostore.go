@@ -35,35 +35,33 @@ package mongostore
 
 // # Terms in the source
 //
-//   - A commit is a document of the log, with consecutive events of one partition.
-//   - A ledger has a group's cursor and open (unfinished) events in one partition. It is one document, together with
-//     its newest dead letters. Package delivery changes it.
-//   - Waiting rows are documents for the events that wait for long, so that the ledger stays small (package waiting).
-//     The rows of one ledger are a set, the rows of one key are a lane, and the first row of a lane is its head.
-//   - A note is a small document with which your transaction acknowledges an event. The ledger learns of it later.
-//   - A repair is a change of ledgers by an operator, such as a replay, a seek or a give-up. A give-up makes an
-//     unfinished event a dead letter.
-//   - The place of a commit is its first sequence, and an entry is one of its events. Its random token shows who wrote
-//     it, and Born which stream of that name it belongs to. A closing commit ends each partition of a deleted stream.
-//   - A staged event is an event in memory, during its append.
-//   - A look is the read before an append: where does the partition end, and does it have one of the IDs? Overtakers
-//     are the commits of others between a look and its write. A merge is a write whose place the server chooses.
-//   - The kept log has copies of the trimmed events that a group still needs.
-//   - A page is a document with older dead letters, which its ledger names.
+//   - A commit is a log document with consecutive events of one partition, each stored as an entry. Its random token
+//     identifies the writer, and Born identifies the stream if its name has been reused. A closing commit ends each
+//     partition of a deleted stream.
+//   - A ledger records a group's cursor and open (unfinished) events in one partition. It shares a document with its
+//     newest dead letters, and refers to pages that hold the older ones.
+//   - Waiting rows hold the events that will wait a long time, which keeps the ledger small (package waiting). A
+//     ledger's rows form a set, a key's rows form a lane, and the first row of a lane is its head.
+//   - A note is a small document by which a user's transaction acknowledges an event. The ledger is updated later.
+//   - A repair is an operator's change to ledgers, such as a replay, a seek or a give-up. A give-up moves an unfinished
+//     event to the dead-letter queue.
+//   - Overtakers are the commits that other writers add between an append's read and its write. A merge is a write
+//     whose position the server chooses.
+//   - The kept log holds retained copies of trimmed events that a group still needs.
 //
 // # Changing the source
 //
-// The files append*.go write the log, and log*.go and query*.go read it. The files delivery*.go only read and write for
-// package delivery, which has the rules of fetching and settling. Other calls change ledgers with updateLedgers.
-// conn.go lists the collections, and schema.go the indexes. A change must keep these rules:
+// The append*.go files write the log, and log*.go and query*.go read it. The delivery*.go files only do I/O for package
+// delivery, which has the rules for fetching and settling. Other calls change ledgers through updateLedgers. conn.go
+// lists the collections, and schema.go the indexes. Keep these rules in mind:
 //
-//   - A process can die after any command. So the steps of a call come in an order that another call can finish.
-//   - A write without a reply may have happened. Find out by its token or version, or return [rheo.ErrAmbiguous].
-//   - A call starts with begin, so that it does not join a transaction in the caller's context by accident.
-//   - What a process remembers of a stream can be outdated, or ahead of the database after a restore.
-//   - Processes of the last release use the same documents, so the names and meanings of fields must stay.
+//   - A process can die after any command, so order a call's steps such that another call can finish them.
+//   - A write without a reply may have succeeded. Check its token or version, or return [rheo.ErrAmbiguous].
+//   - Start every call with begin, so that it doesn't accidentally join a transaction in the caller's context.
+//   - Cached stream state can be stale, or even ahead of the database after a restore.
+//   - The previous release uses the same documents, so the names and meanings of fields must not change.
 //
-// TestConformance checks the promises, TestCutOff interrupted calls, and TestPairs concurrent ones.
+// TestConformance checks the guarantees, TestCutOff checks interrupted calls, and TestPairs checks concurrent calls.
 
 import (
 	"cmp"
@@ -107,7 +105,7 @@ type Options struct {
 	Clock storekit.Clock
 }
 
-// withDefaults returns the options with their defaults, and what is wrong with them.
+// withDefaults fills in the defaults and validates the options. The receiver may be nil.
 func (o *Options) withDefaults() (Options, error) {
 	var c Options
 	if o != nil {
@@ -139,7 +137,7 @@ type Store struct {
 	mongo *mongoStore
 }
 
-// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+// backend has the methods that only Rheo calls. Embedding them as an interface keeps them out of Store's documentation.
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
@@ -198,7 +196,7 @@ func (s *Store) Close() error {
 type mongoStore struct {
 	storeparts.Documents
 	*delivery.Engine
-	err         error // what is wrong with the arguments of New; each call returns it
+	err         error // set if New got invalid arguments; every call returns it
 	options     Options
 	database    *mongo.Database
 	collections collections
@@ -209,7 +207,7 @@ type mongoStore struct {
 	life        storekit.Lifetime
 
 	hubs       storeparts.Hints
-	listening  sync.Once        // begins with the first call of Notify
+	listening  sync.Once        // starts the change stream
 	isWatching atomic.Bool      // the change stream is open
 	streams    storeparts.Cache // name → *stream
 	groups     storeparts.Cache // groupName → *group
@@ -217,8 +215,8 @@ type mongoStore struct {
 	orphans    waiting.Orphans
 }
 
-// Capabilities implements [rheo.Store]. Transactions is false, because only the server knows whether it has them. Where it does,
-// [SessionTx] works.
+// Capabilities implements [rheo.Store]. Transactions is false because it would take a round trip to find out whether
+// the server supports them. [SessionTx] works anyway on servers that do.
 func (m *mongoStore) Capabilities() store.Capabilities {
 	mechanisms := []string{"notifications", "compare and swap"}
 	if !m.options.WithoutChangeStream {
@@ -226,7 +224,9 @@ func (m *mongoStore) Capabilities() store.Capabilities {
 	}
 	poll := m.options.PollInterval
 	if poll == 0 && m.isWatching.Load() {
-		poll = 3 * time.Second // a look takes two commands, and the change stream one each second
+		// Poll less often while the change stream is open, since a poll costs two commands and the stream already costs
+		// one per second.
+		poll = 3 * time.Second
 	}
 	return store.Capabilities{
 		Guarantees: store.Guarantees{Durable: true, Shared: true},
@@ -242,8 +242,8 @@ func (m *mongoStore) Capabilities() store.Capabilities {
 	}
 }
 
-// begin is the first step of each call. The context that it returns has no session: if you call Rheo inside a transaction, the
-// call belongs to the transaction only if you pass it a [SessionTx].
+// begin is the first step of every call. It strips any session from ctx, so that a call joins the user's transaction
+// only when it is given a [SessionTx].
 func (m *mongoStore) begin(ctx context.Context) (context.Context, error) {
 	if m.err != nil {
 		return nil, m.err

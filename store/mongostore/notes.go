@@ -15,23 +15,26 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file reads and deletes notes, which tx_acked.go inserts. What happens to a committed note depends on its event:
+// A note records that a user's transaction has acknowledged an event. tx_acked.go inserts notes, and this file reads
+// and deletes them. What happens to a committed note depends on the state of its event:
 //
-//	the event is                 the note
-//	leased                       finishes the event with the next write of the ledger, and is then deleted (usableNotes)
-//	waiting, or a dead letter    stays until the event is leased again
-//	finished                     is deleted (removeNeedlessNotes)
+//	event                       note
+//	leased                      finishes the event on the next ledger write, and is then deleted (usableNotes)
+//	waiting or dead-lettered    stays until the event is leased again
+//	finished                    is deleted (removeNeedlessNotes)
 //
-// A change must keep two rules. A note is deleted only after its event is finished, or a second transaction could commit for it. And it is deleted
-// before a replay opens the event again, or it would finish the event unhandled. TestTwoHolders and TestReplayAfterNote check them.
+// A note must not be deleted before its event is finished, or a second transaction could commit for the same event
+// (TestTwoHolders). It must be deleted before a replay reopens the event, or the event would be finished without being
+// handled (TestReplayAfterNote).
 
-// note says that a transaction has acknowledged an event. It is in the collection of the ledgers, so that one command reads both.
+// note is stored in the ledgers collection, so that one command can read a ledger and its notes.
 type note struct {
 	Sequence int64 `bson:"acked"`
-	Token    int64 `bson:"token"` // random, because the event can get another note after a replay
+	Token    int64 `bson:"token"` // random; distinguishes this note from one written after a replay
 }
 
-// noteID does not have the lease. So two transactions that acknowledge the same event conflict, even if the second has taken it over.
+// noteID deliberately omits the lease, so that two transactions that acknowledge the same event conflict even if they
+// hold different leases.
 func noteID(g *group, partition int, sequence int64) string {
 	return fmt.Sprintf("%s/%019d", ledgerID(g, partition), sequence)
 }
@@ -44,7 +47,7 @@ func (g *group) allNotes() []delivery.Range {
 	return ranges
 }
 
-// selectLedgers returns a filter for the ledgers with these IDs, and for the notes in the ranges.
+// selectLedgers returns a filter for the ledgers with these IDs and the notes in these ranges.
 func selectLedgers(g *group, ids []string, notes []delivery.Range) bson.D {
 	var filters bson.A
 	for _, r := range notes {
@@ -59,14 +62,14 @@ func selectLedgers(g *group, ids []string, notes []delivery.Range) bson.D {
 	return anyOf(append(filters, withID(ids)))
 }
 
-// usableNotes returns the notes whose event is leased, each with the present lease. If an event waits or is a dead letter, its transaction has
-// committed after it lost the lease. That note stays until the next lease.
+// usableNotes returns the notes of currently leased events, each paired with the current lease. If a note's event is
+// waiting or dead-lettered, the transaction committed after losing its lease, and the note is left for the next lease.
 func (d *ledgerDocument) usableNotes() (notes []delivery.Note) {
 	if len(d.notes) == 0 {
 		return nil
 	}
 	l, err := d.decodeLedger()
-	if err != nil { // only Seek goes on with a damaged ledger
+	if err != nil { // only Seek gets this far with a damaged ledger
 		return nil
 	}
 	runs := slices.Collect(l.All())
@@ -84,14 +87,15 @@ func (n note) withClaim(claim uint64) delivery.Note {
 	return delivery.Note{Ref: ledger.Ref{Sequence: n.Sequence, Claim: claim}, Location: strconv.FormatInt(n.Token, 10)}
 }
 
-// findNeedlessNotes returns the notes whose event cannot come again without a replay: it is not in the ledger, not in a waiting row, and no
-// dead letter. Such notes are rare. They are left if a process ends before it has deleted them, or if a transaction commits late.
+// findNeedlessNotes returns the notes of finished events, meaning events that are neither open in the ledger, nor in a
+// waiting row, nor dead letters. Such notes are rare. They are left behind when a process dies before deleting them, or
+// when a transaction commits late.
 func (g *groupStorage) findNeedlessNotes(ctx context.Context, d *ledgerDocument) (needless []delivery.Note, err error) {
 	if len(d.notes) == 0 {
 		return nil, nil
 	}
 	l, err := d.decodeLedger()
-	if err != nil { // only Seek goes on with a damaged ledger, and it forgets everything
+	if err != nil { // only Seek gets this far with a damaged ledger, and it discards all progress
 		l = ledger.New(math.MaxInt64)
 	}
 	u := newLedgerUpdate(d, l)
@@ -114,7 +118,6 @@ func (g *groupStorage) findNeedlessNotes(ctx context.Context, d *ledgerDocument)
 	return needless, nil
 }
 
-// removeNeedlessNotes deletes the notes that findNeedlessNotes returns.
 func (g *groupStorage) removeNeedlessNotes(ctx context.Context, documents []*ledgerDocument) error {
 	var rows []delivery.Row
 	for _, d := range documents {
@@ -127,13 +130,13 @@ func (g *groupStorage) removeNeedlessNotes(ctx context.Context, documents []*led
 	return g.removeNotes(ctx, rows)
 }
 
-// removeNotes deletes the notes of rows whose events are finished.
+// removeNotes deletes the rows' notes. Their events must already be finished.
 func (g *groupStorage) removeNotes(ctx context.Context, rows []delivery.Row) error {
 	var ids []string
 	var tokens []int64
 	for _, r := range rows {
 		for _, n := range r.Notes {
-			token, _ := strconv.ParseInt(n.Location, 10, 64) // withClaim has written it
+			token, _ := strconv.ParseInt(n.Location, 10, 64) // formatted by withClaim, so it always parses
 			ids = append(ids, noteID(g.group, r.Partition, n.Sequence))
 			tokens = append(tokens, token)
 		}
@@ -145,15 +148,16 @@ func (g *groupStorage) removeNotes(ctx context.Context, rows []delivery.Row) err
 	return g.writeError(ctx, err)
 }
 
-// loadForRepair loads ledgers whose events may be opened again. The note of a finished event must be gone before, or it would finish the event a
-// second time. A transaction that commits meanwhile keeps its note, and counts as if it came after the repair.
+// loadForRepair loads ledgers whose events may be reopened. It applies and deletes existing notes first, because a
+// leftover note would finish its reopened event again. A transaction that commits in the meantime keeps its note, and
+// counts as having come after the repair.
 func (g *groupStorage) loadForRepair(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	s, err := g.loadAll(ctx, q)
 	if err != nil || !slices.ContainsFunc(s.Rows, func(r delivery.Row) bool { return len(r.Notes) > 0 }) {
 		return s, err
 	}
 	err = g.FinishNotes(ctx, g.group.stream.name, g.group.name, q.Partitions)
-	if err != nil && !q.Resets { // a seek must go on if a ledger is damaged
+	if err != nil && !q.Resets { // a seek must succeed even if a ledger is damaged
 		return s, err
 	}
 	s, err = g.loadAll(ctx, q)

@@ -14,18 +14,19 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Some services speak the protocol of MongoDB, but lack operators. The store needs several of them only under load, such
-// as $unionWith when many keys wait. So a trial would work, and the first backlog would stop a group. Therefore the store
-// tries them at the start, on no documents.
+// Some MongoDB-compatible services lack operators that the store needs only under load, such as $unionWith when many
+// keys are waiting. A trial on such a service would work, but the first backlog would stall a group. To fail early, the
+// store tries those operators at startup, with a filter that matches no documents.
 
-// unsupportedCodes are the errors with which a server says that it does not know a stage, an operator or an option.
+// unsupportedCodes are the error codes for an unknown stage, operator or option.
 var unsupportedCodes = []int{
 	2, 9, 115, 168, 238, // BadValue, FailedToParse, CommandNotSupported, InvalidPipelineOperator, NotImplemented
-	303, 304, 305, // of Amazon DocumentDB
-	15952, 31325, 40324, // an unknown accumulator, expression and stage
+	303, 304, 305, // Amazon DocumentDB
+	15952, 31325, 40324, // unknown accumulator, expression or stage
 }
 
-// findMissingOperators finds nothing if the server refuses for another reason, such as a user who may only read.
+// findMissingOperators reports a bad setting if the server lacks an operator. Other server errors, such as those for a
+// read-only user, are ignored.
 func (m *mongoStore) findMissingOperators(ctx context.Context) ([]storekit.BadSetting, error) {
 	log := m.collections.log.Clone(options.Collection().SetReadConcern(readconcern.Local()).SetWriteConcern(writeconcern.W1()))
 	nothing := bson.D{{Key: "_id", Value: ""}, {Key: "stream", Value: ""}, {Key: "partition", Value: 0}}

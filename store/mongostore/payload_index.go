@@ -11,21 +11,23 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The payload index has one number for each value in the payload and the metadata of an event: a hash of its path and the value.
-// So the index stays small, and works for every JSON value. Two values can have the same hash, so a query checks what it finds.
+// The payload index contains one hash for each value in an event's payload and metadata, computed from the value and
+// its path. Hashing keeps the index small and works for any JSON value. Because hashes can collide, queries recheck the
+// events that they find.
 //
-// The hashes are stored in commit.Hashes. So the hash of a value must never change, or queries and filters miss events.
+// The hashes are stored in commit.Hashes, so the hash function must never change, or queries and filters would miss
+// events.
 
-// incomplete is in place of the hashes of an event with too many values. Every search finds commits that have it.
+// incomplete is a special hash that marks a commit in which some values were not hashed. Every search matches it.
 const incomplete int64 = 0
 
 const (
-	// maxHashes is the largest number of hashes for one event, and maxDepth the deepest value that has one.
+	// maxHashes limits the hashes per event, and maxDepth limits the nesting depth of hashed values.
 	maxHashes = 200
 	maxDepth  = 16
 )
 
-// hashValues returns the hashes of all values in the events, sorted and without repeats.
+// hashValues returns the sorted, distinct hashes of all values in the events.
 func hashValues(events []entry) []int64 {
 	var h hasher
 	for i := range events {
@@ -39,7 +41,8 @@ func hashValues(events []entry) []int64 {
 	return slices.Compact(h.hashes)
 }
 
-// wantedHashes returns the hashes that a commit can have if one of its events meets the predicate, which is an = or in.
+// wantedHashes returns the hashes to search for, given an "=" or "in" predicate. A commit with a matching event has at
+// least one of them, if it has hashes at all.
 func wantedHashes(p *store.Predicate) []int64 {
 	kind := "p"
 	if p.Field == "metadata" {
@@ -52,7 +55,7 @@ func wantedHashes(p *store.Predicate) []int64 {
 	return hashes
 }
 
-// hashValue returns the hash of a value. Kind is "m" for metadata and "p" for the payload.
+// hashValue hashes a value with its path. The kind is "m" for metadata or "p" for the payload.
 func hashValue(kind string, path []string, value string) int64 {
 	h := fnv.New64a()
 	for _, part := range append([]string{kind}, path...) {
@@ -65,10 +68,9 @@ func hashValue(kind string, path []string, value string) int64 {
 	return 1
 }
 
-// hasher collects hashes.
 type hasher struct {
 	hashes []int64
-	left   int // how many more the present event can have
+	left   int // how many more hashes the current event may have
 }
 
 func (h *hasher) add(kind string, path []string, value string) {
@@ -84,11 +86,11 @@ func (h *hasher) addPayload(payload string) {
 	d := json.NewDecoder(strings.NewReader(payload))
 	d.UseNumber()
 	if err := h.addNext(d, nil); err != nil {
-		h.hashes = append(h.hashes, incomplete) // the client accepts only valid JSON, so this does not happen
+		h.hashes = append(h.hashes, incomplete) // unreachable, since the client accepts only valid JSON
 	}
 }
 
-// addNext reads the next value and adds everything in it. If an object has the same name twice, both values are added.
+// addNext reads the next JSON value and hashes every scalar in it. If an object repeats a name, both values are hashed.
 func (h *hasher) addNext(d *json.Decoder, path []string) error {
 	token, err := d.Token()
 	if err != nil {
@@ -119,8 +121,8 @@ func (h *hasher) addNext(d *json.Decoder, path []string) error {
 	return err
 }
 
-// scalarText returns the same text for two values if and only if they are equal. Numbers are equal if they have the same value, such
-// as 1.50 and 15e-1.
+// scalarText returns a canonical form of v, which is the same for two values exactly if they are equal. Numbers are
+// compared by value, so 1.50 equals 15e-1.
 func scalarText(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -133,7 +135,7 @@ func scalarText(v any) string {
 	return "null"
 }
 
-// normalizeNumber writes a JSON number as its digits without zeros at both ends, and an exponent: "1.50" and "15e-1" become
+// normalizeNumber rewrites a JSON number as its significant digits and an exponent. For example, "1.50" becomes
 // "15e-1".
 func normalizeNumber(n string) string {
 	digits, negative := strings.CutPrefix(n, "-")
@@ -141,7 +143,7 @@ func normalizeNumber(n string) string {
 	if at := strings.IndexAny(digits, "eE"); at >= 0 {
 		var err error
 		if exponent, err = strconv.Atoi(digits[at+1:]); err != nil {
-			exponent = math.MaxInt32 // no useful number is that large, so they may all have the same hash
+			exponent = math.MaxInt32 // absurd exponents may as well share a hash
 		}
 		digits = digits[:at]
 	}

@@ -11,16 +11,17 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The timestamps of commits can overlap, so a query in the order of time cannot simply take the first commits. Suppose
-// it wants the 2 oldest events:
+// The time ranges of commits can overlap, so a query ordered by time cannot simply take the first commits. Suppose that
+// it wants the two oldest events:
 //
 //	commit A has the times 10, 50   the page is 10, 50
 //	commit B has the times 20, 30   the page is 10, 20
-//	commit C begins at 40           neither it nor a later one can change the page, so the query stops
+//	commit C starts at 40           no remaining commit can change the page, so the query stops
 
-// byTime fills the page.
+// byTime fills the page in timestamp order.
 func (q *query) byTime(ctx context.Context) error {
-	const most = 128 // MongoDB merges up to 200 parts of an index. With more, it reads everything and sorts it
+	// MongoDB can merge up to 200 sorted index ranges. Beyond that, it reads everything and sorts in memory.
+	const most = 128
 	for partitions := range slices.Chunk(q.Partitions, most) {
 		if err := q.addByTime(ctx, partitions); err != nil {
 			return err
@@ -29,8 +30,8 @@ func (q *query) byTime(ctx context.Context) error {
 	return nil
 }
 
-// addByTime reads the commits of some partitions in the order of their oldest event, or of their newest if the query is descending. It stops
-// when it has enough events and all further commits come after them.
+// addByTime reads the partitions' commits ordered by their oldest event, or by their newest for a descending query. It
+// stops when the page is full and no remaining commit can change it.
 func (q *query) addByTime(ctx context.Context, partitions []int) error {
 	order := bson.D{{Key: "oldest", Value: 1}}
 	if q.Request.Descending {
@@ -40,7 +41,7 @@ func (q *query) addByTime(ctx context.Context, partitions []int) error {
 	if q.Request.AfterSequence > 0 {
 		filter = append(filter, q.filterPageBefore())
 	}
-	each := make(bson.A, len(filter)) // several conditions can be on the same field
+	each := make(bson.A, len(filter)) // use $and, because several conditions can name the same field
 	for i, condition := range filter {
 		each[i] = bson.D{condition}
 	}
@@ -52,7 +53,7 @@ func (q *query) addByTime(ctx context.Context, partitions []int) error {
 	})
 }
 
-// filterPageBefore selects commits that have events at the time of the last event of the page before, or after it.
+// filterPageBefore excludes the commits whose events all precede the end of the previous page.
 func (q *query) filterPageBefore() bson.E {
 	at := q.Request.AfterTime.UnixMicro()
 	if q.Request.Descending {
@@ -61,7 +62,7 @@ func (q *query) filterPageBefore() bson.E {
 	return bson.E{Key: "newest", Value: bson.D{{Key: "$gte", Value: at}}}
 }
 
-// beginOf returns a place in the result before which neither this commit nor a later one has an event.
+// beginOf returns a placeholder that sorts before every event in c and in the commits that follow it.
 func (q *query) beginOf(c *commit) *rheo.Event {
 	if q.Request.Descending {
 		return &rheo.Event{Timestamp: time.UnixMicro(c.Newest), Partition: math.MaxInt}

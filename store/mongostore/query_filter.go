@@ -9,13 +9,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file turns the conditions of a query into a filter that MongoDB can answer from an index. For example, type =
-// "order.placed" selects the commits in which at least one event has this type.
+// This file turns a query's conditions into a filter that MongoDB can answer from an index. For example, type =
+// "order.placed" selects the commits in which at least one event has that type.
 //
-// The filters of groups use it, too (groupStorage.Select). If it selects too little, a group skips events for good.
+// Group filters use this code too (groupStorage.Select), so a filter that misses a commit makes a group skip events
+// permanently.
 
-// filterContent returns a filter for commits that may have events of the result. It uses those conditions of the query for which
-// there is an index. A selected commit can have no such event, so each event is checked again.
+// filterContent returns a filter for the commits that may contain a match, using only the conditions that an index
+// supports. The filter can select too much, so callers must check each event.
 func (q *query) filterContent() bson.D {
 	var filter bson.D
 	if !q.Since.IsZero() {
@@ -52,7 +53,7 @@ func filterPredicate(p *store.Predicate, hasPayloadIndex bool) bson.D {
 		return filterTimes(p.Values)
 	case "metadata", "payload":
 		if hasPayloadIndex {
-			// A commit without hashes is from a time when there was no index, or has no values.
+			// Also select commits without hashes, since they may predate the index.
 			hashes := bson.A{nil}
 			for _, hash := range wantedHashes(p) {
 				hashes = append(hashes, hash)
@@ -63,8 +64,8 @@ func filterPredicate(p *store.Predicate, hasPayloadIndex bool) bson.D {
 	return nil
 }
 
-// filterTexts selects commits by the values that are strings, since the field equals no others. An empty type or key is not
-// stored, so MongoDB cannot search for it.
+// filterTexts selects commits in which field has one of the values. It ignores values that aren't strings, since they
+// can never match. It returns nil if a value is the empty string, because empty types and keys aren't stored.
 func filterTexts(field string, values []any) bson.D {
 	texts := bson.A{}
 	for _, v := range values {
@@ -78,7 +79,7 @@ func filterTexts(field string, values []any) bson.D {
 	return bson.D{{Key: field, Value: bson.D{{Key: "$in", Value: texts}}}}
 }
 
-// filterTimes selects commits that cover the time between the first and the last of the values.
+// filterTimes selects the commits whose time range overlaps the span of the values.
 func filterTimes(values []any) bson.D {
 	if len(values) == 0 {
 		return nil

@@ -15,30 +15,31 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A scheduled event waits in a collection of its own until its time comes. Then a process moves it into the log. This
-// file has the calls that add, cancel, list and move such events; scheduledDocument explains why a move happens once
-// even without a transaction.
-
-// scheduledDocument is a scheduled event. Without a transaction, it moves into the log in three steps: it is marked, appended, and
-// deleted. Nobody can cancel or replace a marked event. Whoever meets one finishes its move, and its ID makes a repetition harmless.
+// A scheduled event waits in its own collection until it is due, and is then moved into the log. To work without
+// transactions, a move has three steps: mark the document, append the event, and delete the document. A marked event
+// can no longer be cancelled or replaced. Any process that finds a marked event finishes the move, and deduplication by
+// event ID makes a repeated append harmless.
 //
-// Trim removes IDs from the log, so it finishes all moves first. A process that has stalled meanwhile would still find the ID free. So it
-// appends only if the event is still marked after it has looked for the ID. The write fails if another one has come since that look.
+// Trim removes IDs from the log, so it finishes all moves first. A process that stalled in the middle of a move could
+// then find the ID unused and append the event again. To prevent that, the process checks that the event is still
+// marked between searching for the ID and writing, and the write fails if another append has come in between.
+
 type scheduledDocument struct {
-	Key       string `bson:"_id"`    // scheduledKey
+	Key       string `bson:"_id"`    // see scheduledKey
 	Stream    string `bson:"stream"` // stream.log
-	Place     string `bson:"place"`  // storekit.ScheduledPlace
+	Place     string `bson:"place"`  // sort key; see storekit.ScheduledPlace
 	Version   string `bson:"version"`
 	Name      string `bson:"name"`
 	Partition int    `bson:"partition"`
 	ID        string `bson:"id"`
 	Event     entry  `bson:"event"`
-	IsMoving  bool   `bson:"moving,omitempty"` // the mark
+	IsMoving  bool   `bson:"moving,omitempty"` // the mark, set in the first step of a move
 }
 
 func scheduledKey(s *stream, e *rheo.ScheduledEvent) string { return joinID(s.log, e.Key, e.Name) }
 
-// selectUnmarked returns a filter for an event that is not marked.
+// selectUnmarked returns a filter that matches e unless it is being moved to the log. An empty version matches any
+// version.
 func selectUnmarked(s *stream, e *rheo.ScheduledEvent, version string) bson.D {
 	filter := bson.D{{Key: "_id", Value: scheduledKey(s, e)}, {Key: "moving", Value: nil}}
 	if version != "" {
@@ -47,7 +48,8 @@ func selectUnmarked(s *stream, e *rheo.ScheduledEvent, version string) bson.D {
 	return filter
 }
 
-// selectVersions returns a filter for those of the events that have not been replaced. No version belongs to two events.
+// selectVersions returns a filter for the events that have not been replaced. Keys and versions need not be paired up,
+// because versions are unique.
 func selectVersions(s *stream, events []rheo.ScheduledEvent) bson.D {
 	keys := make([]string, len(events))
 	versions := make([]string, len(events))
@@ -58,7 +60,6 @@ func selectVersions(s *stream, events []rheo.ScheduledEvent) bson.D {
 	return append(withID(keys), bson.E{Key: "version", Value: bson.D{{Key: "$in", Value: versions}}})
 }
 
-// beginSchedule begins a call, and reads the stream.
 func (m *mongoStore) beginSchedule(ctx context.Context, r store.ScheduleRequest) (context.Context, *stream, error) {
 	ctx, err := m.begin(ctx)
 	if err != nil {
@@ -84,7 +85,8 @@ func (m *mongoStore) Schedule(ctx context.Context, r store.ScheduleRequest, even
 			return markAmbiguous(m.writeError(ctx, err), delay.tries > 0 && len(events) > 1)
 		}
 		_, _, err = m.finishMoves(ctx, s)
-		if err == nil { // they have some of the names
+		// The duplicates were marked events with the same names. Now that they have been moved, retry.
+		if err == nil {
 			err = delay.wait(ctx)
 		}
 		err = markAmbiguous(err, len(events) > 1)
@@ -96,7 +98,7 @@ func newScheduleWrites(s *stream, events []rheo.ScheduledEvent) ([]mongo.WriteMo
 	writes := make([]mongo.WriteModel, len(events))
 	for i := range events {
 		e := &events[i]
-		if _, err := newAppendCall([]rheo.Event{e.Event}); err != nil { // it must fit into the log later
+		if _, err := newAppendCall([]rheo.Event{e.Event}); err != nil { // check that it will fit into a commit
 			return nil, err
 		}
 		writes[i] = mongo.NewReplaceOneModel().SetUpsert(true).SetFilter(selectUnmarked(s, e, "")).SetReplacement(&scheduledDocument{
@@ -119,7 +121,8 @@ func (t *txStore) Schedule(ctx context.Context, r store.ScheduleRequest, events 
 	}
 	_, err = t.mongo.collections.scheduled.BulkWrite(inTx, writes)
 	if onlyDuplicates(err) {
-		_, _, _ = t.mongo.finishMoves(outside, s) // the transaction has failed, and its repetition finds the name free
+		// A marked event has the same name, which aborted the transaction. Move that event so that a retry can succeed.
+		_, _, _ = t.mongo.finishMoves(outside, s)
 	}
 	return t.convertError(inTx, err)
 }
@@ -132,7 +135,8 @@ func (t *txStore) beginSchedule(ctx context.Context, r store.ScheduleRequest) (o
 	return outside, inTx, s, err
 }
 
-// Unschedule implements [rheo.Scheduler]. If an event is marked, it is in the log when Unschedule returns.
+// Unschedule implements [rheo.Scheduler]. An event that was already being moved is in the log by the time Unschedule
+// returns.
 func (m *mongoStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
 	ctx, s, err := m.beginSchedule(ctx, r)
 	if err != nil {
@@ -156,7 +160,8 @@ func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, event
 	return ids, t.convertError(inTx, err)
 }
 
-// deleteUnmarked returns the error of the driver.
+// deleteUnmarked deletes the events that aren't being moved, and returns their IDs. Errors come straight from the
+// driver, and the caller must translate them.
 func (m *mongoStore) deleteUnmarked(ctx context.Context, s *stream, events []rheo.ScheduledEvent) (ids []string, err error) {
 	onlyID := options.FindOneAndDelete().SetProjection(bson.D{{Key: "id", Value: 1}})
 	for i := range events {
@@ -183,15 +188,16 @@ func (m *mongoStore) AppendScheduled(ctx context.Context, name string, events []
 		return 0, m.writeError(ctx, err)
 	}
 	n, conflicts, err := m.finishMoves(ctx, s)
-	err = markAmbiguous(err, marked.MatchedCount > 0) // nobody can cancel them any more, and the next call appends them
+	// Marking is a visible change: the events can no longer be cancelled, and the next call will append them.
+	err = markAmbiguous(err, marked.MatchedCount > 0)
 	for i := 0; i < len(events) && err == nil; i++ {
 		err = conflicts[events[i].Version]
 	}
 	return n, err
 }
 
-// finishMoves appends and deletes all marked events. If the log has another event with the ID of one, that one can never be appended: it
-// loses its mark, and conflicts has the error by its version.
+// finishMoves appends and deletes all marked events. An event whose ID is already in the log with different content can
+// never be appended, so it is unmarked and its error is returned in conflicts, keyed by version.
 func (m *mongoStore) finishMoves(ctx context.Context, s *stream) (deleted int, conflicts map[string]error, err error) {
 	conflicts = make(map[string]error)
 	r := store.ScheduledRequest{Stream: s.name, Until: time.UnixMicro(1 << 62), Limit: 1000, Bytes: maxCommitSize / 4}
@@ -201,7 +207,8 @@ func (m *mongoStore) finishMoves(ctx context.Context, s *stream) (deleted int, c
 			return deleted, conflicts, err
 		}
 		n, err := m.appendMarked(ctx, s, marked)
-		if errors.Is(err, rheo.ErrConflict) || errors.Is(err, rheo.ErrInvalid) { // or they are too large together
+		// One of the events conflicts, or the batch is too large for a commit, so append the events one by one.
+		if errors.Is(err, rheo.ErrConflict) || errors.Is(err, rheo.ErrInvalid) {
 			n, err = m.appendEach(ctx, s, marked, conflicts)
 		}
 		deleted += n
@@ -235,7 +242,7 @@ func (m *mongoStore) appendMarked(ctx context.Context, s *stream, marked []rheo.
 	}
 	events := storekit.EventsOf(marked)
 	for i := range events {
-		if now.Before(marked[i].At) { // the server has found it due, so this estimate of its clock is behind
+		if now.Before(marked[i].At) { // the server found the event due, so our estimate of its clock is behind
 			now = marked[i].At
 		}
 		if events[i].Timestamp.IsZero() {
@@ -243,7 +250,7 @@ func (m *mongoStore) appendMarked(ctx context.Context, s *stream, marked []rheo.
 		}
 	}
 	err = m.appendConfirmed(ctx, s, events, func(ctx context.Context) error { return m.checkStillMarked(ctx, s, marked) })
-	if errors.Is(err, errMovedMeanwhile) { // finishMoves reads again what is left
+	if errors.Is(err, errMovedMeanwhile) { // finishMoves will reread the remaining events
 		return 0, nil
 	}
 	if err != nil {
@@ -277,7 +284,6 @@ func (m *mongoStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([
 	return m.findScheduled(ctx, bson.D{{Key: "stream", Value: s.log}, {Key: "place", Value: between}}, r)
 }
 
-// findScheduled returns one page of the selected events.
 func (m *mongoStore) findScheduled(ctx context.Context, filter bson.D, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
 	sorted := options.Find().SetSort(bson.D{{Key: "place", Value: 1}}).SetLimit(int64(r.Limit)).SetBatchSize(int32(r.Limit) + 1)
 	cursor, err := m.collections.scheduled.Find(ctx, filter, sorted)
@@ -300,7 +306,7 @@ func (m *mongoStore) findScheduled(ctx context.Context, filter bson.D, r store.S
 	return page.Events, m.readError(ctx, cursor.Err())
 }
 
-// NextScheduled implements [rheo.Scheduler]. MongoDB reads one entry of the index for each stream.
+// NextScheduled implements [rheo.Scheduler]. MongoDB reads one index entry per stream.
 func (m *mongoStore) NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error) {
 	if ctx, err = m.begin(ctx); err != nil {
 		return nil, now, err
@@ -334,7 +340,7 @@ func (m *mongoStore) NextScheduled(ctx context.Context, streams []string) (next 
 	}
 	switch {
 	case err != nil:
-	case len(firsts) > 0 && m.options.Clock == nil: // the clock of this process is only an estimate
+	case len(firsts) > 0 && m.options.Clock == nil: // prefer the server's exact time to our estimate
 		now = firsts[0].Now.UTC()
 	default:
 		now, err = m.now(ctx)
@@ -352,13 +358,13 @@ func (m *mongoStore) CountScheduled(ctx context.Context, name string) (int64, er
 	return n, m.readError(ctx, err)
 }
 
-// deleteScheduled deletes the scheduled events of a deleted stream.
 func (m *mongoStore) deleteScheduled(ctx context.Context, log string) error {
 	_, err := m.collections.scheduled.DeleteMany(ctx, bson.D{{Key: "stream", Value: log}})
 	return m.writeError(ctx, err)
 }
 
-// FindIDs implements [rheo.Scheduler]. It reads outside of a transaction, whose snapshot may be older than the log.
+// FindIDs implements [rheo.Scheduler]. It reads outside any transaction, because a transaction's snapshot could miss
+// recent appends.
 func (m *mongoStore) FindIDs(ctx context.Context, name string, ids map[int][]string) (found []rheo.Event, err error) {
 	ctx, s, err := m.beginSchedule(ctx, store.ScheduleRequest{Stream: name})
 	if err != nil {

@@ -16,22 +16,23 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// MongoDB creates collections by itself, so the schema consists of indexes and a version. Most indexes are for speed.
-// The unique index of the log is for correctness, so a process refuses to append until it has seen that index.
+// MongoDB creates collections on demand, so the schema is just a set of indexes and a version number. Most indexes are
+// only for speed, but correctness depends on the log's unique index, and a process refuses to append until it has seen
+// that index.
 
-// schemaVersion increases when documents or indexes change so that an older version of this package cannot use them. It
-// stays if a change only adds collections, indexes or fields, so that a rollback works.
+// schemaVersion is increased only for changes that older releases cannot work with. Adding collections, indexes or
+// fields doesn't count, so that users can roll back.
 const schemaVersion = 2
 
 const (
-	// logIndex is the unique index of the log. Only one commit can have a given first sequence in a partition, so two writers can
-	// never store events with the same sequence.
+	// logIndex names the unique index on stream, partition and first, which stops two writers from using the same
+	// sequence number.
 	logIndex = "place"
-	// payloadIndex is the index by payload and metadata. If it exists, appends fill it.
+	// payloadIndex names the index on payloads and metadata. Appends compute hashes only if it exists.
 	payloadIndex = "terms"
 )
 
-// schemaState is what this process has found out about the schema.
+// schemaState caches which indexes this process has seen.
 type schemaState struct {
 	hasLogIndex     atomic.Bool
 	hasPayloadIndex atomic.Bool
@@ -55,8 +56,8 @@ func Indexes(options *Options) ([]Index, error) {
 	return indexesFor(o), nil
 }
 
-// indexesFor returns the indexes, the one for the log first. All indexes of the log begin with stream and partition, so these two
-// fields can be the shard key.
+// indexesFor lists the indexes, starting with the unique log index. All log indexes start with stream and partition, so
+// that those two fields can serve as the shard key.
 func indexesFor(o Options) []Index {
 	index := func(collection, name string, fields ...string) Index {
 		i := Index{Collection: o.Prefix + collection, Name: name}
@@ -119,7 +120,7 @@ func (m *mongoStore) ensureSchema(ctx context.Context) error {
 	return m.writeError(ctx, err)
 }
 
-// setSeen gives the groups of earlier versions a time at which they had a consumer. Otherwise they would count as abandoned.
+// setSeen sets seen_at on groups from releases that predate the field, which would otherwise look abandoned.
 func (m *mongoStore) setSeen(ctx context.Context) error {
 	now, err := m.now(ctx)
 	if err != nil {
@@ -144,7 +145,7 @@ func (m *mongoStore) ping(ctx context.Context) error {
 	return m.checkLogIndex(ctx)
 }
 
-// checkVersion returns an error if a newer version of this package has changed the schema.
+// checkVersion returns an error if a newer release has changed the schema incompatibly.
 func (m *mongoStore) checkVersion(ctx context.Context) error {
 	var found struct {
 		Version int `bson:"version"`
@@ -180,7 +181,7 @@ func (m *mongoStore) createIndexes(ctx context.Context) error {
 	return nil
 }
 
-// createIndex creates an index. It tries again if another process creates the same index at the same time.
+// createIndex retries transient errors, which occur when several processes create the same index at once.
 func (m *mongoStore) createIndex(ctx context.Context, index Index) error {
 	o := options.Index().SetName(index.Name)
 	if index.Unique {
@@ -218,12 +219,12 @@ func (m *mongoStore) indexError(ctx context.Context, index Index, err error) err
 	return m.writeError(ctx, err)
 }
 
-// findCollection returns a collection by its name, which includes the prefix.
+// findCollection takes a full collection name, including the prefix.
 func (m *mongoStore) findCollection(name string) *mongo.Collection {
 	return m.collections.named(strings.TrimPrefix(name, m.options.Prefix))
 }
 
-// listIndexes returns the indexes of a collection, or none if the collection does not exist.
+// listIndexes treats a missing collection as having no indexes.
 func (m *mongoStore) listIndexes(ctx context.Context, collection string) ([]mongo.IndexSpecification, error) {
 	found, err := m.findCollection(collection).Indexes().ListSpecifications(ctx)
 	var server mongo.ServerError
@@ -233,15 +234,15 @@ func (m *mongoStore) listIndexes(ctx context.Context, collection string) ([]mong
 	return found, m.readError(ctx, err)
 }
 
-// matches reports whether an existing index has the same fields and is as unique. Its name does not matter.
+// matches reports whether an existing index has the same fields and uniqueness as i, regardless of its name.
 func (i *Index) matches(existing mongo.IndexSpecification) bool {
 	keys, err := existing.KeysDocument.Elements()
 	return err == nil && i.Unique == (existing.Unique != nil && *existing.Unique) &&
 		slices.EqualFunc(keys, i.Keys, func(existing bson.RawElement, key bson.E) bool { return existing.Key() == key.Key })
 }
 
-// checkLogIndex returns an error if the log has no unique index. Without it, two writers could store events with the same
-// sequence. Each process looks once.
+// checkLogIndex returns an error if the log lacks its unique index, without which two writers could use the same
+// sequence number. A successful check is cached.
 func (m *mongoStore) checkLogIndex(ctx context.Context) error {
 	if m.schema.hasLogIndex.Load() {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A search by time skips blocks of events whose timestamps are all outside its range. For that it needs a time mark for
-// each block: its oldest and newest timestamp. This file reads, measures and saves the marks in MongoDB.
+// A search by time skips blocks of events that lie entirely outside its time range. It relies on time marks, which
+// record each block's oldest and newest timestamp. This file reads, computes and saves the marks, and
 // docs/design/search.md explains the search itself.
 
 // OpenLog implements [rheo.Searcher].
@@ -42,21 +42,23 @@ func (l searchLog) StreamID() string { return l.stream.identity }
 
 func (l searchLog) MeasuresCheaply() bool { return true }
 
-// HasIndexFor does not count the indexes by time. They find the newest and the oldest commits, but not quickly the first one after a time.
+// HasIndexFor ignores the time indexes. They find the oldest and newest commits quickly, but not the first commit after
+// a given time.
 func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, error) {
 	return slices.ContainsFunc(r.Where, func(p store.Predicate) bool {
 		return p.Field != "timestamp" && filterPredicate(&p, l.store.schema.hasPayloadIndex.Load()) != nil
 	}), nil
 }
 
-// timeMark is a document of the collection time_marks. It needs no index but that on _id.
+// timeMark is a document in the time_marks collection, which needs only the _id index.
 type timeMark struct {
 	ID     string `bson:"_id"` // see markID
 	Oldest int64  `bson:"oldest"`
 	Newest int64  `bson:"newest"`
 }
 
-// markID returns a text that sorts by stream, partition and last sequence. No log has a tab in its name.
+// markID returns an _id that sorts by stream, partition and last sequence number. The tab is a safe separator because
+// log names never contain one.
 func (l searchLog) markID(b store.Block) string {
 	return fmt.Sprintf("%s\t%s/%04d/%019d/%d", l.stream.log, l.stream.identity, b.Partition, b.Last, b.First)
 }
@@ -92,7 +94,7 @@ func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks [
 	return marks, l.store.readError(ctx, err)
 }
 
-// commitTimes has the timestamps of one commit. The projection timesOfCommits produces it.
+// commitTimes is the result of the timesOfCommits projection.
 type commitTimes struct {
 	Partition int     `bson:"partition"`
 	First     int64   `bson:"first"`
@@ -108,13 +110,14 @@ var timesOfCommits = bson.M{
 	"erased": bson.M{"$map": bson.M{"input": "$events", "in": bson.M{"$eq": bson.A{"$$this.payload", ""}}}},
 }
 
-// MeasureMarks lets the server send only the timestamps.
+// MeasureMarks computes the blocks' time marks, using a projection so that the server sends no payloads.
 func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]store.TimeMark, error) {
 	ctx, err := l.store.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	measurement := storeparts.NewMeasurement(blocks, func(int) int64 { return math.MaxInt64 }) // the commits tell where the partitions end
+	// The partitions' ends aren't known yet. Blocks that extend beyond the commits we find are dropped below.
+	measurement := storeparts.NewMeasurement(blocks, func(int) int64 { return math.MaxInt64 })
 	var filters bson.A
 	for partition, ranges := range measurement.Ranges() {
 		for _, r := range ranges {
@@ -129,7 +132,7 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]st
 	if err != nil {
 		return nil, l.store.readError(ctx, err)
 	}
-	seen := make(map[int]int64) // the last sequence, by partition
+	seen := make(map[int]int64) // the highest sequence number, by partition
 	for _, c := range found {
 		seen[c.Partition] = max(seen[c.Partition], c.Last)
 		for i, timestamp := range c.Times {

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Somebody may have created one of the store's collections with options that break a promise without any error. A TTL
-// index, for example, deletes events that a group still needs. This file finds such options, and says what to do.
+// The store's collections may have been created with options that silently break a guarantee. A TTL index, for example,
+// deletes events that a group still needs. This file detects such options and suggests a remedy.
 
 // Advise returns a message, including the remedy, for each setting on the store's collections that can break Rheo's
 // guarantees. A new installation refuses to run with these settings. Your read concern, write concern and read
@@ -27,7 +27,7 @@ func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	return storekit.Texts(found), err
 }
 
-// collectionSettings is what listCollections says about a collection.
+// collectionSettings is one result of listCollections.
 type collectionSettings struct {
 	Name    string
 	Type    string
@@ -41,14 +41,16 @@ type collectionSettings struct {
 
 func (m *mongoStore) findBadSettings(ctx context.Context) ([]storekit.BadSetting, error) {
 	found, err := m.findBadCollections(ctx)
-	if err != nil || slices.ContainsFunc(found, func(s storekit.BadSetting) bool { return !s.IsTolerated }) { // a view cannot be tried
+	// Don't probe the operators after a fatal finding, because the log might be a view, on which the probe cannot run.
+	if err != nil || slices.ContainsFunc(found, func(s storekit.BadSetting) bool { return !s.IsTolerated }) {
 		return found, err
 	}
 	missing, err := m.findMissingOperators(ctx)
 	return append(found, missing...), err
 }
 
-// findBadCollections finds nothing if the user may not list collections. Only collections that somebody else has created or changed can be bad.
+// findBadCollections checks for harmful options, which can only have been set outside Rheo. It reports nothing if the
+// user may not list collections.
 func (m *mongoStore) findBadCollections(ctx context.Context) (found []storekit.BadSetting, err error) {
 	var names []string
 	for _, name := range ownCollections {
@@ -94,7 +96,6 @@ func (m *mongoStore) checkCollection(ctx context.Context, c *collectionSettings)
 	return found, err
 }
 
-// hasStreams reports whether the installation is in use.
 func (m *mongoStore) hasStreams(ctx context.Context) (bool, error) {
 	err := m.collections.streams.FindOne(ctx, bson.D{}).Err()
 	if errors.Is(err, mongo.ErrNoDocuments) {

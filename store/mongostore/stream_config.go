@@ -10,11 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// The document of a stream has its settings twice. The field settings has all of them. The field config repeats those of [basicConfig] for
-// earlier releases. Such a release changes config on the condition that it has the very text that the release itself would write. With one
-// more setting in there, its EnsureStream would try forever.
+// A stream's document stores its settings twice. The settings field has all of them, and the config field repeats the
+// [basicConfig] subset for older releases. An older release updates config with a compare-and-swap against the exact
+// text that it would have written itself, so any extra setting in there would make its EnsureStream retry forever.
 
-// basicConfig has the settings that all releases know, in their order. Never add a field.
+// basicConfig has the settings that every release knows, in their original order. Never add a field.
 type basicConfig struct {
 	Partitions     int           `json:"partitions"`
 	MaxAge         time.Duration `json:"max_age,omitempty"`
@@ -27,19 +27,20 @@ func basicConfigOf(s *settings.Stream) basicConfig {
 	return basicConfig{Partitions: s.Partitions, MaxAge: s.MaxAge, MaxEvents: s.MaxEvents, AbandonedAfter: s.AbandonedAfter, IndexKeys: s.IndexKeys}
 }
 
-// streamConfig has the settings of a stream, and the two fields that they were read from.
+// streamConfig holds a stream's decoded settings, and the two raw fields for use in a compare-and-swap.
 type streamConfig struct {
 	decoded          settings.Stream
 	config, settings string
 }
 
-// decodeConfig reads the field settings. If an earlier release has changed config since, config counts instead.
+// decodeConfig decodes the settings field. If the config field disagrees, an older release has changed it since, and
+// config takes precedence.
 func (d *streamDocument) decodeConfig() (*streamConfig, error) {
 	basic, err := settings.DecodeStream(d.Config)
 	if err != nil {
 		return nil, err
 	}
-	basic.Partitions = d.Partitions // the first releases have stored no config
+	basic.Partitions = d.Partitions // the earliest releases stored no config
 	all, err := settings.DecodeStream(d.Settings)
 	if err != nil {
 		return nil, err
@@ -50,7 +51,7 @@ func (d *streamDocument) decodeConfig() (*streamConfig, error) {
 	return &streamConfig{decoded: all, config: d.Config, settings: d.Settings}, nil
 }
 
-// changeStream changes the configuration of a stream. It returns false if another process has changed it first.
+// changeStream updates a stream's configuration. It returns false if another process changed the stream first.
 func (m *mongoStore) changeStream(ctx context.Context, s *stream, wanted rheo.StreamConfig) (done bool, err error) {
 	stored := s.config.Load()
 	edited, err := stored.decoded.Ensure(ctx, wanted)

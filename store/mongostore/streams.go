@@ -19,29 +19,29 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A stream is one document with its configuration and the first sequence of each partition. Its last sequences are not
-// in there, because each append would have to change them: they follow from the log. A process remembers both ends, and
-// corrects them whenever a command tells it more.
+// A stream is one document with its configuration and the first sequence number of each partition. The last sequence
+// numbers are read from the log instead, so that appends don't have to update this document. Each process caches both
+// bounds, and corrects them whenever a command reveals newer values.
 
 type streamDocument struct {
 	Name       string `bson:"_id"`
-	Log        string `bson:"log,omitempty"` // see stream.log; if it is empty, it is the name
+	Log        string `bson:"log,omitempty"` // see stream.log; empty means the same as Name
 	Partitions int    `bson:"partitions"`
 	Config     string `bson:"config,omitempty"`   // see stream_config.go
 	Settings   string `bson:"settings,omitempty"` // see stream_config.go
 	CreatedAt  int64  `bson:"created_at"`         // Unix microseconds
-	// First has the sequence of the first event of the partitions that have lost some by Trim.
+	// First maps each partition that has been trimmed to its first remaining sequence number.
 	First    map[string]int64 `bson:"first,omitempty"`
-	ErasedAt int64            `bson:"erased_at,omitempty"` // when Erase was last called, in Unix microseconds
-	// Fence is a random text, and IsReopening is false if a trim has set it; see trim_fence.go.
+	ErasedAt int64            `bson:"erased_at,omitempty"` // time of the last Erase, in Unix microseconds
+	// Fence is a random fencing token. IsReopening is true if a seek, replay or new group set the fence, and false if a
+	// trim set it. See trim_fence.go.
 	Fence       string `bson:"fence,omitempty"`
 	IsReopening bool   `bson:"reopening,omitempty"`
 }
 
-// first returns the sequence of the first event of a partition.
 func (d *streamDocument) first(partition int) int64 { return max(d.First[strconv.Itoa(partition)], 1) }
 
-// selectStream returns a filter for the document of a stream. It does not select another stream that has got the name later.
+// selectStream returns a filter for a stream's document that won't match a later stream with the same name.
 func selectStream(name, log string) bson.D {
 	if log == name {
 		return bson.D{{Key: "_id", Value: name}, {Key: "log", Value: nil}}
@@ -49,34 +49,35 @@ func selectStream(name, log string) bson.D {
 	return bson.D{{Key: "_id", Value: name}, {Key: "log", Value: log}}
 }
 
-// stream is what this process knows about a stream.
+// stream is this process's cached view of a stream.
 type stream struct {
 	name string
-	// log is the value of the field stream in the documents of the log. It begins with the name. If a stream with the same name was deleted
-	// before, a line feed and a random text follow, so that nobody mistakes the events of one stream for those of the other.
+	// log is the value of the stream field in this stream's commits. It is normally just the name. If a stream with the
+	// same name was recently deleted, a newline and a unique suffix follow, to keep the two streams' events apart.
 	log       string
 	identity  string
 	config    atomic.Pointer[streamConfig]
 	createdAt time.Time
-	readAt    atomic.Int64 // when the document was read, in Unix nanoseconds
-	// appends has a queue for each partition, so that a transaction that blocks one does not hold up the others. The last queue is for
-	// appends to several partitions.
+	readAt    atomic.Int64 // when the document was last read, in Unix nanoseconds
+	// appends has one queue per partition, so that a transaction that blocks one partition doesn't delay the others.
+	// The extra queue at the end is for appends that span several partitions.
 	appends []storekit.Combiner[*appendCall]
-	// txLasts has where each partition ended when a transaction looked last. It may include events that were rolled back.
+	// txLasts records where each partition ended when a transaction last read it. It may include events that were
+	// rolled back.
 	txLasts []atomic.Int64
-	// overtakers has by how many commits others have overtaken the last append of this process to each partition; see append_merge.go.
+	// overtakers counts, per partition, the commits that overtook this process's last append; see append_merge.go.
 	overtakers []atomic.Int64
 
-	// firsts and lasts have the sequences of the first and the last event that we know of in each partition. Others may have removed events
-	// or added some.
+	// firsts and lasts cache each partition's first and last sequence number. Other processes may have trimmed or
+	// appended since.
 	firsts, lasts []atomic.Int64
-	// trims counts how often firsts has changed.
+	// trims counts the changes to firsts.
 	trims atomic.Int64
-	// lastsReadAt is the time when all of lasts were read, in Unix nanoseconds. It is 0 if they never were.
+	// lastsReadAt is when all of lasts were last refreshed, in Unix nanoseconds, or 0 if they need a full read.
 	lastsReadAt atomic.Int64
-	erasedAt    atomic.Int64 // as in the document
+	erasedAt    atomic.Int64 // see streamDocument.ErasedAt
 	commits     *commitCache
-	lastKept    atomic.Pointer[keptCommit] // after which findSomeKept continues
+	lastKept    atomic.Pointer[keptCommit] // where findSomeKept resumes
 }
 
 func (m *mongoStore) newStream(d *streamDocument) *stream {
@@ -101,7 +102,7 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 	return s
 }
 
-// applyDocument takes over what the document of the stream says.
+// applyDocument updates the cached state from the stream's document.
 func (s *stream) applyDocument(d *streamDocument) error {
 	config, err := d.decodeConfig()
 	if err != nil {
@@ -110,7 +111,7 @@ func (s *stream) applyDocument(d *streamDocument) error {
 	s.config.Store(config)
 	for p := range s.firsts {
 		first := d.first(p)
-		if first < s.first(p) { // the database has gone back in time
+		if first < s.first(p) { // the database went back in time, as after a restore
 			s.firsts[p].Store(first)
 			s.trims.Add(1)
 			s.forgetLog()
@@ -124,7 +125,7 @@ func (s *stream) applyDocument(d *streamDocument) error {
 	return nil
 }
 
-// raiseFirst notes that the partition has no event before this sequence, and reports whether that is new.
+// raiseFirst advances the partition's cached start, and reports whether it moved.
 func (s *stream) raiseFirst(partition int, first int64) bool {
 	isRaised := raiseTo(&s.firsts[partition], first)
 	if isRaised {
@@ -133,14 +134,14 @@ func (s *stream) raiseFirst(partition int, first int64) bool {
 	return isRaised
 }
 
-// noteErased removes the events of the stream from the cache if some were erased since it was last called.
+// noteErased evicts the stream's cached commits if at is newer than the last erasure that this process knows of.
 func (s *stream) noteErased(at int64) {
 	if raiseTo(&s.erasedAt, at) {
 		s.commits.removeStream(s.log)
 	}
 }
 
-// raiseTo sets a number unless it is higher already, and reports whether it has changed.
+// raiseTo atomically sets number to max(number, to), and reports whether it changed.
 func raiseTo(number *atomic.Int64, to int64) bool {
 	for known := number.Load(); known < to; known = number.Load() {
 		if number.CompareAndSwap(known, to) {
@@ -150,8 +151,8 @@ func raiseTo(number *atomic.Int64, to int64) bool {
 	return false
 }
 
-// copyForTx returns a copy for use in a transaction. A transaction reads its own changes, and others must not see them before it
-// commits. So it must not change what the process knows about the stream.
+// copyForTx returns a private copy of the cached state for a transaction. A transaction reads its own uncommitted
+// writes, which must not leak into the state that other calls share.
 func (s *stream) copyForTx() *stream {
 	c := &stream{
 		name: s.name, log: s.log, identity: s.identity, createdAt: s.createdAt, commits: new(commitCache), overtakers: s.overtakers,
@@ -164,8 +165,8 @@ func (s *stream) copyForTx() *stream {
 	return c
 }
 
-// checkPartition returns an error if the stream does not have the partition. Then there was another stream with the same name, and the
-// caller still remembers how many partitions it had.
+// checkPartition returns ErrNoStream if the partition is out of range, which happens when the caller remembers the
+// partition count of a different stream with the same name.
 func (s *stream) checkPartition(partition int) error {
 	if partition >= len(s.lasts) {
 		return storekit.ErrNoStream
@@ -173,16 +174,13 @@ func (s *stream) checkPartition(partition int) error {
 	return nil
 }
 
-// first returns the sequence of the first event that the partition has, as far as we know.
 func (s *stream) first(partition int) int64 { return s.firsts[partition].Load() }
 
-// last returns the sequence of the last event that we know of.
 func (s *stream) last(partition int) int64 { return s.lasts[partition].Load() }
 
-// raiseLast notes that the partition has had an event with this sequence.
 func (s *stream) raiseLast(partition int, sequence int64) { raiseTo(&s.lasts[partition], sequence) }
 
-// forgetLog drops what we know about the log of the stream, because it has been replaced, for example by a backup.
+// forgetLog discards the cached ends and commits after the log has been replaced, for example by restoring a backup.
 func (s *stream) forgetLog() {
 	for p := range s.lasts {
 		s.lasts[p].Store(0)
@@ -191,8 +189,8 @@ func (s *stream) forgetLog() {
 	s.commits.removeStream(s.log)
 }
 
-// stream returns a stream. It rarely asks the database. If another process has deleted the stream, the caller notices that by
-// [closedLast], or because a ledger is missing.
+// stream returns a stream, usually from the cache. If another process has deleted the stream, the caller finds out
+// later from a closing commit ([closedLast]) or a missing ledger.
 func (m *mongoStore) stream(ctx context.Context, name string) (*stream, error) {
 	const maxAge = closedFor / 2
 	if known, ok := m.streams.Load(name); ok && time.Now().UnixNano()-known.(*stream).readAt.Load() < int64(maxAge) {
@@ -201,7 +199,7 @@ func (m *mongoStore) stream(ctx context.Context, name string) (*stream, error) {
 	return m.findStream(ctx, name)
 }
 
-// findStream reads a stream from the database.
+// findStream reads a stream from the database and refreshes the cache.
 func (m *mongoStore) findStream(ctx context.Context, name string) (*stream, error) {
 	d, err := m.findStreamDocument(ctx, name)
 	if err != nil {
@@ -222,7 +220,8 @@ func (m *mongoStore) findStreamDocument(ctx context.Context, name string) (*stre
 	return &d, nil
 }
 
-// findSameStream returns an error if the stream has another ID than the caller relies on. It never reads in a transaction.
+// findSameStream is like findStream, but fails if the stream's ID differs from id. It always reads outside any
+// transaction.
 func (m *mongoStore) findSameStream(ctx context.Context, name, id string) (*stream, error) {
 	s, err := m.findStream(mongo.NewSessionContext(ctx, nil), name)
 	if err != nil {
@@ -231,16 +230,16 @@ func (m *mongoStore) findSameStream(ctx context.Context, name, id string) (*stre
 	return s, storekit.CheckStreamID(id, s.identity)
 }
 
-// isOther reports whether a commit with this field born may belong to another stream. If all documents were removed without Rheo, a new
-// stream gets the log of the old one.
+// isOther reports whether a commit with this Born value may belong to another stream. That can happen if a stream's
+// documents were removed outside Rheo, because a new stream then gets the same log name.
 func (s *stream) isOther(born int64) bool { return born != 0 && born != s.createdAt.UnixMicro() }
 
-// cacheStream returns the stream of a document.
+// cacheStream adds the stream to the cache or updates its cached state.
 func (m *mongoStore) cacheStream(d *streamDocument) (*stream, error) {
 	s := m.newStream(d)
 	if found, _ := m.streams.LoadOrStore(d.Name, s); found.(*stream).identity == s.identity {
 		s = found.(*stream)
-	} else { // the other one was deleted, or its documents were
+	} else { // the cached stream was deleted, and its name has been reused
 		m.streams.Store(d.Name, s)
 		m.commits.removeStream(s.log)
 	}
@@ -272,7 +271,8 @@ func (m *mongoStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 	}
 }
 
-// createStream creates a stream. If another process creates it at the same time, it compares the configurations.
+// createStream inserts a new stream. If another process wins the race, it falls back to EnsureStream to reconcile the
+// configurations.
 func (m *mongoStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
 	config, err := settings.NewStream(ctx, wanted)
 	if err != nil {
@@ -328,8 +328,8 @@ func (m *mongoStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 	return []rheo.StreamInfo{s.info()}, nil
 }
 
-// readStream reads the last event of each partition, and then the document of the stream, which has the first ones. In the other order, the
-// partitions could seem to have more events than they ever had, and Rheo would remove too many.
+// readStream reads the partitions' ends first, and then their starts from the stream's document. In the opposite order,
+// a partition could appear larger than it ever was, and retention would remove too many events.
 func (m *mongoStore) readStream(ctx context.Context, name string) (*stream, error) {
 	s, err := m.stream(ctx, name)
 	if err != nil {
@@ -339,7 +339,7 @@ func (m *mongoStore) readStream(ctx context.Context, name string) (*stream, erro
 		return nil, err
 	}
 	now, err := m.findStream(ctx, name)
-	if err == nil && now != s { // it was deleted and created again
+	if err == nil && now != s { // the stream was deleted and recreated
 		err = m.updateLasts(ctx, now)
 	}
 	return now, err
@@ -358,7 +358,6 @@ func (s *stream) info() rheo.StreamInfo {
 	return info
 }
 
-// firstSequences returns the sequence of the first event of each partition.
 func (s *stream) firstSequences() []int64 {
 	firsts := make([]int64, len(s.firsts))
 	for p := range firsts {
@@ -367,12 +366,14 @@ func (s *stream) firstSequences() []int64 {
 	return firsts
 }
 
-// applyLast takes over the last sequence that a read has found in a partition. Known is the one that the process knew before that read.
+// applyLast caches the partition end that a read has found. The argument known is the value that was cached before that
+// read.
 func (m *mongoStore) applyLast(s *stream, partition int, known, last int64) error {
 	if last == closedLast {
 		return m.forgetStream(s.log)
 	}
-	if last < known && s.lasts[partition].CompareAndSwap(known, max(last, s.first(partition)-1)) { // the log has become shorter
+	// The log has shrunk, as after a restore, so the cached commits may no longer exist.
+	if last < known && s.lasts[partition].CompareAndSwap(known, max(last, s.first(partition)-1)) {
 		s.commits.removeStream(s.log)
 	}
 	s.raiseLast(partition, last)
@@ -387,7 +388,8 @@ func withNames(names []string) bson.D {
 	return withID(names)
 }
 
-// findStreams is findStream for the named streams, or for all, sorted by name. It leaves out names that do not exist.
+// findStreams is like findStream for the named streams, or for all streams if names is empty. It sorts them by name and
+// omits those that don't exist.
 func (m *mongoStore) findStreams(ctx context.Context, names []string) ([]*stream, error) {
 	documents, err := findAll[streamDocument](ctx, m, m.collections.streams, withNames(names))
 	if err != nil {
@@ -403,7 +405,8 @@ func (m *mongoStore) findStreams(ctx context.Context, names []string) ([]*stream
 	return streams, nil
 }
 
-// readStreams is readStream for the named streams, or for all, with three commands.
+// readStreams is like readStream for the named streams, or for all streams if names is empty. It normally takes three
+// commands.
 func (m *mongoStore) readStreams(ctx context.Context, names []string) (streams []*stream, err error) {
 	before, err := m.findStreams(ctx, names)
 	if err != nil {
@@ -418,7 +421,7 @@ func (m *mongoStore) readStreams(ctx context.Context, names []string) (streams [
 		return nil, err
 	}
 	for _, s := range after {
-		if !isRead[s] { // it is new, or somebody is deleting it
+		if !isRead[s] { // the stream was just created or is being deleted
 			s, err = m.readStream(ctx, s.name)
 			if errors.Is(err, storekit.ErrNoStream) {
 				continue
@@ -432,7 +435,7 @@ func (m *mongoStore) readStreams(ctx context.Context, names []string) (streams [
 	return streams, nil
 }
 
-// forgetStream removes a stream from the cache because it was deleted, and returns [storekit.ErrNoStream].
+// forgetStream evicts a deleted stream from the caches, and returns [storekit.ErrNoStream].
 func (m *mongoStore) forgetStream(log string) error {
 	m.streams.Delete(streamOf(log))
 	m.commits.removeStream(log)

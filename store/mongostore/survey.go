@@ -14,10 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A dashboard or a metric describes all groups of all streams. One call for each group would take several commands
-// each. The calls here take the same few commands for thousands of groups.
+// The dashboard and the metrics describe every group of every stream. Asking group by group would take several commands
+// each, whereas the calls in this file need only a few commands for thousands of groups.
 
-// withLogs returns a filter for the documents that belong to the streams.
 func withLogs(streams []*stream) bson.D {
 	logs := make([]string, len(streams))
 	for i, s := range streams {
@@ -26,7 +25,7 @@ func withLogs(streams []*stream) bson.D {
 	return bson.D{{Key: "stream", Value: bson.D{{Key: "$in", Value: logs}}}}
 }
 
-// GroupsOf implements [rheo.Surveyor]. Like Groups, it reads the ledgers before the ends of the log.
+// GroupsOf implements [rheo.Surveyor]. Like Groups, it reads the ledgers before the partitions' ends.
 func (m *mongoStore) GroupsOf(ctx context.Context, names ...string) (infos []rheo.GroupInfo, err error) {
 	if ctx, err = m.begin(ctx); err != nil {
 		return nil, err
@@ -71,7 +70,7 @@ func (m *mongoStore) GroupsOf(ctx context.Context, names ...string) (infos []rhe
 	return infos, nil
 }
 
-// groupsAtOnce limits the memory for the commits of groups that are behind.
+// groupsAtOnce bounds the memory that the results of readOldestUnfinished take.
 const groupsAtOnce = 2000
 
 // findGroupsOf returns all groups of the streams, sorted by stream and name.
@@ -100,11 +99,12 @@ func (m *mongoStore) findGroupsOf(ctx context.Context, streams []*stream) (group
 	return groups, nil
 }
 
-// readLedgersOf returns the ledgers of each group that still exists. One command reads them all. Only a group that has notes or lacks a ledger
-// needs commands of its own.
+// readLedgersOf reads the ledgers of all the groups with one command, omitting deleted groups. Only a group with notes
+// or a missing ledger needs extra commands.
 func (m *mongoStore) readLedgersOf(ctx context.Context, groups []*group) (map[*group][]*ledgerDocument, error) {
 	ranges := make(bson.A, len(groups))
-	for i, g := range groups { // the IDs of its ledgers and notes go on with "/", and "0" is the next character
+	// Ledger and note IDs start with the group's ID and "/", and "0" is the character after "/".
+	for i, g := range groups {
 		ranges[i] = bson.D{{Key: "_id", Value: bson.D{{Key: "$gt", Value: g.id.Hex()}, {Key: "$lt", Value: g.id.Hex() + "0"}}}}
 	}
 	found, err := findAll[*ledgerDocument](ctx, m, m.collections.ledgers, anyOf(ranges))
@@ -138,7 +138,7 @@ func (m *mongoStore) readLedgersOf(ctx context.Context, groups []*group) (map[*g
 	return ledgers, nil
 }
 
-// readOldestUnfinished reads the commit after the frontier of each ledger that is behind, with one command.
+// readOldestUnfinished reads the commit with the oldest unfinished event for each lagging ledger, in one command.
 func (m *mongoStore) readOldestUnfinished(ctx context.Context, groups []*group, ledgers map[*group][]*ledgerDocument) (loadedCommits, error) {
 	var behind, names, logs []string
 	for i, g := range groups {
@@ -155,7 +155,7 @@ func (m *mongoStore) readOldestUnfinished(ctx context.Context, groups []*group, 
 	if len(behind) == 0 {
 		return loadedCommits{}, nil
 	}
-	// A ledger has the name of its stream, and a commit has stream.log.
+	// Ledgers store the stream's name, whereas commits store stream.log, so map one to the other.
 	log := operate("$arrayElemAt", literal(logs), operate("$indexOfArray", literal(names), "$stream"))
 	found, err := aggregateAll[*commit](ctx, m, m.collections.ledgers, mongo.Pipeline{
 		{{Key: "$match", Value: withID(behind)}},
@@ -164,7 +164,8 @@ func (m *mongoStore) readOldestUnfinished(ctx context.Context, groups []*group, 
 		{{Key: "$unwind", Value: "$commit"}},
 		{{Key: "$replaceWith", Value: "$commit"}},
 	})
-	found = slices.DeleteFunc(found, func(c *commit) bool { return c.Last == closedLast || c.checkContent() != nil }) // describeGroup reports them
+	// Drop closing and damaged commits, so that describeGroup rereads them and reports the error.
+	found = slices.DeleteFunc(found, func(c *commit) bool { return c.Last == closedLast || c.checkContent() != nil })
 	return newLoadedCommits(found), err
 }
 

@@ -17,29 +17,28 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A trim reads the ledgers, and writes the document of the stream. A seek or a replay reads that document, and writes
-// ledgers. Without a transaction, both could succeed, and the group would need events that are gone. So the stream has
-// a fencing token, its fence:
+// A trim reads the ledgers and writes the stream's document, while a seek or replay reads that document and writes
+// ledgers. Without a transaction, both could succeed and leave the group needing events that are gone. To prevent that,
+// the stream's document has a fencing token, called the fence:
 //
 //	a seek                                   a trim
 //	1. reads the ledger                      1. reads the fence
-//	2. changes the fence, and reads where    2. reads the ledgers. If a seek has set the fence, it also gives
-//	   the log begins                           them new versions
-//	3. swaps the ledger                      3. raises the first sequences, if the fence is unchanged
+//	2. changes the fence, and reads where    2. reads the ledgers, and gives them new versions
+//	   the log starts                           if a seek set the fence
+//	3. swaps the ledger                      3. advances the log's start if the fence is unchanged
 //
-// If the seek changes the fence before the trim, the trim either reads the new ledger, or makes its swap fail. If it
-// does so during the trim, the trim fails. Afterwards, the seek sees the new beginning. The call that fails begins
-// again, so a killed process leaves nothing that others wait for.
+// If the seek changes the fence before the trim starts, the trim either sees the new ledger or makes the seek's swap
+// fail. If the fence changes during the trim, the trim fails, and if it changes afterwards, the seek sees the log's new
+// start. The losing call starts over. No lock is involved, so a killed process blocks nobody.
 
 var errTrimOutdated = errors.New("the stream has changed during the trim")
 
-// setFence returns an update that gives a stream a new fence.
 func setFence(isReopening bool) bson.D {
 	return setFields(bson.E{Key: "fence", Value: rand.Text()}, bson.E{Key: "reopening", Value: isReopening})
 }
 
-// limitTrim is step 2 of a trim in the table above, so it may write ledgers.
-// It returns the part of a request that the settings and the cursors allow.
+// limitTrim narrows r to what the stream's settings and the groups' cursors allow. It is the trim's step 2 in the table
+// above, so it may also write ledgers.
 func (m *mongoStore) limitTrim(ctx context.Context, d *streamDocument, groups []*group, r store.TrimRequest) (store.TrimRequest, error) {
 	config, err := d.decodeConfig()
 	if err != nil {
@@ -66,7 +65,7 @@ func (m *mongoStore) limitTrim(ctx context.Context, d *streamDocument, groups []
 	return storeparts.LimitTrim(r, config.decoded.StreamConfig, cursors), nil
 }
 
-// fenceTrims makes the trims that are under way begin again, and returns the document of the stream.
+// fenceTrims changes the fence, which restarts any trim in progress, and returns the stream's document.
 func (m *mongoStore) fenceTrims(ctx context.Context, s *stream) (*streamDocument, error) {
 	var d streamDocument
 	err := m.collections.streams.FindOneAndUpdate(ctx, selectStream(s.name, s.log), setFence(true),
@@ -75,14 +74,14 @@ func (m *mongoStore) fenceTrims(ctx context.Context, s *stream) (*streamDocument
 		return nil, m.forgetStream(s.log)
 	}
 	if err != nil {
-		return nil, m.readError(ctx, err) // the fence alone changes nothing
+		return nil, m.readError(ctx, err) // not ambiguous, since callers never see the fence
 	}
 	return &d, nil
 }
 
-// fenceReopening is step 2 of a seek or a replay. It reports whether the log still begins where the write assumes.
+// fenceReopening is step 2 of a seek or replay. It reports whether the log still starts where w assumes.
 func (g *groupStorage) fenceReopening(ctx context.Context, w *delivery.Write) (isCurrent bool, err error) {
-	// A change that has asked for dead letters concerns only them, and a trim keeps their events.
+	// A change that loaded dead letters reopens only those, and needs no fence because a trim retains their events.
 	reopensFinished := func(c *delivery.Change) bool { return len(c.Revived) > 0 && len(c.Dead) == 0 }
 	if !slices.ContainsFunc(w.Changes, reopensFinished) {
 		return true, nil
@@ -95,8 +94,8 @@ func (g *groupStorage) fenceReopening(ctx context.Context, w *delivery.Write) (i
 	return !slices.ContainsFunc(w.Changes, isPassed), nil
 }
 
-// fenceNewGroup makes all further trims see a group that was just created. If a trim has passed its start meanwhile, the
-// group begins with the first event that is left.
+// fenceNewGroup makes sure that every later trim sees a newly created group. If a trim has already removed the group's
+// starting position, the group starts at the first remaining event instead.
 func (m *mongoStore) fenceNewGroup(ctx context.Context, g *group) error {
 	d, err := m.fenceTrims(ctx, g.stream)
 	if err != nil {

@@ -14,14 +14,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file fills, searches and empties the kept log. keepNeeded and deleteKept are the steps 1 and 4 of trim.go.
+// The kept log holds retained copies of trimmed events that a group still needs, each in a commit of its own.
+// keepNeeded and deleteKept are steps 1 and 4 in trim.go.
 
-// keptLog returns the value of the field stream for events that Trim has removed from a log, but that a group still needs. Each
-// is a commit of its own.
+// keptLog returns the value of the stream field in the retained copies of a log.
 func keptLog(log string) string { return log + "\nkept" }
 
-// keepNeeded copies the events that Trim is about to remove and that a group needs: they are dead letters, or the group has begun and not
-// finished them.
+// keepNeeded copies the events that Trim is about to remove if a group still needs them, either as dead letters or as
+// events that it has reached but not finished.
 func (m *mongoStore) keepNeeded(ctx context.Context, s *stream, groups []*group, through []int64) error {
 	var ranges []eventRange
 	for _, g := range groups {
@@ -58,13 +58,13 @@ func (m *mongoStore) keepNeeded(ctx context.Context, s *stream, groups []*group,
 	}
 	_, err = m.collections.log.InsertMany(ctx, kept, options.InsertMany().SetOrdered(false))
 	if err != nil && !onlyDuplicates(err) {
-		return m.readError(ctx, err) // the copies alone change nothing
+		return m.readError(ctx, err) // not ambiguous, since the originals are still in the log
 	}
 	return m.deleteErasedCopies(ctx, s, ranges)
 }
 
-// deleteErasedCopies deletes the new copies of events that were erased since they were read. An erasure that comes
-// later finds the copies itself.
+// deleteErasedCopies deletes new copies whose originals were erased while we were copying them. Any later erasure finds
+// the copies by itself.
 func (m *mongoStore) deleteErasedCopies(ctx context.Context, s *stream, copied []eventRange) error {
 	found, err := m.findCommits(ctx, s, copied)
 	if err != nil {
@@ -86,9 +86,9 @@ func (m *mongoStore) deleteErasedCopies(ctx context.Context, s *stream, copied [
 	return m.readError(ctx, err)
 }
 
-// deleteKept deletes the copies of events that are finished: neither dead nor open in any group. It leaves the copies of events that the
-// log still has, because another Trim is about to remove these.
-// It looks at a part of the copies, and the next call at the next part.
+// deleteKept deletes retained copies that are neither dead letters nor unfinished in any group. It spares copies whose
+// originals are still in the log, because a concurrent Trim may be about to remove those originals. Each call checks
+// only the next batch of copies.
 func (m *mongoStore) deleteKept(ctx context.Context, s *stream) error {
 	kept, err := m.findSomeKept(ctx, s)
 	if err != nil || len(kept) == 0 {
@@ -101,11 +101,12 @@ func (m *mongoStore) deleteKept(ctx context.Context, s *stream) error {
 		to[k.Partition] = max(to[k.Partition], k.Last)
 	}
 	firsts := s.firstSequences()
-	groups, err := m.findGroups(ctx, s, nil) // after firsts, so that it has each group for which those copies were made
+	// Read the groups after firsts, so that the list includes every group for which those copies were made.
+	groups, err := m.findGroups(ctx, s, nil)
 	if err != nil {
 		return err
 	}
-	needed := make(map[string]bool) // by ID
+	needed := make(map[string]bool) // by commit ID
 	for _, g := range groups {
 		progress, err := m.readProgress(ctx, g, from, to)
 		if err != nil {
@@ -130,14 +131,14 @@ func (m *mongoStore) deleteKept(ctx context.Context, s *stream) error {
 	return m.writeError(ctx, err)
 }
 
-// keptCommit names the copy of an event.
+// keptCommit identifies a retained copy.
 type keptCommit struct {
 	ID        string `bson:"_id"`
 	Partition int    `bson:"partition"`
 	Last      int64  `bson:"last"`
 }
 
-// findSomeKept returns the copies that follow those of its last call. After the last ones, it begins again.
+// findSomeKept returns the next batch of retained copies, wrapping around after the last batch.
 func (m *mongoStore) findSomeKept(ctx context.Context, s *stream) (kept []keptCommit, err error) {
 	const limit = store.KeptPerTrim
 	after := cmp.Or(s.lastKept.Swap(nil), &keptCommit{})
@@ -171,13 +172,13 @@ func (m *mongoStore) CountKept(ctx context.Context, name string) (int64, error) 
 	return n, m.readError(ctx, err)
 }
 
-// groupProgress is the progress of a group in a partition, within a range.
+// groupProgress lists a group's dead letters and unfinished events in part of a partition.
 type groupProgress struct {
 	partition  int
 	dead, open []store.Range // sorted
 }
 
-// readProgress reads the progress of a group in all partitions, between from and to of each partition.
+// readProgress returns a group's progress in each partition p, between from[p] and to[p].
 func (m *mongoStore) readProgress(ctx context.Context, g *group, from, to []int64) ([]groupProgress, error) {
 	progress := make([]groupProgress, g.plan.Partitions)
 	err := m.updateLedgers(ctx, g, g.allPartitions(), func(u *ledgerUpdate) (changed bool, err error) {
@@ -213,7 +214,7 @@ func (m *mongoStore) FindKept(ctx context.Context, r store.KeptRequest) (places 
 		field = "events.key"
 		values = r.Keys
 	}
-	partitions := make([]int, len(s.lasts)) // with them, the indexes fit
+	partitions := make([]int, len(s.lasts)) // listing the partitions lets MongoDB use the indexes
 	for p := range partitions {
 		partitions[p] = p
 	}

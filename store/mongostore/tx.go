@@ -30,16 +30,16 @@ func (t sessionTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return &txStore{backend: own, mongo: own.mongo, session: t.session}, nil
 }
 
-// txStore is the store in a transaction. The driver takes the session from the context, so its own methods use two contexts: one
-// with the session for commands in the transaction, and one without it to find out about the stream and the group.
-// The methods that it gets from backend run outside of the transaction.
+// txStore is the store bound to a user's transaction. The driver takes the session from the context, so txStore's own
+// methods use two contexts: one with the session, and one without it for looking up streams and groups. The methods
+// inherited from backend run outside the transaction.
 type txStore struct {
 	backend
 	mongo   *mongoStore
 	session *mongo.Session
 }
 
-// begin returns a context for commands outside of the transaction, and one for commands in it.
+// begin checks the session, and returns contexts for commands outside and inside the transaction.
 func (t *txStore) begin(ctx context.Context) (outside, inTx context.Context, err error) {
 	if outside, err = t.mongo.begin(ctx); err != nil {
 		return nil, nil, err
@@ -60,7 +60,8 @@ func (t *txStore) begin(ctx context.Context) (outside, inTx context.Context, err
 	return outside, mongo.NewSessionContext(outside, t.session), nil
 }
 
-// Append implements [rheo.Store]. It tries once: if another writer is faster, the whole transaction must be repeated.
+// Append implements [rheo.Store]. It doesn't retry, because losing a race with another writer aborts the whole
+// transaction.
 func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	outside, inTx, err := t.begin(ctx)
 	if err != nil {
@@ -87,7 +88,8 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	return call.buildResult(events, nil)
 }
 
-// convertError returns the error of a write in the transaction. Nothing was changed, because you will not commit the transaction.
+// convertError translates the error of a write in the transaction. The result is never ambiguous, because the caller
+// won't commit after an error.
 func (t *txStore) convertError(ctx context.Context, err error) error {
 	if onlyDuplicates(err) {
 		return fmt.Errorf("%w: write conflict with another process; retry the transaction: %w", rheo.ErrUnavailable, transientError{err})
@@ -95,10 +97,9 @@ func (t *txStore) convertError(ctx context.Context, err error) error {
 	return t.mongo.readError(ctx, err)
 }
 
-// transientError has the label that makes [mongo.Session.WithTransaction] repeat the transaction.
+// transientError carries the label that makes [mongo.Session.WithTransaction] retry the transaction.
 type transientError struct{ error }
 
-// Unwrap returns the cause.
 func (e transientError) Unwrap() error { return e.error }
 
 // HasErrorLabel implements [mongo.LabeledError].

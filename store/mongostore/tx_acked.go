@@ -19,18 +19,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events in your transaction. It must not change the ledger, because each renewal and each other
-// transaction would conflict with it. So it inserts a note for each event, and the ledger gets these after the commit
-// (notes.go).
+// This file acknowledges events in a user's transaction. Writing the ledger there would conflict with every lease
+// renewal and every other transaction, so the transaction inserts a small note per event instead, which is applied to
+// the ledger after the commit (notes.go). The steps are:
 //
-// The order of its steps matters:
+//  1. Insert the notes in the transaction. If an event already has a note, another transaction acknowledged it first.
+//  2. Read the ledgers outside the transaction, and check the leases against those copies.
+//  3. Delete the new notes of any events whose lease was lost.
 //
-//  1. Insert the notes, in the transaction. If an event has one already, another transaction was first.
-//  2. Read the ledgers, outside of the transaction, and check the leases on a copy.
-//  3. Delete the new notes of the events whose lease is lost.
-//
-// A note is deleted only after the ledger has finished its event. So step 1 or step 2 shows an earlier acknowledgement, but only in this order.
-// TestTwoHolders checks that, and docs/design/transactions.md has the whole protocol.
+// The order matters. A note is deleted only after the ledger has finished its event, so an earlier acknowledgement that
+// step 1 misses is certain to show up in step 2. See TestTwoHolders and docs/design/transactions.md.
 
 // Settle implements [rheo.Store].
 func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
@@ -69,9 +67,9 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	return results, t.convertError(inTx, err)
 }
 
-// checkLeases applies the settlements to copies of the ledgers, so that settle has their results. It writes nothing.
+// checkLeases applies the settlements to in-memory copies of the ledgers, only to fill in settle's results.
 func (t *txStore) checkLeases(outside, inTx context.Context, g *group, settle *storekit.Settle, newNotes map[string]bool) error {
-	// The snapshot of the transaction is too old for this, and so can be what a majority has.
+	// Use the local read concern, because both the transaction's snapshot and a majority read could be stale.
 	latest := t.mongo.collections.ledgers.Clone(options.Collection().SetReadConcern(readconcern.Local()))
 	earlier := listEarlier(settle)
 	documents, err := t.mongo.readLedgersIn(outside, latest, g, settle.Partitions(), earlier)
@@ -88,7 +86,7 @@ func (t *txStore) checkLeases(outside, inTx context.Context, g *group, settle *s
 		}
 		for _, ref := range settle.Refs(d.Partition) {
 			hadNote := !newNotes[noteID(g, d.Partition, ref.Sequence)]
-			if hadNote { // the event is acknowledged already, so this lease must count as lost
+			if hadNote { // the event was already acknowledged, so treat this lease as lost
 				l.Finish([]ledger.Range{{From: ref.Sequence, To: ref.Sequence}})
 			}
 		}
@@ -97,7 +95,8 @@ func (t *txStore) checkLeases(outside, inTx context.Context, g *group, settle *s
 	return nil
 }
 
-// listEarlier returns the events that must be finished before those of a settle, because they come before them in the order of their key or partition.
+// listEarlier returns the events that must be finished before those being settled, to preserve the order of their key
+// or partition.
 func listEarlier(settle *storekit.Settle) (earlier []delivery.Range) {
 	for _, partition := range settle.Partitions() {
 		for _, ref := range settle.Earlier(partition) {
@@ -107,8 +106,9 @@ func listEarlier(settle *storekit.Settle) (earlier []delivery.Range) {
 	return earlier
 }
 
-// finishEarlier finishes those of the earlier events in l that have a note. Usually the note came with the ledger. Otherwise only the
-// transaction sees it: it has written the note itself, or somebody has deleted the note just after the ledger was read.
+// finishEarlier marks each earlier event as finished in l if the event has a note. Most notes were read along with the
+// ledger. The rest are visible only inside the transaction, either because it wrote them itself or because they were
+// deleted just after the ledger was read.
 func (t *txStore) finishEarlier(inTx context.Context, g *group, d *ledgerDocument, l *ledger.Ledger, earlier []delivery.Range) error {
 	finish := func(notes []note) {
 		for _, n := range notes {
@@ -134,7 +134,8 @@ func (t *txStore) finishEarlier(inTx context.Context, g *group, d *ledgerDocumen
 	return t.convertError(inTx, err)
 }
 
-// insertNotes returns the IDs of the notes that are new. It uses upserts, because an insert of a duplicate would end the transaction.
+// insertNotes writes a note for each event, and returns the IDs of the notes that didn't exist yet. It uses upserts
+// because a duplicate key error would abort the transaction.
 func (t *txStore) insertNotes(ctx context.Context, g *group, settle *storekit.Settle) (map[string]bool, error) {
 	var ids []string
 	var models []mongo.WriteModel

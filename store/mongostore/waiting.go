@@ -10,19 +10,20 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file writes waiting rows, and waiting_read.go reads them.
+// Waiting rows hold the events that will wait a long time, which keeps their ledger small. This file writes the rows,
+// and waiting_read.go reads them.
 //
-// Rows change together with their ledger, although there is no transaction:
+// The rows must change atomically with their ledger, without a transaction:
 //
-//  1. The writer inserts new rows without a set, so that no read finds them.
-//  2. It replaces the ledger by its version (ledger_write.go). The new document lists the rows to add and to remove.
-//  3. It gives the new rows their set, deletes the others, and removes the list.
+//  1. Insert the new rows without a set (the ID that ties them to a ledger), so that readers don't find them yet.
+//  2. Swap the ledger (ledger_write.go). The new document lists the rows to add and remove.
+//  3. Assign the set to the added rows, delete the removed rows, and clear the list.
 //
-// A writer can die after each step. So a call that needs the rows of a ledger with a list does step 3 first, and
-// removeOrphans deletes what step 1 has left. A change must keep step 3 safe to repeat, even late. It is, because the
-// IDs of rows are never used again.
+// A writer can die after any step. A call that reads a ledger with a pending list therefore performs step 3 first, and
+// removeOrphans cleans up after step 1. Step 3 must stay safe to repeat, however late, which relies on row IDs never
+// being reused.
 
-// rowDocument is a [waiting.Row].
+// rowDocument is a stored [waiting.Row].
 type rowDocument struct {
 	ID      int64  `bson:"_id"`
 	From    int64  `bson:"from"`
@@ -34,25 +35,25 @@ type rowDocument struct {
 	Attempt int    `bson:"attempt"`
 	Reason  string `bson:"reason"`
 
-	// Set is noSet before step 3. That step also writes it to the field head_of if the row has a turn. So each index begins with another field, and the
-	// server has no choice between them.
+	// Set is noSet until step 3. For the first row of each key, that step also copies Set to a head_of field. The copy
+	// lets each index start with a different field, so that the query planner cannot pick the wrong index.
 	Set     int64  `bson:"set"`
 	Ledger  string `bson:"ledger"`  // ledgerDocument.ID
-	Version int64  `bson:"version"` // of the ledger that the writer has read
+	Version int64  `bson:"version"` // the ledger version that the writer read
 }
 
-// noSet is the set of a row that no ledger has yet.
+// noSet marks a row that doesn't belong to a ledger yet.
 const noSet = 0
 
-// rowChanges is the list of step 2.
+// rowChanges is the list that step 2 stores in the ledger's document.
 type rowChanges struct {
 	Set     int64   `bson:"set"`
 	Added   []int64 `bson:"added"`
 	Removed []int64 `bson:"removed"`
-	Token   int64   `bson:"token"` // tells this list from later ones
+	Token   int64   `bson:"token"` // distinguishes this list from later lists
 }
 
-// insertRows is step 1. It also puts the list into the new ledger.
+// insertRows performs step 1, and attaches the list of changes to the new ledger document.
 func (m *mongoStore) insertRows(ctx context.Context, updates []*ledgerUpdate) error {
 	var documents []rowDocument
 	for _, u := range updates {
@@ -76,12 +77,12 @@ func (m *mongoStore) insertRows(ctx context.Context, updates []*ledgerUpdate) er
 		return nil
 	}
 	if _, err := m.collections.waiting.InsertMany(ctx, documents, options.InsertMany().SetOrdered(false)); err != nil && !onlyDuplicates(err) {
-		return m.readError(ctx, err) // the rows alone change nothing
+		return m.readError(ctx, err) // not ambiguous, since rows without a set are invisible
 	}
 	return nil
 }
 
-// finishRows does step 3 for the ledgers that were written, and deletes the new rows of the others.
+// finishRows performs step 3 for the ledgers that were written, and discards the new rows of those that had a conflict.
 func (m *mongoStore) finishRows(ctx context.Context, updates []*ledgerUpdate) error {
 	for _, u := range updates {
 		if u.written {
@@ -89,20 +90,20 @@ func (m *mongoStore) finishRows(ctx context.Context, updates []*ledgerUpdate) er
 				return markAmbiguous(err, true)
 			}
 		} else if list := u.new.Waiting; list != nil && len(list.Added) > 0 {
-			_, _ = m.discardRows(ctx, u.old.ID, u.old.Version, list.Added) // removeOrphans finds what stays
+			_, _ = m.discardRows(ctx, u.old.ID, u.old.Version, list.Added) // removeOrphans cleans up after a failure
 		}
 	}
 	return nil
 }
 
-// applyRows does step 3 for the ledgers that have a list, again if a reply is lost.
+// applyRows performs step 3 for each ledger that has a pending list, retrying if a reply is lost.
 func (m *mongoStore) applyRows(ctx context.Context, documents ...*ledgerDocument) error {
 	for _, d := range documents {
 		for lostReplies := 0; d.Waiting != nil; lostReplies++ {
 			if err := m.applyList(ctx, d.ID, d.Waiting); err == nil {
 				d.Waiting = nil
 			} else if !m.mayBeDone(ctx, err) || lostReplies == maxLostReplies || hasConcernError(err) {
-				return m.readError(ctx, err) // it changes nothing that a caller sees
+				return m.readError(ctx, err) // not ambiguous, since the swap already made the change
 			}
 		}
 	}
@@ -129,7 +130,8 @@ func (m *mongoStore) applyList(ctx context.Context, ledger string, list *rowChan
 	return err
 }
 
-// discardRows deletes rows of step 1 if step 2 has failed. While the ledger has the version that their writer has read, that is not decided.
+// discardRows deletes rows from step 1 whose ledger swap failed. While the ledger still has the version that the writer
+// read, the swap might yet succeed, so discardRows deletes nothing and returns false.
 func (m *mongoStore) discardRows(ctx context.Context, ledger string, version int64, ids []int64) (isDecided bool, err error) {
 	d, err := m.findLedger(ctx, ledger)
 	if err != nil || d.Version == version {
@@ -139,7 +141,8 @@ func (m *mongoStore) discardRows(ctx context.Context, ledger string, version int
 	return true, m.writeError(ctx, err)
 }
 
-// removeOrphans discards the rows that interrupted writers have left, and then calls a method of [waiting.Orphans].
+// removeOrphans discards the rows that interrupted writers left behind. It then calls remove, a method of
+// [waiting.Orphans], to delete the sets that no ledger uses.
 func (m *mongoStore) removeOrphans(ctx context.Context, remove func(context.Context, waiting.Sets) error) error {
 	const limit = 2000
 	type write struct {
@@ -173,7 +176,8 @@ func (m *mongoStore) removeOrphans(ctx context.Context, remove func(context.Cont
 func (m *mongoStore) Seek(ctx context.Context, stream, group string, after []int64) error {
 	err := m.Engine.Seek(ctx, stream, group, after)
 	if err == nil {
-		_ = m.removeOrphans(withoutSession(ctx), m.orphans.RemoveAll) // the next seek, deletion or Trim continues
+		// If this fails, the next seek, deletion or Trim cleans up.
+		_ = m.removeOrphans(withoutSession(ctx), m.orphans.RemoveAll)
 	}
 	return err
 }

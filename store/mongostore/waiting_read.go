@@ -12,11 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has the queries that package waiting asks for. waiting.go writes the rows of a change of a ledger.
+// This file implements the queries that package waiting needs, and waiting.go writes the rows.
 //
-// A set can have millions of rows. So each query must have a limit, and filter and sort by the fields of one index (schema.go).
+// A ledger can have millions of rows, so every query must have a limit, and must filter and sort on the fields of a
+// single index (schema.go).
 
-// findOpen returns the open events of a ledger in a range. If its rows have changed meanwhile, it returns all that can have been in them.
+// findOpen returns a ledger's unfinished events within r. If the waiting rows changed during the read, it errs on the
+// safe side and returns every event in r that could have been unfinished.
 func (m *mongoStore) findOpen(ctx context.Context, u *ledgerUpdate, r store.Range) (open []store.Range, err error) {
 	sequences, err := waiting.OpenIn(ctx, u.ledger, waitingRows{m}, r.From, r.To)
 	if err != nil {
@@ -35,7 +37,7 @@ func (m *mongoStore) findOpen(ctx context.Context, u *ledgerUpdate, r store.Rang
 		return nil, err
 	}
 	current, err := d.decodeLedger()
-	if err != nil || current.Rows().Stamp == rows.Stamp { // the stamp changes with each change of the rows
+	if err != nil || current.Rows().Stamp == rows.Stamp { // the stamp changes whenever the rows change
 		return open, err
 	}
 	return []store.Range{{From: max(r.From, u.ledger.Frontier()+1), To: min(r.To, u.ledger.Cursor())}}, nil
@@ -68,16 +70,16 @@ func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit 
 	return w.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom is the optional method of [waiting.Source].
+// LanesFrom implements the optional method of [waiting.Source].
 func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	firstRows := func(lanes []int64, limit int) mongo.Pipeline {
 		filter := bson.D{{Key: "lane", Value: bson.D{{Key: "$in", Value: lanes}}}, {Key: "set", Value: set}, atLeast("rank", rank)}
 		return selectFirst(filter, limit, "lane", "set", "rank", "to")
 	}
-	readTogether := func(lanes []int64, limit int) ([]waiting.Row, error) { // the limit is for all lanes
+	readTogether := func(lanes []int64, limit int) ([]waiting.Row, error) { // limit applies to the total
 		return rowsOf(w.runPipeline(ctx, firstRows(lanes, limit), limit))
 	}
-	readEach := func(lanes []int64, limit int) (all []waiting.Row, err error) { // the limit is for each lane
+	readEach := func(lanes []int64, limit int) (all []waiting.Row, err error) { // limit applies per lane
 		for some := range slices.Chunk(lanes, maxLanesInPipeline) {
 			pipeline := firstRows(some[:1], limit)
 			for lane := range slices.Chunk(some[1:], 1) {

@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A consumer should hear of an event from another process at once, and not at its next poll. So the store follows the
-// inserts into the log with a change stream, and wakes the consumers of that stream. It is only a hint: without it, the
-// consumers still poll, and no event is missed.
+// To deliver events from other processes without waiting for the next poll, the store watches inserts into the log
+// through a change stream and wakes that stream's consumers. Notifications only reduce latency. Consumers keep polling,
+// so no event is missed without them.
 
 // Notify implements [store.Notifier].
 func (m *mongoStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
@@ -29,7 +29,7 @@ func (m *mongoStore) NotifyGroup(stream, group string) (hints <-chan struct{}, s
 	return hints, stop
 }
 
-// startListening opens the change stream, through which the store learns of the appends of other processes. Only the first call does so.
+// startListening opens the change stream on the first call, and keeps reconnecting until the store is closed.
 func (m *mongoStore) startListening() {
 	if m.err == nil && !m.options.WithoutChangeStream {
 		m.listening.Do(func() {
@@ -40,7 +40,7 @@ func (m *mongoStore) startListening() {
 	}
 }
 
-// watchLog passes on what the change stream reports, until the connection is lost.
+// watchLog turns change stream events into notifications until the connection is lost.
 func (m *mongoStore) watchLog(ctx context.Context, failures *storekit.FailureLog) error {
 	supported, err := m.hasTransactions(ctx)
 	if err != nil {
@@ -60,7 +60,7 @@ func (m *mongoStore) watchLog(ctx context.Context, failures *storekit.FailureLog
 	failures.NoteSuccess(ctx)
 	m.isWatching.Store(true)
 	defer m.isWatching.Store(false)
-	m.hubs.WakeAll() // there may be events from the time without a connection
+	m.hubs.WakeAll() // events may have arrived while we were disconnected
 	for changes.Next(ctx) {
 		var change struct {
 			Commit commit `bson:"fullDocument"`
@@ -69,7 +69,7 @@ func (m *mongoStore) watchLog(ctx context.Context, failures *storekit.FailureLog
 			return err
 		}
 		m.hubs.Stream(streamOf(change.Commit.Stream)).Hear(change.Commit.Last - change.Commit.First + 1)
-		if changes.RemainingBatchLength() == 0 { // the next change costs a command
+		if changes.RemainingBatchLength() == 0 { // the next batch costs a round trip, so wait for demand
 			m.hubs.WaitUntilNeeded(ctx)
 		}
 	}
