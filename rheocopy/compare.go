@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The copy has other sequences, and maybe other partitions, so the two streams cannot be compared place by place.
-// Events are compared in the order in which they were copied. Everything else is a set, such as the dead letters of a
-// group, and is compared by a digest: a sum of hashes, in which the order does not matter.
+// A copy has different sequence numbers, and possibly different partitions, so the two streams cannot be compared
+// position by position. Instead, events are compared in the order in which they were copied. Unordered state, such as a
+// group's dead letters, is compared by digest.
 
 // Compare verifies a copy without changing either side. Call it after [Copy] and before you start your service. It
 // compares the events and their order, the erased IDs, the scheduled events, and each group's configuration,
@@ -62,19 +62,21 @@ func (c *copier) compareAll(ctx context.Context) error {
 	return c.compareGroups(ctx, source.groups)
 }
 
-// targetReader returns the events of a partition one by one.
+// targetReader is the read position in one partition of the target.
 type targetReader struct {
 	page  []rheo.Event
 	after int64
 }
 
-// compareEvents reads the source in the order in which it was copied. Then each event must be the next one of its partition in the target.
+// compareEvents reads the source in the order in which it was copied, and checks that each event is the next one in its
+// target partition.
 func (c *copier) compareEvents(ctx context.Context) error {
 	readers := make([]targetReader, len(c.target.Last))
 	readNext := func(p int) (e *rheo.Event, err error) {
 		r := &readers[p]
 		if len(r.page) == 0 {
-			c.to.pageSize = min(c.to.pageSize, max(16, 4*pageEvents/len(readers))) // each partition keeps a page
+			// Keep pages small, because each partition has one in memory.
+			c.to.pageSize = min(c.to.pageSize, max(16, 4*pageEvents/len(readers)))
 			r.page, err = c.to.readPage(ctx, p, r.after, c.target.Last[p])
 			if err != nil || len(r.page) == 0 {
 				return nil, err
@@ -165,9 +167,9 @@ func (c *copier) compareGroups(ctx context.Context, originals []rheo.GroupInfo) 
 	return err
 }
 
-// digestGroup stands for the state of a group, wherever its events are.
+// digestGroup hashes a group's settings, unfinished events and dead letters, independently of the events' positions.
 func (s *side) digestGroup(ctx context.Context, g *rheo.GroupInfo) (d digest, err error) {
-	config, _ := json.Marshal(g.Config) // the store has decoded it
+	config, _ := json.Marshal(g.Config) // can't fail, since it was decoded from JSON
 	d.add(string(config), g.Paused)
 	isSelected, err := g.Config.Filter.Matcher()
 	if err != nil {

@@ -31,9 +31,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A copy works in rounds of about 10,000 events. Before each round it notes in the journal where the round will end.
-// After a kill, the next run repeats that round, and the IDs of the events keep it from storing any twice. When the
-// events are complete, it adds the erased IDs (erased.go), the scheduled events, and the groups (groups.go).
+// A copy works in rounds of about 10,000 events, and records where each round will end in its journal (journal.go)
+// before starting it. If the process is killed, the next run repeats that round, and deduplication by event ID keeps
+// any event from being stored twice. After the events come the erased IDs (erased.go), the scheduled events and the
+// groups (groups.go).
 
 // Options configures a copy. Pass the same options to every call that belongs to the same copy.
 type Options struct {
@@ -88,7 +89,8 @@ func Copy(ctx context.Context, from, to rheo.Store, stream string, options *Opti
 	return c.result, c.wrapError("copy", markAmbiguous(err, c.mayHaveWritten))
 }
 
-// markAmbiguous wraps the error of a call that was interrupted after it had begun to write. By itself, that error says that nothing was changed.
+// markAmbiguous wraps err in ErrAmbiguous if the call was interrupted after it started writing. Otherwise, an error
+// such as ErrUnavailable would imply that nothing had changed.
 func markAmbiguous(err error, mayHaveWritten bool) error {
 	interruptions := []error{context.Canceled, context.DeadlineExceeded, rheo.ErrUnavailable, rheo.ErrClosed}
 	isInterrupted := slices.ContainsFunc(interruptions, func(kind error) bool { return errors.Is(err, kind) })
@@ -124,20 +126,20 @@ func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Op
 		}
 	}
 	if ctx.Err() != nil {
-		err = nil // this is how it ends
+		err = nil // cancellation is the normal way to stop
 	}
 	return c.result, c.wrapError("copy", err)
 }
 
-// copier is one run of a copy.
+// copier is the state of one call to Copy, Follow or Compare.
 type copier struct {
 	from, to *side
 	options  Options
 	journal  *journal
 	result   Result
-	// source and target are the streams when they were last read.
+	// source and target describe the two streams as of their last read.
 	source, target rheo.StreamInfo
-	isRepeated     bool // another run may have copied a part of the present round
+	isRepeated     bool // an earlier run may have copied part of the current round
 	mayHaveWritten bool
 	heldAt         time.Time
 	erasedAt       time.Time
@@ -162,7 +164,7 @@ func (c *copier) wrapError(operation string, err error) error {
 	return fmt.Errorf("rheo: %s stream %q: %w", operation, excerpt.Of(c.from.name), err)
 }
 
-// catchUp copies the events that the source has now.
+// catchUp copies everything that the source currently has. After a failure, it first reloads the journal.
 func (c *copier) catchUp(ctx context.Context, hasFailed bool) error {
 	if hasFailed {
 		if err := c.open(ctx); err != nil {
@@ -175,7 +177,8 @@ func (c *copier) catchUp(ctx context.Context, hasFailed bool) error {
 	if err := c.copyEvents(ctx); err != nil {
 		return err
 	}
-	// If the source has several partitions and the target another number, an erased ID could hide a later event with this ID and another key.
+	// Copy erased IDs at most once a minute. When several partitions are being repartitioned, leave the IDs to the
+	// final Copy, because an erased ID could make a later event with the same ID but another key look like a duplicate.
 	from := c.source.Config.Partitions
 	to := c.target.Config.Partitions
 	if from > 1 && from != to || time.Since(c.erasedAt) < time.Minute {
@@ -198,7 +201,7 @@ func (c *copier) copyAll(ctx context.Context) error {
 	err = c.copyState(ctx, &before)
 	after, readErr := c.from.readState(ctx)
 	if readErr == nil && after.digest != before.digest {
-		return ErrSourceChanged // also the reason for err, if there is one
+		return ErrSourceChanged // the change probably also caused err, if there is one
 	}
 	if err := cmp.Or(err, readErr); err != nil {
 		return err
@@ -213,7 +216,9 @@ func (c *copier) copyState(ctx context.Context, s *state) error {
 	if now, err := c.from.readInfo(ctx); err != nil || !slices.Equal(now.Last, c.source.Last) {
 		return cmp.Or(err, ErrSourceChanged)
 	}
-	if err := c.journal.write(ctx); err != nil { // from here on, the target's groups are the copy's own again
+	// Store the step without its Finished digest, so that a resumed copy doesn't mistake our changes to the groups for
+	// someone using the target.
+	if err := c.journal.write(ctx); err != nil {
 		return err
 	}
 	if err := c.copyErased(ctx, s.erased); err != nil {
@@ -225,12 +230,15 @@ func (c *copier) copyState(ctx context.Context, s *state) error {
 	return c.copyGroups(ctx, s.groups)
 }
 
-// finish gives the target its limits, notes its state, and lets retention go on in the source.
+// finish applies the source's retention limits to the target, records the target's final state in the journal, and lets
+// retention resume in the source.
 func (c *copier) finish(ctx context.Context) error {
 	config := c.source.Config
 	config.Partitions = c.target.Config.Partitions
 	config.IndexKeys = c.target.Config.IndexKeys
-	for _, revision := range []int{0, config.Revision} { // first without it, because an operator may have changed the limits since the last run
+	// Apply the limits without a revision first, because an operator may have changed them since the last run without
+	// raising the revision.
+	for _, revision := range []int{0, config.Revision} {
 		config.Revision = revision
 		if err := c.to.store.EnsureStream(ctx, c.to.name, config); err != nil {
 			return err
@@ -246,7 +254,7 @@ func (c *copier) finish(ctx context.Context) error {
 	return c.releaseSource(ctx, c.target.ID)
 }
 
-// copyEvents copies round by round, up to the last events in c.source.
+// copyEvents copies round after round until it reaches the ends recorded in c.source.
 func (c *copier) copyEvents(ctx context.Context) error {
 	for step := &c.journal.last; ; c.isRepeated = false {
 		c.reportProgress(step.After)
@@ -273,10 +281,10 @@ func (c *copier) copyEvents(ctx context.Context) error {
 	}
 }
 
-// planRound returns up to which sequences the next round copies. Each partition gets its share, so that the order of the target is close
-// to the order of time.
+// planRound returns the source sequence numbers at which the next round ends. Each partition gets a share in proportion
+// to its backlog, so that the target stays roughly in timestamp order.
 func planRound(after []int64, source *rheo.StreamInfo) []int64 {
-	size := roundEvents * max(1, int64(len(after))/20) // hundreds of events for each partition
+	size := roundEvents * max(1, int64(len(after))/20) // grow the round so that each partition gets hundreds of events
 	through := make([]int64, len(after))
 	for p := range after {
 		through[p] = max(after[p], source.First[p]-1)
@@ -290,7 +298,7 @@ func planRound(after []int64, source *rheo.StreamInfo) []int64 {
 	return through
 }
 
-// roundEvents is about how many events a run repeats after a kill.
+// roundEvents is the approximate size of a round, and therefore how many events are repeated after a crash.
 var roundEvents int64 = 10_000
 
 func (c *copier) reportProgress(after []int64) {
@@ -304,7 +312,7 @@ func (c *copier) reportProgress(after []int64) {
 	c.options.Progress(done, c.source.Events)
 }
 
-// routeEvent returns the partition of the target for an event of the source.
+// routeEvent returns the target partition for a source event.
 func (c *copier) routeEvent(e *rheo.Event) int {
 	if n := c.target.Config.Partitions; n != c.source.Config.Partitions {
 		return phash2.Partition(cmp.Or(e.Key, e.ID), n)
@@ -313,7 +321,8 @@ func (c *copier) routeEvent(e *rheo.Event) int {
 }
 
 func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
-	if c.isRepeated { // Redis knows an ID only for a while
+	// Search for duplicates ourselves, because Redis deduplicates IDs only for a limited time.
+	if c.isRepeated {
 		found, err := c.findInTarget(ctx, page, c.journal.last.Ends, nil)
 		if err != nil {
 			return err
@@ -326,7 +335,8 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 	}
 	seen := make(map[string]bool, len(page))
 	for i := range page {
-		if seen[page[i].ID] { // a store does not compare the events of one call
+		// Split the page at a repeated ID, because stores don't check the events of one call against each other.
+		if seen[page[i].ID] {
 			if err := c.appendPage(ctx, page[:i]); err != nil {
 				return err
 			}
@@ -356,7 +366,7 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 
 const sameIDAdvice = "if the source has this ID in several partitions, keep the number of partitions, or use a multiple of it"
 
-// copyScheduled replaces the scheduled events of the target.
+// copyScheduled replaces the target's scheduled events with the source's.
 func (c *copier) copyScheduled(ctx context.Context) error {
 	err := c.to.readScheduled(ctx, rheo.Filter{}, func(page []rheo.ScheduledEvent) error {
 		_, err := c.to.scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: c.to.name}, page)

@@ -14,21 +14,21 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A stream remembers the ID of an erased event, so that a producer who repeats the append does not bring the content
-// back. The copy must remember these IDs, too, but no store has a call that adds only an ID. So for each one the copy
-// appends an empty event, the stand-in, and erases it at once.
+// A stream remembers the ID of an erased event, so that a producer's retry cannot bring the content back. The copy has
+// to remember these IDs too, but stores have no way to add just an ID. For each erased ID, the copy therefore appends
+// an empty stand-in event and erases it immediately.
 
-// standInName is the metadata of an event that is appended only to be erased.
+// standInName is the metadata entry that marks a stand-in.
 const standInName = "rheo_erased"
 
-// eraser makes a stream know the IDs of events that are erased in another one.
+// eraser adds the IDs of a source's erased events to a target stream.
 type eraser struct {
 	to *side
-	// fromCount and toCount are the numbers of partitions of the two streams.
+	// fromCount and toCount are the partition counts of the source and the target.
 	fromCount, toCount int
-	// from is the other stream, or nil if there is only an export of it.
+	// from is the source, or nil during an import.
 	from *side
-	// mayHaveStandIns is true after a failure between the append and the erasure.
+	// mayHaveStandIns is true if a failure may have left stand-ins that were appended but not erased.
 	mayHaveStandIns bool
 }
 
@@ -61,8 +61,8 @@ func (c *copier) copyErased(ctx context.Context, erased digest) error {
 	return c.journal.write(ctx)
 }
 
-// addErased erases the events that the stream has from an earlier time. Where it lacks an ID, it appends a stand-in and erases that. An
-// erased event has no key, so with another number of partitions its ID goes to each.
+// addErased erases the target's copies of the erased events, using a stand-in for any ID that the target lacks. An
+// erased event has lost its key, so if the partition counts differ, its ID is added to every partition.
 func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) error {
 	known, err := r.to.findIDs(ctx, erased)
 	if err != nil {
@@ -77,7 +77,8 @@ func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) error {
 		err = r.fillPartition(ctx, p, erased, known, same)
 	}
 	confirmer, ok := wrapped.As[store.Confirmer](r.to.store)
-	if ok && err == nil { // an earlier run may have removed the content of an event, and not yet its error texts
+	// An interrupted run may have erased an event but not yet its error messages. Confirm finishes that erasure.
+	if ok && err == nil {
 		err = confirmer.Confirm(ctx, r.to.name)
 	}
 	if r.mayHaveStandIns && len(paused) > 0 {
@@ -86,7 +87,8 @@ func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) error {
 	return errors.Join(err, r.to.resumeGroups(ctx, paused))
 }
 
-// selectSame returns those of the known events that are erased in the other stream. An event of another key can have the same ID.
+// selectSame returns the target events in known that are copies of the erased events. A matching ID is not enough,
+// because an event with another key can have the same ID.
 func (r *eraser) selectSame(ctx context.Context, erased, known []rheo.Event) (same []rheo.Event, err error) {
 	byID := make(map[string][]*rheo.Event)
 	for i := range erased {
@@ -103,7 +105,7 @@ func (r *eraser) selectSame(ctx context.Context, erased, known []rheo.Event) (sa
 		case e.Metadata[standInName] != "" || slices.ContainsFunc(byID[e.ID], func(o *rheo.Event) bool { return isAlike(o) && o.Partition == partition }):
 			same = append(same, e)
 		case r.from != nil && slices.ContainsFunc(byID[e.ID], isAlike):
-			unsure = append(unsure, e) // a program may have chosen its partition
+			unsure = append(unsure, e) // the producer may have chosen the partition, so ask the source
 		}
 	}
 	if len(unsure) == 0 {
@@ -133,7 +135,8 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // a Ctrl-C must leave no stand-in
+	// Ignore cancellation from here on, so that Ctrl-C cannot leave a stand-in unerased.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	stored, err := r.to.stream.AppendTo(ctx, partition, standIns...)
 	if err != nil {
@@ -156,8 +159,9 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 
 const longestPause = 10 * time.Minute
 
-// pauseGroups keeps consumers from getting a stand-in before it is erased. If the process is killed, the pause ends by itself. It returns
-// the groups to resume after this page, also with an error. Those that an earlier run has left paused go to s.leftPaused.
+// pauseGroups pauses the stream's groups so that no consumer receives a stand-in. The pause expires by itself if the
+// process is killed. Even after an error, it returns the groups to resume after the current page. Groups that an
+// earlier run left paused are added to s.leftPaused instead.
 func (s *side) pauseGroups(ctx context.Context) (paused []string, err error) {
 	const reason = "the IDs of erased events are being added"
 	groups, err := s.store.Groups(ctx, s.name)
@@ -183,7 +187,8 @@ func (s *side) resumeGroups(ctx context.Context, names []string) (err error) {
 	return err
 }
 
-// resumeLeftPaused comes after the last page, because the stand-ins of an earlier run may belong to any page.
+// resumeLeftPaused resumes the groups that an earlier run left paused. Call it only after the last page, because that
+// run's stand-ins may belong to any page.
 func (s *side) resumeLeftPaused(ctx context.Context) error {
 	names := s.leftPaused
 	s.leftPaused = nil

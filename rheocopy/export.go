@@ -16,23 +16,24 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// An export has one JSON object on each line, so that tools such as jq can read it. The events come first, then the
-// scheduled events, then the IDs of erased events. import.go reads it back.
+// An export has one JSON object per line, so that tools such as jq can read it. Events come first, then scheduled
+// events, then the IDs of erased events. import.go reads the format back.
 
-// line is a line of an export: an event, or one of the other fields. They are nested, so that no program takes them for events.
+// line is one line of an export, with exactly one field set. Scheduled events and erased IDs are nested so that other
+// programs don't mistake them for events.
 type line struct {
 	*rheo.Event
 	Scheduled *rheo.ScheduledEvent `json:"scheduled,omitempty"`
 	Erased    *erasedID            `json:"erased,omitempty"`
 }
 
-// erasedID has the fields that an erased event keeps.
+// erasedID has the fields that survive an erasure.
 type erasedID struct {
 	ID        string    `json:"id"`
 	Type      string    `json:"type"`
 	Timestamp time.Time `json:"timestamp"`
 	Partition int       `json:"partition"`
-	// Partitions is the number that the stream had.
+	// Partitions is the exported stream's partition count.
 	Partitions int `json:"partitions"`
 }
 
@@ -65,12 +66,12 @@ type exporter struct {
 	from    *side
 	filter  rheo.Filter
 	encoder *json.Encoder
-	through map[int]int64 // the last event of each partition that was looked at
+	through map[int]int64 // how far each partition has been exported
 	result  Result
 
 	streamID   string
-	isSelected func(*rheo.Event) bool // by the filter
-	leftOut    int64                  // kept events
+	isSelected func(*rheo.Event) bool // evaluates filter
+	leftOut    int64                  // retained copies omitted because their ID was reused
 }
 
 func (x *exporter) exportAll(ctx context.Context) error {
@@ -97,7 +98,8 @@ func (x *exporter) exportAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// An event that has become due meanwhile is no longer scheduled, and was not in the log yet.
+	// Export the newly appended events too. A scheduled event that became due between the two reads above was missed by
+	// both.
 	now, err := x.from.readInfo(ctx)
 	for p := 0; p < min(len(now.Last), len(before.Last)) && err == nil; p++ {
 		if after := max(before.Last[p], x.through[p]); now.Last[p] > after {
@@ -117,7 +119,8 @@ func (x *exporter) exportAll(ctx context.Context) error {
 	return x.exportErased(ctx, &now)
 }
 
-// exportErased comes last. In a new stream, an erased ID must not hide an event of another key that has the same ID.
+// exportErased must run last. Otherwise, on import, an erased ID could suppress an event that has the same ID but
+// another key.
 func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) error {
 	blocks, err := x.findBlocks(ctx, info)
 	if err != nil {
@@ -138,7 +141,7 @@ func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) erro
 	})
 }
 
-// findBlocks returns the parts of the log in which the filter can select an erased event.
+// findBlocks returns the parts of the log that may contain erased events matching the filter.
 func (x *exporter) findBlocks(ctx context.Context, info *rheo.StreamInfo) ([]store.Block, error) {
 	if len(x.filter.Keys) > 0 && !slices.Contains(x.filter.Keys, "") { // an erased event has no key
 		return nil, nil
@@ -165,7 +168,7 @@ func (x *exporter) findBlocks(ctx context.Context, info *rheo.StreamInfo) ([]sto
 		return nil, storekit.ErrNoStream
 	}
 	blocks, err := marks.FindBlocks(ctx, marks.Log{Marks: log, First: info.First, Last: info.Last}, all, times)
-	if errors.Is(err, rheo.ErrRefused) { // the role may not read marks
+	if errors.Is(err, rheo.ErrRefused) { // the database role may not be allowed to read time marks
 		return all, nil
 	}
 	return blocks, err

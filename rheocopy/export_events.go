@@ -11,11 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// An export has the events of each partition in their order, also those that retention has kept beside the log. A trim
-// can move events there while the export runs, but never back. So the export first reads a page of the log, then asks
-// where the log begins, and fills each gap before that place with kept events.
+// An export lists each partition's events in order, including kept events, the retained copies of trimmed events that a
+// group still needs. A concurrent trim can move events from the log to the retained copies, but never back. The export
+// therefore reads a page of the log first, then asks where the log starts, and fills any gap before that position from
+// the retained copies.
 
-// exportLog exports the events that meet the conditions, and the kept events before them.
+// exportLog exports the events that match where, along with the retained copies that precede them.
 func (x *exporter) exportLog(ctx context.Context, where ...rheo.Condition) error {
 	events := x.from.stream.Query(ctx, x.narrowFilter(where...), nil)
 	return readInPages(events, func(page []rheo.Event) error {
@@ -37,7 +38,7 @@ func (x *exporter) exportLog(ctx context.Context, where ...rheo.Condition) error
 	})
 }
 
-// exportLastKept exports the kept events that no selected event of the log follows.
+// exportLastKept exports the remaining retained copies, which exportLog missed because no matching event follows them.
 func (x *exporter) exportLastKept(ctx context.Context) error {
 	info, err := x.from.readInfo(ctx)
 	for p := 0; p < len(info.First) && err == nil; p++ {
@@ -46,7 +47,7 @@ func (x *exporter) exportLastKept(ctx context.Context) error {
 	return err
 }
 
-// exportKept exports the next kept events of a partition, up to the sequence last.
+// exportKept exports a partition's retained copies up to last, skipping what has already been exported.
 func (x *exporter) exportKept(ctx context.Context, info *rheo.StreamInfo, partition int, last int64) error {
 	if info.ID != x.streamID {
 		return storekit.ErrNoStream
@@ -70,7 +71,7 @@ func (x *exporter) exportKept(ctx context.Context, info *rheo.StreamInfo, partit
 			}
 		}
 		for i := range page {
-			if isTaken[page[i].ID] { // an import would stop at the second event with this ID
+			if isTaken[page[i].ID] { // an import would fail on the second event with this ID
 				x.leftOut++
 				continue
 			}
@@ -83,11 +84,11 @@ func (x *exporter) exportKept(ctx context.Context, info *rheo.StreamInfo, partit
 	})
 }
 
-// findInLog returns the events of the log that have the IDs of kept events of one partition.
+// findInLog returns the events in the log that share an ID with one of kept, which must all be from one partition.
 func (x *exporter) findInLog(ctx context.Context, kept []rheo.Event) ([]rheo.Event, error) {
 	partition := kept[0].Partition
 	ids := slices.Compact(slices.Sorted(slices.Values(listIDs(kept))))
-	if x.from.scheduler != nil { // unlike a query, it never searches the whole log
+	if x.from.scheduler != nil { // unlike a query, FindIDs never scans the whole log
 		found, err := x.from.scheduler.FindIDs(ctx, x.from.name, map[int][]string{partition: ids})
 		if !errors.Is(err, rheo.ErrUnsupported) {
 			return found, err
@@ -119,7 +120,7 @@ func selectRange(partition int, after, last int64) []rheo.Condition {
 	}
 }
 
-// readInPages passes the events to use, in pages that are not empty.
+// readInPages passes the events to use in non-empty pages of bounded size.
 func readInPages(events iter.Seq2[rheo.Event, error], use func([]rheo.Event) error) error {
 	var page []rheo.Event
 	size := 0

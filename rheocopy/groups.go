@@ -13,20 +13,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// No store has a call that sets the whole state of a group. So the copy builds that state with ordinary calls. Suppose
-// the group has had the events up to 100, event 40 is a dead letter, and event 97 waits for a retry:
+// Stores have no call that sets a group's whole state, so the copy rebuilds that state with ordinary calls. Suppose
+// that the group has reached event 100, event 40 is a dead letter, and event 97 is waiting for a retry:
 //
-//  1. Create the group after the copy of event 100.
+//  1. Create the group, positioned after the copy of event 100.
 //  2. Replay the copy of event 40, fetch it, and reject it with the same reason.
-//  3. Replay the copy of event 97, fetch it, and fail it with the delay that is left.
+//  3. Replay the copy of event 97, fetch it, and fail it with the remaining delay.
 
-// groupCopier gives a group of the target the state of a group of the source. It needs only what every store can do: it creates the group
-// at a position, replays the unfinished events before it, and fails the dead letters and the waiting events.
+// groupCopier recreates one of the source's groups in the target.
 type groupCopier struct {
 	*copier
 	group *rheo.GroupInfo
 	marks []step
-	open  placeSet // unfinished events before the position
+	open  placeSet // unfinished events before the starting position, to be replayed
 }
 
 func (c *copier) copyGroups(ctx context.Context, groups []rheo.GroupInfo) error {
@@ -60,7 +59,8 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err := g.to.deleteGroup(ctx, name); err != nil {
 		return err
 	}
-	// Until the end, nothing must keep a fetch from returning an event, or a retry from being one.
+	// Use a temporary configuration without a filter or an attempt limit, so that every replayed event can be fetched
+	// and a retry can't turn into a dead letter.
 	plain := rheo.GroupConfig{Start: g.group.Config.Start, Ordering: g.group.Config.Ordering, MaxAttempts: -1}
 	if err := to.EnsureGroup(ctx, stream, name, plain, position); err != nil {
 		return err
@@ -83,8 +83,9 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	return to.PauseGroup(ctx, stream, name, g.group.Paused, g.group.PausedUntil)
 }
 
-// findPosition returns the sequences of the target after which the group has had no event. It adds the earlier events that the group has
-// never had to g.open.
+// findPosition returns the position at which the target group starts, beyond which the source group has received no
+// event. Because a copy can interleave partitions, some events before that position may not have been received either,
+// and those are added to g.open.
 func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 	cursors, err := g.from.findCursors(ctx, g.group)
 	if err != nil {
@@ -95,7 +96,7 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 		return nil, ErrSourceChanged
 	}
 	for at+1 < len(g.marks) && slices.Equal(g.marks[at+1].After, g.marks[at].After) {
-		at++ // only erased IDs lie between them
+		at++ // the two marks differ only by erased IDs
 	}
 	isSelected, err := g.group.Config.Filter.Matcher()
 	if err != nil {
@@ -134,7 +135,8 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 	return position, nil
 }
 
-// findCursors returns the last event of each partition that the group has had. The unfinished events are the pending ones, and all later ones.
+// findCursors returns the last sequence number that the group has reached in each partition. It derives them from the
+// unfinished count, which consists of the pending events plus all events after the cursor.
 func (s *side) findCursors(ctx context.Context, group *rheo.GroupInfo) ([]int64, error) {
 	cursors := make([]int64, len(group.Partitions))
 	for _, p := range group.Partitions {
@@ -184,7 +186,7 @@ func (g *groupCopier) addPending(ctx context.Context, pending []store.PendingEve
 		at, ok := places[e.Sequence]
 		delay := min(time.Until(e.Until), store.MaxDelay)
 		switch {
-		case !ok: // the log has lost it
+		case !ok: // the event is no longer in the source's log
 		case e.Consumer != "" || delay <= 0:
 			g.open.add(at)
 		case e.Attempts > 0:
@@ -193,11 +195,12 @@ func (g *groupCopier) addPending(ctx context.Context, pending []store.PendingEve
 			failures[at] = store.Settlement{Outcome: store.Release, Delay: delay}
 		}
 	}
-	return g.failEvents(ctx, failures) // the rest waits behind an earlier event
+	// Events that can't be fetched are blocked by an earlier event, and simply stay unfinished.
+	return g.failEvents(ctx, failures)
 }
 
 func (g *groupCopier) replayEvents(ctx context.Context, places placeSet) error {
-	const mostRanges = 5000 // a store may refuse more in one call
+	const mostRanges = 5000 // a store may refuse more ranges in one call
 	for p, ranges := range places.sortRanges() {
 		for some := range slices.Chunk(ranges, mostRanges) {
 			r := store.RepairRequest{Stream: g.to.name, Group: g.group.Name, Action: store.Replay, Ranges: map[int][]store.Range{p: some}}
@@ -209,7 +212,8 @@ func (g *groupCopier) replayEvents(ctx context.Context, places placeSet) error {
 	return nil
 }
 
-// failEvents replays events, fetches them, and settles them as failures says. It removes those from failures that it could fetch.
+// failEvents replays the events in failures, fetches them, and applies their settlements. It deletes each event that it
+// could fetch from the map.
 func (g *groupCopier) failEvents(ctx context.Context, failures map[place]store.Settlement) error {
 	places := make(placeSet)
 	for p := range failures {
@@ -233,7 +237,8 @@ func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges
 	for _, each := range ranges {
 		r.Max += int(each.To-each.From) + 1
 	}
-	var others []store.Settlement // they stay leased until the end, so that they do not come again
+	// Events that we fetch but don't want stay leased until the end, so that later fetches don't return them again.
+	var others []store.Settlement
 	for isPast := false; r.Max > 0 && !isPast; {
 		deliveries, report, err := g.to.store.Fetch(ctx, r)
 		var wanted []store.Settlement

@@ -8,10 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads the pending events and the dead letters of a group, a page at a time, so that a copy needs little
-// memory however many there are.
+// This file reads a group's pending events and dead letters one page at a time, to keep memory use bounded.
 
-// splitPartitions passes each run of values with the same partition to use.
+// splitPartitions calls use for each run of consecutive values from the same partition.
 func splitPartitions[T any](values []T, partitionOf func(*T) int, use func([]T) error) error {
 	for len(values) > 0 {
 		n := 1
@@ -26,7 +25,7 @@ func splitPartitions[T any](values []T, partitionOf func(*T) int, use func([]T) 
 	return nil
 }
 
-// readPending passes the pending events of a group to use. Those of one call belong to the same partition.
+// readPending passes a group's pending events to use, in pages that never span partitions.
 func (s *side) readPending(ctx context.Context, group string, use func([]store.PendingEvent) error) error {
 	r := store.PendingRequest{Stream: s.name, Group: group, Limit: pageEvents}
 	for {
@@ -42,9 +41,10 @@ func (s *side) readPending(ctx context.Context, group string, use func([]store.P
 	}
 }
 
-// readPendingEvents returns the pending events of one partition that the log has, without their content.
+// readPendingEvents looks up the IDs and keys of pending events from one partition, omitting events that no longer
+// exist.
 func (s *side) readPendingEvents(ctx context.Context, pending []store.PendingEvent) (events []rheo.Event, err error) {
-	const gap = 50 // so many events cost less than another call
+	const gap = 50 // reading this many extra events is cheaper than another round trip
 	for len(pending) > 0 && err == nil {
 		wanted := map[int64]bool{pending[0].Sequence: true}
 		n := 1
@@ -64,9 +64,9 @@ func (s *side) readPendingEvents(ctx context.Context, pending []store.PendingEve
 	return events, err
 }
 
-// readDeadLetters is readPending for dead letters. It leaves out those whose event somebody has deleted from the database.
+// readDeadLetters is like readPending for dead letters. It skips those whose event was deleted from the database.
 func (s *side) readDeadLetters(ctx context.Context, group string, use func([]rheo.DeadLetter) error) error {
-	limit := s.pageSize // it fits the size of the events
+	limit := s.pageSize // already adapted to the size of the events
 	for last := (*rheo.DeadLetter)(nil); ; {
 		page, err := s.store.DeadLetters(ctx, s.name, group, last, limit)
 		if err != nil || len(page) == 0 {

@@ -15,8 +15,8 @@ import (
 	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
-// An import collects lines of the same kind until it has a page, and stores them with one call. Each event keeps its
-// ID, so an import that is repeated stores nothing twice.
+// An import collects lines of the same kind into a page and stores them together. Events keep their IDs, which makes an
+// import idempotent.
 
 // ImportOptions configures [Import].
 type ImportOptions struct {
@@ -63,8 +63,8 @@ type importer struct {
 	to         *side
 	options    ImportOptions
 	partitions int
-	lines      []line // of one kind, not stored yet
-	size       int    // their bytes
+	lines      []line // the current page, not yet stored
+	size       int    // of the current page, in bytes
 	result     Result
 
 	mayHaveWritten bool
@@ -89,7 +89,7 @@ func decodeLine(text []byte) (l line, err error) {
 	return l, fmt.Errorf(notExported+", because it has no ID or no payload; for other JSON, use rheo append", rheo.ErrInvalid)
 }
 
-// isLike reports whether the two lines can be stored in one step.
+// isLike reports whether the two lines can share a page.
 func (l *line) isLike(other *line) bool {
 	if l.Erased != nil && other.Erased != nil {
 		return l.Erased.Partitions == other.Erased.Partitions

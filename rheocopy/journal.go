@@ -13,41 +13,42 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A copy can take hours and be killed at any moment. So it notes its progress as events of a small stream, the journal.
-// A step says, for example: "the target has the source's events up to 20,000, and the next round ends at 30,000". With
-// the last step, the next run also finds out whether somebody has used the target, or retention has removed events that
-// were not copied.
+// A copy can take hours and be killed at any moment, so it records its progress in a small stream called the journal.
+// Each entry, or step, says something like "the target has the source's events up to 20,000, and the next round ends at
+// 30,000". The last step also lets the next run detect that someone has used the target, or that retention has removed
+// events before they were copied.
 
-// step is an entry of the journal. A copy writes it before it appends anything, and the next run repeats the whole round of the last step.
-// So each step tells which part of the target has which events of the source.
+// step is a journal entry. It is written before its round appends anything, and a resumed copy repeats the last step's
+// whole round. Together, the steps show which part of the target contains which source events.
 type step struct {
-	// Source and Target are the IDs of the streams.
+	// Source and Target are stream IDs.
 	Source string `json:"source"`
 	Target string `json:"target"`
-	// The target has the events of the source up to the sequences After, and no others, up to its own sequences Ends.
+	// Up to its own sequence numbers Ends, the target contains exactly the source's events up to After.
 	After []int64 `json:"after"`
 	Ends  []int64 `json:"ends"`
-	// Through is where the next round ends in the source. It equals After if none has begun.
+	// Through is where the next round ends in the source. It equals After if no round is in progress.
 	Through []int64 `json:"through"`
-	// Erased stands for the erased IDs that the target has. While IsErasing is set, further ones may follow Ends.
+	// Erased is the digest of the erased IDs that have been copied. While IsErasing is set, the target may have
+	// stand-ins beyond Ends.
 	Erased    digest `json:"erased,omitzero"`
 	IsErasing bool   `json:"is_erasing,omitzero"`
-	// Finished stands for the progress in the target at the end of Copy. Only that step has it.
+	// Finished is the target's digestProgress when Copy succeeded. It is set only in the final step.
 	Finished digest `json:"finished,omitzero"`
 }
 
-// journal is a stream in the target store. It is there so that it goes back in time together with the target.
+// journal is kept in the target store, so that restoring a backup rolls back the journal and the target together.
 type journal struct {
 	*side
 	last     step
-	sequence int64 // of the last step that was written
-	marked   int64 // the sum of After in the last step that this run has marked
+	sequence int64 // sequence number of the last step written
+	marked   int64 // sum(After) when this run last wrote a mark
 }
 
-// namePrefix begins the name of a journal, and of the group that keeps the events of a source.
+// namePrefix starts the names of journals, and of the groups that protect a source from retention.
 const namePrefix = "rheo-copy-"
 
-// markType is the type of a few steps that are spread over the copy. Reading only these is enough to find events.
+// markType is the event type of marks, a sparse subset of the steps that is enough to locate events in the target.
 const markType = "mark"
 
 // JournalName returns the name of the stream in which a copy to this target records its progress.
@@ -68,7 +69,7 @@ func newJournal(target *side) *journal {
 	return &journal{side: newSide(target.store, JournalName(target.name), target.logger)}
 }
 
-// load reads the last step. If there is none, its sequence is 0.
+// load reads the last step. If the journal is missing or empty, j.sequence is 0.
 func (j *journal) load(ctx context.Context) error {
 	j.last = step{}
 	j.sequence = 0
@@ -91,7 +92,7 @@ func (j *journal) decodeStep(e *rheo.Event) (s step, err error) {
 	return s, nil
 }
 
-// readSteps passes the steps of these types to use, or all if there are no types.
+// readSteps calls use for each step of the given types, or for every step if types is empty.
 func (j *journal) readSteps(ctx context.Context, types []string, use func(*step) error) error {
 	for e, err := range j.stream.Query(ctx, rheo.Filter{Types: types}, nil) {
 		if err != nil {
@@ -108,7 +109,7 @@ func (j *journal) readSteps(ctx context.Context, types []string, use func(*step)
 	return nil
 }
 
-// write appends j.last, unless another run has written a step meanwhile.
+// write appends j.last. It returns ErrConflict if another run has written a step in the meantime.
 func (j *journal) write(ctx context.Context) error {
 	e := rheo.Event{
 		ID: fmt.Sprint(j.sequence+1, "-", time.Now().UnixNano()), Type: "step", Stream: j.name, Payload: rheo.JSON(j.last),
@@ -128,7 +129,7 @@ func (j *journal) write(ctx context.Context) error {
 
 const startOver = "delete the target stream, and copy again"
 
-// open creates the target if it does not exist, and finds out where the copy continues.
+// open creates the target if necessary, and works out where to resume.
 func (c *copier) open(ctx context.Context) (err error) {
 	if c.source, err = c.from.readInfo(ctx); err != nil {
 		return err
@@ -172,7 +173,7 @@ func (c *copier) beginJournal(ctx context.Context) error {
 	if sum(c.target.Last) > 0 {
 		return fmt.Errorf("%w: the target stream %q has events that no copy has written; use another name, or delete it", rheo.ErrConflict, c.to.name)
 	}
-	if j.sequence > 0 { // of a stream that was deleted
+	if j.sequence > 0 { // the journal is left over from a deleted target
 		if err := c.releaseSource(ctx, j.last.Target); err != nil {
 			return err
 		}
@@ -186,7 +187,7 @@ func (c *copier) beginJournal(ctx context.Context) error {
 	return j.store.EnsureStream(ctx, j.name, rheo.StreamConfig{Partitions: 1})
 }
 
-// resume checks that both streams are as the journal says.
+// resume checks that both streams are consistent with the journal's last step.
 func (c *copier) resume(ctx context.Context) error {
 	step := &c.journal.last
 	c.isRepeated = !slices.Equal(step.After, step.Through)
@@ -210,7 +211,8 @@ func (c *copier) resume(ctx context.Context) error {
 
 var errInUse = fmt.Errorf("%w: the target is in use, so nothing more can be copied to it; if you have not moved to it yet, %s", rheo.ErrConflict, startOver)
 
-// readTarget reads c.target, and checks that it has no more events than the copy can have appended.
+// readTarget refreshes c.target, and checks that it has neither lost events nor gained more than the copy could have
+// appended.
 func (c *copier) readTarget(ctx context.Context) (err error) {
 	step := &c.journal.last
 	if c.target, err = c.to.readInfo(ctx); err != nil {
@@ -225,7 +227,7 @@ func (c *copier) readTarget(ctx context.Context) (err error) {
 	return nil
 }
 
-// readSource reads c.source, and checks that it still has what the copy relies on.
+// readSource refreshes c.source, and checks that it is the same stream and has lost no events that still need copying.
 func (c *copier) readSource(ctx context.Context) (err error) {
 	step := &c.journal.last
 	if step.Source == c.source.ID {
@@ -258,8 +260,8 @@ func isAtLeast(sequences, others []int64) bool {
 
 const holdReason = "keeps the events for rheo copy; if you give up the copy, delete this group"
 
-// holdSource keeps retention from removing any event. Events that were copied must stay, too: one of them may still be erased, and only
-// the source could tell.
+// holdSource creates a paused group that stops retention from trimming the source. Even events that have been copied
+// must stay, because they could still be erased, and the copy can only learn that from the source's log.
 func (c *copier) holdSource(ctx context.Context) error {
 	if config := &c.source.Config; config.MaxAge <= 0 && config.MaxEvents <= 0 || time.Since(c.heldAt) < time.Minute {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// copyLimits makes the keys wait in the target that wait in the source. Otherwise a customer who is paused would get events after the move.
-// If there are very many, it leaves out the shortest waits.
+// copyLimits copies the group's per-key throttles and pauses, so that a paused customer doesn't start receiving events
+// after the move. If there are too many, it omits those that expire soonest.
 func (g *groupCopier) copyLimits(ctx context.Context) error {
 	const most = 100_000
 	if !g.group.HasLimits {
@@ -31,7 +31,7 @@ func (g *groupCopier) copyLimits(ctx context.Context) error {
 		return err
 	}
 	isCut := len(records) == most
-	// The places of MaxConcurrent belong to the processes of the source.
+	// Skip the MaxConcurrent slots, which are leased by the source's processes.
 	records = slices.DeleteFunc(records, func(r store.LimitRecord) bool { return r.ID == ratestate.PlacesRecord })
 	var announcement store.Announcement
 	swaps := make([]store.LimitSwap, len(records))

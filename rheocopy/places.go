@@ -10,22 +10,20 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// An event has another sequence in the target, and maybe another partition. To copy the state of a group, we must know
-// where its events went. This file finds them by their IDs. The journal says in which part of the target to look, so
-// that no search reads the whole stream.
+// A copied event gets a new sequence number, and possibly a new partition. Copying a group's state requires knowing
+// where its events went, so this file finds them by ID. The journal narrows each search to a small part of the target.
 
-// place is where an event is.
 type place struct {
 	partition int
 	sequence  int64
 }
 
-// placeSet has ranges of each partition, in any order.
+// placeSet holds unsorted ranges of sequence numbers, by partition.
 type placeSet map[int][]store.Range
 
 func (s placeSet) add(p place) { s[p.partition] = store.ExtendRanges(s[p.partition], p.sequence) }
 
-// sortRanges returns the set as a store needs it: sorted, and without ranges that touch each other.
+// sortRanges sorts the ranges and merges adjacent ones, as stores require.
 func (s placeSet) sortRanges() map[int][]store.Range {
 	for p, ranges := range s {
 		slices.SortFunc(ranges, func(a, b store.Range) int { return cmp.Compare(a.From, b.From) })
@@ -42,8 +40,8 @@ func (s placeSet) sortRanges() map[int][]store.Range {
 	return s
 }
 
-// findInTarget returns the places in the target of events from one partition of the source, by their sequence there. It looks only after
-// the sequences in after, and up to those in through, if that is not nil.
+// findInTarget locates the copies of events from one source partition, and returns their positions keyed by source
+// sequence number. It searches the target only beyond after and, unless through is nil, up to through.
 func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, through []int64) (map[int64]place, error) {
 	byPartition := make(map[int][]rheo.Event)
 	for i := range events {
@@ -73,17 +71,19 @@ func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, t
 	return places, nil
 }
 
-// findCopies is findInTarget for events that were copied, and are sorted by their sequence. The marks of the journal say where to look.
+// findCopies is like findInTarget, but uses the journal's marks to narrow the search, and fails if an event is missing.
+// The events must be sorted by sequence number.
 func (c *copier) findCopies(ctx context.Context, marks []step, events []rheo.Event) (map[int64]place, error) {
 	if len(events) == 0 {
 		return map[int64]place{}, nil
 	}
-	findMark := func(e *rheo.Event) int { // the first one after the event
+	findMark := func(e *rheo.Event) int { // the first mark that includes e
 		i, _ := slices.BinarySearchFunc(marks, e.Sequence, func(s step, sequence int64) int { return cmp.Compare(s.After[e.Partition], sequence) })
 		return min(i, len(marks)-1)
 	}
 	places, err := c.findInTarget(ctx, events, marks[max(findMark(&events[0])-1, 0)].Ends, marks[findMark(&events[len(events)-1])].Ends)
-	if err == nil && len(places) < len(events) { // the source may have had the same event twice
+	// If the source had an event twice, only its first occurrence was copied, so search the whole target.
+	if err == nil && len(places) < len(events) {
 		places, err = c.findInTarget(ctx, events, marks[0].Ends, nil)
 	}
 	for i := range events {

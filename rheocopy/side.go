@@ -19,26 +19,26 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The source, the target and the journal are each a stream in some store. This file has what the copy does with any of
-// them: read events in pages of a bounded size, find IDs, and compute digests that tell whether something has changed.
+// This file has the operations that the source, the target and the journal share: reading events in pages of bounded
+// size, finding IDs, and computing digests to detect changes.
 
-// side is a stream that is read or written.
+// side is a stream in a particular store.
 type side struct {
 	store     rheo.Store
-	scheduler rheo.Scheduler // nil if the store is none
+	scheduler rheo.Scheduler // nil if the store can't schedule events
 	name      string
 	client    *rheo.Client
 	stream    *rheo.Stream
-	counter   *countingStore // of the client
+	counter   *countingStore // the store as client sees it
 	logger    *slog.Logger
 	pageSize  int
-	hasWarned bool // that the store cannot list erased events
+	hasWarned bool // about a store that cannot list erased events
 
 	leftPaused []string // see pauseGroups
 }
 
-// countingStore counts the duplicates of a client. It also hides store.DropNotifier, so that this client does not take the reports away
-// from yours.
+// countingStore counts the duplicates that appends report. Wrapping the store also hides store.DropNotifier, so that
+// our private client doesn't take those notifications away from the user's client.
 type countingStore struct {
 	rheo.Store
 	rheo.Scheduler
@@ -51,7 +51,7 @@ func (s *countingStore) Append(ctx context.Context, r store.AppendRequest, event
 	return stored, duplicates, err
 }
 
-// OpenLog implements [rheo.Searcher], so that the client searches by time marks and in steps.
+// OpenLog implements [rheo.Searcher], so that the wrapper doesn't hide the store's faster searches.
 func (s *countingStore) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	searcher, ok := wrapped.As[rheo.Searcher](s.Store)
 	if !ok {
@@ -64,7 +64,7 @@ func (s *countingStore) OpenLog(ctx context.Context, stream string) (rheo.Search
 // can append.
 const MaxPayload = 1 << 30
 
-// A page has at most so many events, and about so many bytes.
+// A page is limited to pageEvents events and roughly pageBytes bytes.
 const (
 	pageEvents = 1000
 	pageBytes  = 4 << 20
@@ -88,8 +88,8 @@ func (s *side) readInfo(ctx context.Context) (rheo.StreamInfo, error) {
 	return infos[0], nil
 }
 
-// readPage returns the next events of a partition with after < sequence <= through, also those that only a group still needs. The size of
-// a page follows the size of the events.
+// readPage returns a partition's next events with after < sequence <= through, including retained copies. It adapts the
+// page size to the size of the events.
 func (s *side) readPage(ctx context.Context, partition int, after, through int64) ([]rheo.Event, error) {
 	if after >= through {
 		return nil, nil
@@ -106,7 +106,7 @@ func (s *side) readPage(ctx context.Context, partition int, after, through int64
 	return slices.DeleteFunc(page, func(e rheo.Event) bool { return e.Sequence > through }), err
 }
 
-// readPages passes all events with after < sequence <= through to use, which may change them.
+// readPages passes all events with after < sequence <= through to use, which may modify the pages.
 func (s *side) readPages(ctx context.Context, partition int, after, through int64, use func([]rheo.Event) error) error {
 	for {
 		page, err := s.readPage(ctx, partition, after, through)
@@ -120,7 +120,7 @@ func (s *side) readPages(ctx context.Context, partition int, after, through int6
 	}
 }
 
-// findIDs returns the events that have one of the IDs of the given events and meet the conditions, also kept ones.
+// findIDs returns the stream's events, including retained copies, that share an ID with one of events and match where.
 func (s *side) findIDs(ctx context.Context, events []rheo.Event, where ...rheo.Condition) ([]rheo.Event, error) {
 	filter := rheo.Filter{IDs: listIDs(events), Where: where}
 	inLog, err := rheo.Collect(s.stream.Query(ctx, filter, nil))
@@ -139,7 +139,7 @@ func listIDs(events []rheo.Event) []string {
 	return ids
 }
 
-// listPartitions returns a block for each partition, with all its events.
+// listPartitions returns one block per partition, covering all of its events.
 func listPartitions(info *rheo.StreamInfo) []store.Block {
 	blocks := make([]store.Block, len(info.Last))
 	for p := range blocks {
@@ -148,7 +148,7 @@ func listPartitions(info *rheo.StreamInfo) []store.Block {
 	return blocks
 }
 
-// readErased passes the erased events of the blocks to use. If the store cannot list them, it warns.
+// readErased passes the erased events in the blocks to use. If the store cannot list them, it only logs a warning.
 func (s *side) readErased(ctx context.Context, blocks []store.Block, use func([]rheo.Event) error) error {
 	const window = 50_000
 	reader, ok := wrapped.As[rheo.ErasedReader](s.store)
@@ -173,7 +173,6 @@ func (s *side) readErased(ctx context.Context, blocks []store.Block, use func([]
 	return nil
 }
 
-// readScheduled passes the selected scheduled events to use.
 func (s *side) readScheduled(ctx context.Context, filter rheo.Filter, use func([]rheo.ScheduledEvent) error) error {
 	if s.scheduler == nil {
 		return nil
@@ -214,13 +213,13 @@ func (s *side) scheduleEvents(ctx context.Context, events []rheo.ScheduledEvent,
 	return err
 }
 
-// readGroups leaves out the groups of copies.
+// readGroups returns the stream's groups, except those that holdSource created.
 func (s *side) readGroups(ctx context.Context) ([]rheo.GroupInfo, error) {
 	groups, err := s.store.Groups(ctx, s.name)
 	return slices.DeleteFunc(groups, func(g rheo.GroupInfo) bool { return strings.HasPrefix(g.Name, namePrefix) && g.Paused == holdReason }), err
 }
 
-// digest stands for a set of things. Their order does not matter.
+// digest is an order-independent hash of a set, computed as the sum of its elements' hashes.
 type digest uint64
 
 func (d *digest) add(parts ...string) {
@@ -231,7 +230,7 @@ func (d *digest) add(parts ...string) {
 func (d *digest) addGroups(groups []rheo.GroupInfo) {
 	for i := range groups {
 		g := &groups[i]
-		config, _ := json.Marshal(g.Config) // the store has decoded it
+		config, _ := json.Marshal(g.Config) // can't fail, since it was decoded from JSON
 		d.add(g.Name, g.ID, string(config), strconv.FormatInt(g.DeadLetters, 10), strconv.FormatBool(g.Paused != "" && g.PausedUntil.IsZero()))
 		for _, p := range g.Partitions {
 			d.add(g.Name, fmt.Sprint(p.Partition, p.Frontier, p.Unfinished))
@@ -249,7 +248,7 @@ func (s *side) digestErased(ctx context.Context, info *rheo.StreamInfo) (d diges
 	return d, err
 }
 
-// digestProgress changes if a consumer finishes an event, or if somebody schedules one. It is never 0.
+// digestProgress returns a non-zero digest that changes when a consumer finishes an event or an event is scheduled.
 func (s *side) digestProgress(ctx context.Context) (digest, error) {
 	groups, err := s.readGroups(ctx)
 	if err != nil {
@@ -270,12 +269,13 @@ func (s *side) digestScheduled(ctx context.Context) (d digest, err error) {
 	return d, err
 }
 
-// state is what must not change during the last run of a copy.
+// state is a snapshot of the source. Copy takes one before and after its work, to detect that the source is still in
+// use.
 type state struct {
 	stream rheo.StreamInfo
 	groups []rheo.GroupInfo
 	erased digest
-	digest digest // of everything
+	digest digest // covers the fields above and the scheduled events
 }
 
 func (s *side) readState(ctx context.Context) (st state, err error) {
