@@ -8,43 +8,43 @@ import (
 	"syscall"
 )
 
-// A customer can enter any URL for a webhook, also one that leads into your own network. Your process would then send
-// requests there on the customer's behalf. This file decides which addresses are on the internet, and checks each
-// connection just before it is opened.
+// A customer can enter any URL for a webhook, including one that points into the operator's own network (server-side
+// request forgery). This file decides which addresses are public, and checks each connection just before it is opened.
 
 // ErrAddressRefused means that an endpoint's host resolved to an address that [NewWebhooks] is not allowed to
 // connect to.
 var ErrAddressRefused = errors.New("the address is not allowed")
 
 var (
-	// specialRanges are not on the internet, although [netip.Addr.IsGlobalUnicast] accepts them and [netip.Addr.IsPrivate] does not know them.
+	// specialRanges are not on the public internet, even though they pass [netip.Addr.IsGlobalUnicast] and are not
+	// covered by [netip.Addr.IsPrivate].
 	specialRanges = []netip.Prefix{
-		netip.MustParsePrefix("0.0.0.0/8"),       // this network
-		netip.MustParsePrefix("100.64.0.0/10"),   // shared by providers; clouds and VPNs use it as a private range
-		netip.MustParsePrefix("192.0.0.0/24"),    // protocols
+		netip.MustParsePrefix("0.0.0.0/8"),       // "this network"
+		netip.MustParsePrefix("100.64.0.0/10"),   // carrier-grade NAT, also used by clouds and VPNs
+		netip.MustParsePrefix("192.0.0.0/24"),    // IETF protocol assignments
 		netip.MustParsePrefix("192.0.2.0/24"),    // documentation
 		netip.MustParsePrefix("198.18.0.0/15"),   // benchmarks
 		netip.MustParsePrefix("198.51.100.0/24"), // documentation
 		netip.MustParsePrefix("203.0.113.0/24"),  // documentation
 		netip.MustParsePrefix("240.0.0.0/4"),     // reserved
-		netip.MustParsePrefix("2001::/23"),       // protocols, such as Teredo, whose tunnels can lead to any IPv4 address
+		netip.MustParsePrefix("2001::/23"),       // IETF protocols, including Teredo tunnels to any IPv4 address
 		netip.MustParsePrefix("2001:db8::/32"),   // documentation
-		netip.MustParsePrefix("2002::/16"),       // 6to4, another kind of tunnel
+		netip.MustParsePrefix("2002::/16"),       // 6to4 tunnels
 		netip.MustParsePrefix("3fff::/20"),       // documentation
 	}
-	// providerRanges are public by their numbers. But they lead to services that a cloud offers only to the machines inside it.
+	// providerRanges look public, but lead to services that a cloud provider offers only to its own machines.
 	providerRanges = []netip.Prefix{
-		netip.MustParsePrefix("168.63.129.16/32"),      // Azure: the host of the machine
+		netip.MustParsePrefix("168.63.129.16/32"),      // Azure: the VM's host
 		netip.MustParsePrefix("161.26.0.0/16"),         // IBM Cloud: infrastructure services
 		netip.MustParsePrefix("166.8.0.0/14"),          // IBM Cloud: private service endpoints
 		netip.MustParsePrefix("199.36.153.4/30"),       // Google Cloud: restricted.googleapis.com
-		netip.MustParsePrefix("2600:2d00:2:1000::/56"), // the same
+		netip.MustParsePrefix("2600:2d00:2:1000::/56"), // likewise, for IPv6
 		netip.MustParsePrefix("199.36.153.8/30"),       // Google Cloud: private.googleapis.com
-		netip.MustParsePrefix("2600:2d00:2:2000::/56"), // the same
+		netip.MustParsePrefix("2600:2d00:2:2000::/56"), // likewise, for IPv6
 	}
-	// globalIPv6 has all IPv6 addresses of the internet.
+	// globalIPv6 contains all public IPv6 addresses.
 	globalIPv6 = netip.MustParsePrefix("2000::/3")
-	// nat64 has an IPv4 address in its last four bytes. Networks without IPv4 reach the old internet through it.
+	// nat64 addresses embed an IPv4 address in their last four bytes, so that IPv6-only networks can reach IPv4 hosts.
 	nat64 = netip.MustParsePrefix("64:ff9b::/96")
 )
 
@@ -67,8 +67,9 @@ func IsPublic(address netip.Addr) bool {
 	return !slices.ContainsFunc(specialRanges, hasAddress) && !slices.ContainsFunc(providerRanges, hasAddress)
 }
 
-// checkBeforeConnect returns the function Control of a [net.Dialer]. The dialer calls it with the address that it is about to connect to. A
-// check of the URL would come too early: the owner of a name can give it another address at any time.
+// checkBeforeConnect returns a Control function for [net.Dialer], which sees the resolved address just before
+// connecting. Checking the URL instead would allow DNS rebinding, since a name's owner can change its address at any
+// time.
 func checkBeforeConnect(isAllowed func(netip.Addr) bool) func(network, address string, _ syscall.RawConn) error {
 	return func(_, address string, _ syscall.RawConn) error {
 		target, err := netip.ParseAddrPort(address)

@@ -29,7 +29,7 @@ type CloudEventsOptions struct {
 type cloudEventsHandler struct {
 	stream  *rheo.Stream
 	options CloudEventsOptions
-	invalid error // why the options cannot be used
+	invalid error // set if the options are invalid
 }
 
 // NewCloudEventsHandler returns a handler that accepts CloudEvents 1.0, in binary or structured JSON mode, and
@@ -60,7 +60,7 @@ func NewCloudEventsHandler(stream *rheo.Stream, options *CloudEventsOptions) htt
 	return h
 }
 
-// requestError says why a request is refused.
+// requestError is the status and message with which a request is refused.
 type requestError struct {
 	status int
 	text   string
@@ -101,7 +101,7 @@ func (h *cloudEventsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// answerUnavailable logs an error that is not the sender's fault, and asks the sender to try again.
+// answerUnavailable logs an error that is not the sender's fault, and asks the sender to retry.
 func (h *cloudEventsHandler) answerUnavailable(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() == nil {
 		h.options.Logger.LogAttrs(r.Context(), slog.LevelError, "cannot append a CloudEvent", slog.Any("error", err))

@@ -21,14 +21,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A CloudEvent arrives in one of two modes. In binary mode its attributes are headers such as ce-type, and the body is
-// the data. In structured mode the body is one JSON object with both. This file reads either into a cloudEvent, and
-// turns that into an event of Rheo.
+// A CloudEvent arrives in one of two modes. In binary mode, its attributes are headers such as ce-type, and the body is
+// the data. In structured mode, the body is a JSON object that contains both. This file parses either mode into a
+// cloudEvent, and converts that to a Rheo event.
 
 // MetadataEncoding is the metadata entry that is set to "base64" when a CloudEvent's data is neither JSON nor text.
 const MetadataEncoding = "rheo_http_encoding"
 
-// cloudEvent is a CloudEvent in either mode.
 type cloudEvent struct {
 	attributes map[string]string
 	payload    json.RawMessage
@@ -39,7 +38,6 @@ func badRequestf(format string, args ...any) error {
 	return refusef(http.StatusBadRequest, format, args...)
 }
 
-// parseBinary reads an event whose attributes are headers.
 func parseBinary(header http.Header, body []byte) (cloudEvent, error) {
 	e := cloudEvent{attributes: make(map[string]string)}
 	for headerName, values := range header {
@@ -71,7 +69,8 @@ var (
 	quotedPair   = regexp.MustCompile(`\\(.)`)
 )
 
-// decodeHeader removes the quotes around a value, and its percent-encoding. Some senders encode nothing, so "100%" stays as it is.
+// decodeHeader unquotes and percent-decodes a header value. Some senders don't encode at all, so a value that fails to
+// decode, such as "100%", is returned as is.
 func decodeHeader(value string) string {
 	if match := quotedString.FindStringSubmatch(value); match != nil {
 		value = quotedPair.ReplaceAllString(match[1], "$1")
@@ -82,10 +81,9 @@ func decodeHeader(value string) string {
 	return value
 }
 
-// parseStructured reads an event that is a JSON object.
 func parseStructured(body []byte) (cloudEvent, error) {
 	e := cloudEvent{attributes: make(map[string]string)}
-	if err := jsonscan.Validate(body); err != nil { // package json would replace broken text in silence
+	if err := jsonscan.Validate(body); err != nil { // encoding/json would silently replace invalid UTF-8
 		return e, badRequestf("the body must be JSON: %v", err)
 	}
 	var members map[string]json.RawMessage
@@ -119,7 +117,7 @@ func parseStructured(body []byte) (cloudEvent, error) {
 	return e, err
 }
 
-// setData makes a payload of the bytes, as their content type says.
+// setData converts data to a JSON payload according to its content type.
 func (e *cloudEvent) setData(data []byte) error {
 	contentType := e.attributes["datacontenttype"]
 	mediaType := mediaTypeOf(contentType)
@@ -156,7 +154,7 @@ func isUTF8Text(contentType string) bool {
 
 var attributeName = regexp.MustCompile(`^[a-zA-Z0-9]+$`)
 
-// toEvent checks the attributes, and returns the event to append.
+// toEvent validates the attributes and returns the event to append.
 func (e *cloudEvent) toEvent() (rheo.Event, error) {
 	a := e.attributes
 	for _, name := range []string{"specversion", "id", "source", "type"} {
@@ -192,7 +190,7 @@ func (e *cloudEvent) toEvent() (rheo.Event, error) {
 	return event, nil
 }
 
-// joinID returns a different ID for each pair, because two sources may use the same id.
+// joinID combines source and id into an event ID, because a CloudEvent's id is unique only within its source.
 func joinID(source, id string) string {
 	joined := source + "#" + id
 	isInvalid := func(r rune) bool { return !unicode.IsPrint(r) }

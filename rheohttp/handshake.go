@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// answerHandshake answers the request with which a sender asks whether it may deliver events here. The webhook specification of CloudEvents
-// has it, so that nobody can point a sender at a service that does not expect it.
+// answerHandshake answers the OPTIONS request with which a sender asks for permission to deliver events. The
+// CloudEvents webhook specification defines this handshake so that a sender cannot be aimed at an unsuspecting service.
 func (h *cloudEventsHandler) answerHandshake(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Allow", h.allowedMethods())
 	origin := r.Header.Get("WebHook-Request-Origin")

@@ -6,22 +6,23 @@ import (
 	"strings"
 )
 
-// Many webhook URLs have a token in their path or query, and many error pages repeat the URL. People read these pages in logs and dead letters.
-// A page may escape the URL, shorten it or change its case, so it is not enough to replace the path. Instead, each word is hidden that has a
-// piece of a word of the URL. For https://example.com/hooks/s3cr3tT0ken:
+// Webhook URLs often contain a token in their path or query, and error pages often echo the URL, which would leak the
+// token into logs and dead letters. A page may escape, truncate or change the case of the URL, so replacing exact
+// matches is not enough. Instead, we mask every word that contains a piece of a word from the URL. For
+// https://example.com/hooks/s3cr3tT0ken:
 //
 //	Cannot POST %2Fhooks%2Fs3cr3tT0...   →   Cannot POST %***%***...
 
 const (
-	// A word of the URL is cut into pieces of longestPiece bytes. If it has fewer than shortestPiece, only the whole word counts, because
-	// it would be in too many others.
+	// Each word of the URL is cut into overlapping pieces of up to longestPiece bytes. A word shorter than
+	// shortestPiece matches only whole words, because it would occur inside too many others.
 	shortestPiece = 3
 	longestPiece  = 6
 )
 
 var wordPattern = regexp.MustCompile(`[\pL\pN]+`)
 
-// hideURL returns the text without the words that come from the path, the query or the login of the URL.
+// hideURL masks the words in text that appear to come from the URL's path, query or credentials.
 func hideURL(text string, u *url.URL) string {
 	pieces := listPieces(u)
 	return wordPattern.ReplaceAllStringFunc(text, func(word string) string {
@@ -34,7 +35,7 @@ func hideURL(text string, u *url.URL) string {
 
 func listPieces(u *url.URL) map[string]bool {
 	password, _ := u.User.Password()
-	query, _ := url.QueryUnescape(u.RawQuery) // if that fails, the service has only the raw form, too
+	query, _ := url.QueryUnescape(u.RawQuery) // if it can't be unescaped, only the raw form can leak
 	private := strings.Join([]string{u.Path, u.EscapedPath(), query, u.RawQuery, u.User.Username(), password}, " ")
 	pieces := make(map[string]bool)
 	for _, word := range wordPattern.FindAllString(strings.ToLower(private), -1) {
@@ -57,9 +58,9 @@ func hasPiece(word string, pieces map[string]bool) bool {
 	return pieces[word]
 }
 
-// sendError is the error of a request that has got no reply.
+// sendError is returned for a request that got no response.
 type sendError struct {
-	text  string // has nothing of the URL's path or query
+	text  string // with the URL masked by hideURL
 	cause error
 }
 

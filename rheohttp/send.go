@@ -23,25 +23,24 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file has what NewWebhook and NewWebhooks share: it builds the body of a request, signs it, and posts it. The
-// signature covers the ID, the time and the body, so the receiver can tell that the request is yours and is not an old
-// one.
+// This file builds, signs and posts requests for both NewWebhook and NewWebhooks. The signature covers the ID, the
+// timestamp and the body, so that the receiver can authenticate a request and detect replay attacks.
 
 const (
 	defaultTimeout = 30 * time.Second
-	// defaultUserAgent replaces that of package http, which many firewalls block.
+	// defaultUserAgent replaces net/http's default, which many firewalls block.
 	defaultUserAgent = "Rheo-Webhooks"
-	// maxReply is how many bytes of a reply are read, of its header and of its body.
+	// maxReply limits the bytes read from a response's headers, and separately from its body.
 	maxReply = 64 << 10
 )
 
-// target is a URL that was checked, and the keys that sign its requests.
+// target is a validated URL and its signing keys.
 type target struct {
 	url  *url.URL
 	keys [][]byte
 }
 
-// parseTarget returns errors that name neither the URL nor a secret, because both can have a password.
+// parseTarget validates a URL and its secrets. Its errors quote neither, because the URL can contain credentials too.
 func parseTarget(address string, secrets []string) (*target, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
@@ -64,13 +63,13 @@ func parseTarget(address string, secrets []string) (*target, error) {
 	return t, nil
 }
 
-// findURLProblem says why no request can be sent to a URL that [url.Parse] has accepted. It returns "" if one can.
+// findURLProblem explains why a URL that [url.Parse] accepted is still unusable, or returns "" if the URL is fine.
 func findURLProblem(address string, u *url.URL) string {
 	port, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16)
 	switch {
 	case address != strings.TrimSpace(address):
 		return "ends with a space; remove it"
-	case strings.ContainsFunc(u.RawQuery, unicode.IsSpace): // package http escapes the path, but sends the query as it is
+	case strings.ContainsFunc(u.RawQuery, unicode.IsSpace): // net/http escapes the path but not the query
 		return "has a space in its query; write it as %20"
 	case err != nil || port == 0:
 		return "has a port that is not between 1 and 65535"
@@ -80,7 +79,8 @@ func findURLProblem(address string, u *url.URL) string {
 	return ""
 }
 
-// isHost accepts every character beyond ASCII in a name, because package http converts international names.
+// isHost reports whether host is an IP address or a plausible domain name. Non-ASCII letters are allowed, because
+// net/http converts internationalized names.
 func isHost(host string) bool {
 	const longestName, longestLabel = 253, 63
 	if _, err := netip.ParseAddr(host); err == nil {
@@ -99,7 +99,7 @@ func isHost(host string) bool {
 			return false
 		}
 	}
-	isNumeric := strings.Trim(name, "0123456789.") == "" // such as 300.1.1.1
+	isNumeric := strings.Trim(name, "0123456789.") == "" // a malformed IP address, such as 300.1.1.1
 	return !isNumeric && utf8.RuneCountInString(name) <= longestName
 }
 
@@ -112,10 +112,11 @@ const (
 var errInvalidSecret = fmt.Errorf("%w: the secret of a webhook must be whsec_ and %d to %d random bytes in base64; "+
 	"make one with: echo whsec_$(openssl rand -base64 32)", rheo.ErrInvalid, shortestKey, longestKey)
 
-// newTransport returns a transport for requests with this timeout. It keeps more than the two idle connections of [http.DefaultTransport].
+// newTransport returns a transport that keeps many idle connections per host, whereas [http.DefaultTransport] keeps
+// two.
 //
-// With HTTP/1.1, a request that times out closes its connection. With HTTP/2 it does not, and all later requests would use a connection that
-// has become silent, as behind a load balancer that was replaced. So the transport sends pings, and closes the connection if one gets no answer.
+// A timeout closes an HTTP/1.1 connection but not an HTTP/2 connection, so later requests would keep using a dead
+// connection, for example after a load balancer was replaced. The transport sends HTTP/2 pings to detect that.
 func newTransport(timeout time.Duration) *http.Transport {
 	const (
 		idleConnections = 256
@@ -127,7 +128,6 @@ func newTransport(timeout time.Duration) *http.Transport {
 	}
 }
 
-// sender posts signed requests.
 type sender struct {
 	client    http.Client
 	timeout   time.Duration
@@ -143,7 +143,7 @@ func newSender(client *http.Client, timeout time.Duration, userAgent string) (*s
 	return s, nil
 }
 
-// post returns nil for the status 2xx, and a [StatusError] for all others. The header webhook-id gets the id.
+// post sends body with id as its webhook-id header. It returns a [StatusError] for any status other than 2xx.
 func (s *sender) post(ctx context.Context, to *target, id string, body []byte) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.timeout, fmt.Errorf("no reply within %v: %w", s.timeout, context.DeadlineExceeded))
 	defer cancel()
@@ -158,14 +158,15 @@ func (s *sender) post(ctx context.Context, to *target, id string, body []byte) e
 		return to.describeFailure(err)
 	}
 	defer func() { _ = reply.Body.Close() }()
-	text, _ := io.ReadAll(io.LimitReader(reply.Body, maxReply)) // the status counts, even if the body breaks off
+	text, _ := io.ReadAll(io.LimitReader(reply.Body, maxReply)) // the status decides, even if the body is cut short
 	if reply.StatusCode/100 == 2 {
 		return nil
 	}
 	return newStatusError(reply, text, to.url)
 }
 
-// describeFailure removes the URL from the error of a request. Its cause may have the URL once more, for example from a reply that is not HTTP.
+// describeFailure strips the URL from a request's error. The underlying error is masked too, because it can quote the
+// URL, for example from a response that isn't valid HTTP.
 func (t *target) describeFailure(err error) error {
 	var withURL *url.Error
 	if errors.As(err, &withURL) {
@@ -174,7 +175,7 @@ func (t *target) describeFailure(err error) error {
 	return &sendError{text: hideURL(err.Error(), t.url), cause: err}
 }
 
-// sign returns the headers that Standard Webhooks specifies.
+// sign returns the headers that the Standard Webhooks specification requires.
 func (t *target) sign(id string, body []byte) http.Header {
 	now := strconv.FormatInt(time.Now().Unix(), 10)
 	signatures := make([]string, len(t.keys))
@@ -191,14 +192,14 @@ func (t *target) sign(id string, body []byte) http.Header {
 	}
 }
 
-// messageID returns what services use to notice a second delivery. The ID of the event would not do: it can have a dot, which the
-// specification forbids, and an event with another key or in another stream can have the same one.
+// messageID returns the webhook-id, which receivers use to detect redeliveries. The event's ID is unsuitable, because
+// it may contain a dot, which the specification forbids, and because it is not unique across keys and streams.
 func messageID(e *rheo.Event) string {
 	sum := sha256.Sum256([]byte(e.Stream + "\x00" + e.Key + "\x00" + e.ID))
 	return fmt.Sprintf("msg_%x", sum[:16])
 }
 
-// publicBody has the three fields that Standard Webhooks recommends, and the ID.
+// publicBody is what customers receive: the three fields that Standard Webhooks recommends, plus the event's ID.
 type publicBody struct {
 	Type      string          `json:"type"`
 	Timestamp time.Time       `json:"timestamp"`
@@ -210,7 +211,7 @@ func newPublicBody(e *rheo.Event) publicBody {
 	return publicBody{Type: e.Type, Timestamp: e.Timestamp, Data: e.Payload, ID: e.ID}
 }
 
-// fullBody is for your own services.
+// fullBody is what NewWebhook sends to the user's own services.
 type fullBody struct {
 	publicBody
 	Key       string            `json:"key"`
@@ -221,7 +222,7 @@ type fullBody struct {
 	Attempt   int               `json:"attempt"`
 }
 
-// encodeBody returns an error that rejects the event.
+// encodeBody encodes body as JSON. An error rejects the event, since retrying cannot help.
 func encodeBody[T publicBody | fullBody](body T) ([]byte, error) {
 	var encoded bytes.Buffer
 	encoder := json.NewEncoder(&encoded)

@@ -61,10 +61,10 @@ func (e *StatusError) Rejects() bool {
 	return e.Status/100 == 4
 }
 
-// newStatusError describes a reply to a request for the URL.
+// newStatusError builds the error for a response from u, with a masked excerpt of its body.
 func newStatusError(reply *http.Response, body []byte, u *url.URL) *StatusError {
 	const (
-		searched = 4000 // to cut the text first could leave the beginning of a token
+		searched = 4000 // mask more than we show, because truncating first could leave part of a token
 		shown    = 200
 	)
 	text := hideURL(string(body[:min(len(body), searched)]), u)
@@ -74,7 +74,7 @@ func newStatusError(reply *http.Response, body []byte, u *url.URL) *StatusError 
 	return &StatusError{Status: reply.StatusCode, Reply: line, RetryAfter: parseRetryAfter(reply.Header)}
 }
 
-// quietTime returns for how long the endpoint must get no requests, or 0.
+// quietTime returns how long the endpoint should be throttled, or 0 if it shouldn't be.
 func (e *StatusError) quietTime() time.Duration {
 	switch {
 	case e.Rejects():
@@ -87,7 +87,7 @@ func (e *StatusError) quietTime() time.Duration {
 	return e.RetryAfter
 }
 
-// outcomeOf returns what a handler returns for the result of a request. Throttle makes the events of the endpoint wait.
+// outcomeOf converts a request's error into the handler's result, calling throttle if the endpoint asked for a delay.
 func outcomeOf(err error, throttle func(time.Duration) error) error {
 	var status *StatusError
 	switch {
@@ -101,21 +101,22 @@ func outcomeOf(err error, throttle func(time.Duration) error) error {
 	return err
 }
 
-// quietError has the text of a reply, and the effect of [rheo.Throttle].
+// quietError has the message of a StatusError and the effect of [rheo.Throttle].
 type quietError struct {
 	status   *StatusError
 	throttle error
-	note     string // see longWait
+	note     string // a formatted longWait, or empty
 }
 
 func (e *quietError) Error() string { return e.status.Error() }
 
-// ThrottleNote tells the consumer what to store as the progress of the event.
+// ThrottleNote tells the consumer what to store in the event's Progress.
 func (e *quietError) ThrottleNote() string { return e.note }
 
 func (e *quietError) Unwrap() []error { return []error{e.status, e.throttle} }
 
-// warnIfGone is needed because 410 makes neither a failure nor a dead letter, so nobody would notice it.
+// warnIfGone logs a 410 response, which would otherwise go unnoticed because it causes neither a failure nor a dead
+// letter.
 func warnIfGone(ctx context.Context, logger *slog.Logger, d *rheo.Delivery, err error, advice string) {
 	var status *StatusError
 	if errors.As(err, &status) && status.Status == http.StatusGone {
@@ -124,7 +125,8 @@ func warnIfGone(ctx context.Context, logger *slog.Logger, d *rheo.Delivery, err 
 	}
 }
 
-// parseRetryAfter reads the header Retry-After, which has seconds or a time. It returns 0 if the header is missing or has neither.
+// parseRetryAfter reads the Retry-After header, which is either a number of seconds or a date. It returns 0 if the
+// header is missing or invalid.
 func parseRetryAfter(header http.Header) time.Duration {
 	const (
 		shortest = time.Second
@@ -138,7 +140,7 @@ func parseRetryAfter(header http.Header) time.Duration {
 	if err != nil {
 		return 0
 	}
-	now, err := http.ParseTime(header.Get("Date")) // the clock of the service may differ from ours
+	now, err := http.ParseTime(header.Get("Date")) // use the server's clock, which may differ from ours
 	if err != nil {
 		now = time.Now()
 	}

@@ -10,20 +10,21 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// An endpoint can ask for a wait, and that uses no attempt. This file keeps two things from going wrong: the wait of one
-// URL must not bind the next one, and waits must not follow each other forever.
+// An endpoint can ask for a delay, which uses up no attempt. This file makes sure that a delay requested by an old URL
+// doesn't apply to its replacement, and that delays can't continue forever (LimitWaits).
 //
-// A throttle belongs to the key, and no handler runs during it. So if an endpoint asks for a day, its key is throttled
-// for ten minutes, and the rest of the wait is stored as the progress of the event, where every process finds it. When
-// the event comes again, the handler looks up the URL. If that is the same, it throttles the key again, without a request.
+// While a key is throttled, no handler runs for it, so a change of URL would go unnoticed. If an endpoint asks for a
+// day, its key is therefore throttled for only ten minutes, and the full wait is stored in the event's Progress, where
+// any process can read it. On redelivery, the handler looks up the URL. If the URL is unchanged, it throttles the key
+// again without sending a request.
 
-// findInterval is the longest time for which [NewWebhooks] does not look up an endpoint that has events.
+// findInterval is how often [NewWebhooks] looks up the URL of a throttled endpoint.
 const findInterval = 10 * time.Minute
 
-// longWait is a wait that is longer than findInterval.
+// longWait is a requested delay longer than findInterval. It is stored in the event's Progress.
 type longWait struct {
 	status   int
-	url      string // a hash, because the URL may have a token
+	url      string // hashed, because the URL may contain a token
 	attempt  int
 	until    time.Time
 	nextFind time.Time
@@ -40,8 +41,8 @@ func (t *target) hashURL() string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// findLongWait returns the wait that is stored with the event, if it still applies. If the event has come well before
-// its time, an operator has ended the wait.
+// findLongWait returns the wait stored with the event, and whether it still applies. A redelivery well before nextFind
+// means that an operator has ended the wait.
 func findLongWait(d *rheo.Delivery, to *target) (w longWait, ok bool) {
 	const clockSkew = 5 * time.Second
 	w, err := parseLongWait(d.Progress)
@@ -62,10 +63,10 @@ func parseLongWait(text string) (w longWait, err error) {
 	return w, err
 }
 
-// throttleKey returns the result of the handler for the next part of the wait.
+// throttleKey returns the handler result that throttles the key for the next part of the wait.
 func (w longWait) throttleKey(status *StatusError) error {
 	delay := min(time.Until(w.until), findInterval)
-	until := w.until.Add(time.Second - 1) // the text has whole seconds, and must not shorten the wait
+	until := w.until.Add(time.Second - 1) // round up, since the stored text has only whole seconds
 	note := fmt.Sprintf(longWaitFormat, w.status, w.url, w.attempt, until.UTC().Format(time.RFC3339), time.Now().Add(delay).UTC().Format(time.RFC3339))
 	return &quietError{status: status, throttle: rheo.Throttle(delay), note: note}
 }

@@ -36,7 +36,7 @@ func (e Endpoint) Check() error {
 // NewSecret returns a random secret for an [Endpoint].
 func NewSecret() string {
 	key := make([]byte, 32)
-	_, _ = rand.Read(key) // it never fails
+	_, _ = rand.Read(key) // never fails
 	return secretPrefix + base64.StdEncoding.EncodeToString(key)
 }
 
@@ -49,8 +49,8 @@ type WebhooksOptions struct {
 	// Timeout limits each request, including reading the response. An unresponsive endpoint occupies a handler for
 	// this long. Default: 15s.
 	Timeout time.Duration
-	// AllowAddress reports whether a connection to the address may be opened. Set it for tests on your own machine, or if customers are in
-	// your private network. Default: [IsPublic].
+	// AllowAddress reports whether the handler may connect to an address. Set it for tests on your own machine, or if
+	// your customers are in your private network. Default: [IsPublic].
 	AllowAddress func(netip.Addr) bool
 	// Transport receives the default transport, which checks addresses, and returns the one to use. Modify it to
 	// configure certificates or a proxy, or wrap it to add tracing or headers. With a proxy, only the proxy's own
@@ -94,13 +94,13 @@ func NewWebhooks(find func(ctx context.Context, key string) (Endpoint, error), o
 		o.AllowAddress = IsPublic
 	}
 	transport := newTransport(o.Timeout)
-	transport.MaxIdleConns = 1000 // there may be more hosts than the process can have open files
+	transport.MaxIdleConns = 1000 // with many hosts, idle connections could exhaust file descriptors
 	transport.DialContext = (&net.Dialer{Timeout: o.Timeout, Control: checkBeforeConnect(o.AllowAddress)}).DialContext
 	client := &http.Client{Transport: transport}
 	if o.Transport != nil {
 		client.Transport = o.Transport(transport)
 	}
-	if client.Transport == nil { // the client would use http.DefaultTransport, which checks nothing
+	if client.Transport == nil { // http.Client would fall back to a transport without address checks
 		return nil, fmt.Errorf("%w: WebhooksOptions.Transport has returned nil", rheo.ErrInvalid)
 	}
 	sender, err := newSender(client, o.Timeout, o.UserAgent)
@@ -131,7 +131,7 @@ func (w *webhooks) deliver(ctx context.Context, d *rheo.Delivery) error {
 	}
 	to, err := parseTarget(endpoint.URL, endpoint.Secrets)
 	if err != nil {
-		return fmt.Errorf("webhook: %w", err) // a retry helps once the customer has corrected it
+		return fmt.Errorf("webhook: %w", err) // retry, since the customer may correct the endpoint
 	}
 	if wait, ok := findLongWait(d, to); ok {
 		return wait.throttleKey(&StatusError{Status: wait.status, RetryAfter: time.Until(wait.until)})
@@ -142,7 +142,8 @@ func (w *webhooks) deliver(ctx context.Context, d *rheo.Delivery) error {
 	}
 	err = w.sender.post(ctx, to, messageID(&d.Event), body)
 	warnIfGone(ctx, w.logger, d, err, "change its URL or disable it, and they resume within 10 minutes")
-	// If the endpoint asks for a break, as with the status 429, only its key is throttled. The other customers go on.
+	// If the endpoint asks for a delay, as with status 429, throttle only its key so that other customers aren't
+	// affected.
 	var status *StatusError
 	if errors.As(err, &status) && status.quietTime() > findInterval {
 		return newLongWait(d, to, status).throttleKey(status)
