@@ -15,11 +15,10 @@ import (
 // unless its store was closed or one of its options is invalid.
 func Service(consumer *rheo.Consumer) suture.Service { return &service{consumer: consumer} }
 
-// service runs a consumer by the rules of suture.
 type service struct {
 	consumer *rheo.Consumer
-	token    suture.ServiceToken // in the Supervisor, if it has one
-	onEnd    func()              // called if the consumer ends and is not started again; may be nil
+	token    suture.ServiceToken // set only by Supervisor.Start
+	onEnd    func()              // optional; called when the consumer ends for good
 	stopped  atomic.Bool         // Supervisor.Stop was called
 }
 

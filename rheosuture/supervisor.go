@@ -31,16 +31,16 @@ import (
 type Options struct {
 	// Logger receives the supervisor's messages about its consumers. Default: [slog.Default].
 	Logger *slog.Logger
-	// StopTimeout limits how long Stop, or the end of Serve, waits for a consumer. It should be longer than the consumer's own
-	// StopTimeout. Default: 30s.
+	// StopTimeout limits how long Stop, or the end of Serve, waits for a consumer. It should be longer than the
+	// consumer's own StopTimeout. Default: 30s.
 	StopTimeout time.Duration
 	// FailureBackoff is how long to wait before restarting a consumer that has failed five times in quick
 	// succession. Default: 15s.
 	FailureBackoff time.Duration
 }
 
-// Supervisor runs any number of consumers. It is safe for concurrent use. Call Serve to start it, or add it to another suture
-// supervisor.
+// Supervisor runs any number of consumers. It is safe for concurrent use. Call Serve to start it, or add it to another
+// suture supervisor.
 type Supervisor struct {
 	options Options
 	root    *suture.Supervisor
@@ -86,7 +86,7 @@ func (s *Supervisor) Start(consumer *rheo.Consumer) error {
 		return fmt.Errorf("%w: the consumer was already started", rheo.ErrInvalid)
 	}
 	service := &service{consumer: consumer, onEnd: func() { s.removeConsumer(consumer) }}
-	// Each consumer has a supervisor of its own. So if one keeps failing, only this one has to wait.
+	// Give each consumer its own supervisor, so that the backoff of one failing consumer doesn't delay the others.
 	health := consumer.Health()
 	own := suture.New(health.Stream+"/"+health.Group, s.newSpec(s.options.StopTimeout))
 	own.Add(service)
@@ -130,7 +130,7 @@ func (s *Supervisor) Consumers() []*rheo.Consumer {
 	return slices.Collect(maps.Keys(s.services))
 }
 
-// removeConsumer removes a consumer that has ended and will not be started again.
+// removeConsumer forgets a consumer that has ended and won't be restarted.
 func (s *Supervisor) removeConsumer(consumer *rheo.Consumer) {
 	s.mu.Lock()
 	service := s.services[consumer]
