@@ -11,24 +11,22 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A handler of Watermill gets only a message, and can only acknowledge or nack it. Rheo knows more, such as the
-// attempt, and can do more, such as reject. So the context of each message carries its delivery, and the functions here
-// reach it through the message.
+// A Watermill handler receives only a message, which it can ack or nack. To expose Rheo's extra information and
+// outcomes, such as the attempt number and Reject, each message's context carries its delivery.
 
-// errNacked is the reason of a nack that gave none.
+// errNacked is the reason recorded for a plain nack.
 var errNacked = errors.New("nacked")
 
-// heldEvent is the event behind a message, and what its nack means if the handler has chosen that.
+// heldEvent is the value in a message's context.
 type heldEvent struct {
 	delivery *rheo.Delivery
 
 	mu   sync.Mutex
-	nack error // nil unless Reject or RetryAfter was called
+	nack error // the outcome set by Reject or RetryAfter, if any
 }
 
 type heldKey struct{}
 
-// newMessage returns the message for an event.
 func newMessage(ctx context.Context, e *rheo.Event) (*message.Message, error) {
 	payload, err := decodePayload(e.Payload, e.Metadata[MetadataEncoding])
 	if err != nil {
@@ -83,7 +81,7 @@ func nackWith(msg *message.Message, outcome error) bool {
 	return msg.Nack() && ours
 }
 
-// nackOutcome returns what the nack of the message means: what its handler has chosen, or else the result of otherwise.
+// nackOutcome returns the outcome that Reject or RetryAfter set, falling back to the result of otherwise.
 func (h *heldEvent) nackOutcome(otherwise func(*rheo.Delivery) error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -6,30 +6,32 @@ import (
 	"time"
 )
 
-// A subscription passes one message at a time, so without messages in reserve it would wait for the store after each
-// one. But a message in reserve is leased, and no other subscriber can have it. So the reserve is about what the
-// subscriber handles in 100ms: 100 messages if each takes 1ms, and none if each takes a second.
+// A subscription delivers one message at a time, so without prefetching it would wait for the store after every
+// message. A prefetched message is leased, however, and unavailable to other subscribers. The subscription therefore
+// prefetches about 100ms of work: 100 messages if each takes 1ms, and none if each takes a second.
 
 const (
-	// aheadTime is how long a message should wait in a subscription.
+	// aheadTime is how much work a subscription prefetches.
 	aheadTime = 100 * time.Millisecond
-	// surplusTime is the wait at which a subscription gives back its messages, because its subscriber has become slower.
+	// surplusTime is the expected wait at which prefetched messages are released, because the subscriber has slowed
+	// down.
 	surplusTime = time.Second
 )
 
-// pace decides how many messages a subscription receives ahead: many for a fast subscriber, and none for a slow one.
+// pace decides how many messages a subscription prefetches.
 type pace struct {
 	prefetch   int64
-	held       atomic.Int64  // messages that wait or are being handled
-	perMessage atomic.Int64  // the average time of a message, as a time.Duration; 0 before the first one
-	room       chan struct{} // has a value if it may be time to receive
+	held       atomic.Int64  // messages that are buffered or being handled
+	perMessage atomic.Int64  // average handling time as a time.Duration; 0 until first measured
+	room       chan struct{} // wakes waitForRoom
 }
 
 func newPace(prefetch int) *pace {
 	return &pace{prefetch: int64(prefetch), room: make(chan struct{}, 1)}
 }
 
-// countWanted returns how many messages to receive now. It returns 0 until half of them have gone, because large fetches are faster.
+// countWanted returns how many messages to fetch now. It returns 0 until the buffer is half empty, because large
+// fetches are more efficient.
 func (p *pace) countWanted() int {
 	enough := int64(1)
 	if perMessage := p.perMessage.Load(); perMessage > 0 {
@@ -41,7 +43,7 @@ func (p *pace) countWanted() int {
 	return 0
 }
 
-// waitForRoom returns how many messages to receive, or 0 if ctx is cancelled.
+// waitForRoom blocks until more messages are wanted, and returns how many. It returns 0 if ctx is cancelled.
 func (p *pace) waitForRoom(ctx context.Context) int {
 	for {
 		if wanted := p.countWanted(); wanted > 0 {
@@ -55,7 +57,7 @@ func (p *pace) waitForRoom(ctx context.Context) int {
 	}
 }
 
-// noteTime adds the time that the subscriber has needed for a message to the average.
+// noteTime adds one message's handling time to the moving average.
 func (p *pace) noteTime(took time.Duration) {
 	const weight = 8
 	average := int64(took)
@@ -65,12 +67,12 @@ func (p *pace) noteTime(took time.Duration) {
 	p.perMessage.Store(max(1, average))
 }
 
-// isSurplus reports whether the last of so many messages would wait too long.
+// isSurplus reports whether handling this many buffered messages would take longer than surplusTime.
 func (p *pace) isSurplus(waiting int) bool {
 	return time.Duration(int64(waiting)*p.perMessage.Load()) > surplusTime
 }
 
-// drop notes that the subscription no longer holds some messages.
+// drop records that messages have been handled or released.
 func (p *pace) drop(messages int) {
 	p.held.Add(-int64(messages))
 	if p.countWanted() > 0 {

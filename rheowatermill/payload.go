@@ -11,10 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The payload of a message is any bytes, and that of an event is JSON. So other payloads are wrapped, and the metadata
-// says how:
+// A message's payload can be any bytes, but an event's payload must be JSON. Other payloads are wrapped in a JSON
+// string, and a metadata entry records the encoding:
 //
-//	{"id":7}          stays as it is
+//	{"id":7}          unchanged
 //	hello             "hello", with the encoding "text"
 //	bytes FF 00       "/wA=", with the encoding "base64"
 
@@ -28,7 +28,7 @@ const (
 	encodingBase64 = "base64"
 )
 
-// encodePayload returns the payload as JSON, and its encoding if it is not JSON itself.
+// encodePayload returns the payload as JSON. The encoding is empty if the payload was not wrapped.
 func encodePayload(payload []byte, exact bool) (encoded json.RawMessage, encoding string) {
 	if !exact && storekit.CheckPayload(payload) == nil {
 		return payload, ""
@@ -43,7 +43,6 @@ func encodePayload(payload []byte, exact bool) (encoded json.RawMessage, encodin
 	return encoded, encoding
 }
 
-// decodePayload reverses encodePayload.
 func decodePayload(encoded json.RawMessage, encoding string) ([]byte, error) {
 	if encoding == "" {
 		return encoded, nil

@@ -21,7 +21,8 @@ type PublisherConfig struct {
 	TypeMetadata string
 	// Topic configures topics that do not exist yet. Default: one partition.
 	Topic *rheo.StreamConfig
-	// ExistingTopics makes Publish return [rheo.ErrNotFound] for a topic that does not exist. Default: Publish creates it.
+	// ExistingTopics makes Publish return [rheo.ErrNotFound] for a topic that does not exist. Default: Publish creates
+	// it.
 	ExistingTopics bool
 	// ExactPayload preserves JSON payloads byte for byte, but you can then no longer query their fields. Default:
 	// subscribers receive an equivalent JSON value.
@@ -32,7 +33,7 @@ type PublisherConfig struct {
 type Publisher struct {
 	client *rheo.Client
 	config PublisherConfig
-	topics sync.Map // the names of topics that exist
+	topics sync.Map // set of topics known to exist
 
 	mu     sync.RWMutex // read-locked during Publish, so that Close waits for it
 	closed bool
@@ -95,7 +96,8 @@ func (p *Publisher) newEvent(topic string, m *message.Message) rheo.Event {
 	e.Payload, encoding = encodePayload(m.Payload, p.config.ExactPayload)
 	e.Metadata = make(map[string]string, len(m.Metadata)+1)
 	maps.Copy(e.Metadata, m.Metadata)
-	maps.DeleteFunc(e.Metadata, func(name, _ string) bool { return isReserved(name) }) // it would be wrong for the new event
+	// Reserved entries that the message inherited would be wrong for the new event.
+	maps.DeleteFunc(e.Metadata, func(name, _ string) bool { return isReserved(name) })
 	if encoding != "" {
 		e.Metadata[MetadataEncoding] = encoding
 	}

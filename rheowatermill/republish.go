@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The UUID of a message is the ID of its event, so a repeated Publish stores nothing twice. But Watermill also
-// publishes the same message again on purpose, for example when its requeuer takes it out of the poison queue. That
-// must not be dropped as a duplicate. This file recognizes such a message, and gives its event another ID.
+// A message's UUID is its event's ID, which makes Publish idempotent. But Watermill also republishes messages on
+// purpose, for example when its requeuer takes one out of the poison queue, and those must not be dropped as
+// duplicates. This file recognizes such messages and gives their events new IDs.
 
 // Like [MetadataEncoding], these metadata entries are stored on events but hidden from subscribers.
 const (
@@ -27,14 +27,15 @@ func isReserved(name string) bool {
 	return name == MetadataEncoding || name == MetadataUUID || name == MetadataTopics
 }
 
-// metadataReason has the error for which the poison queue has published a message.
+// metadataReason is the entry in which Watermill's poison queue records the handler's error.
 const metadataReason = "reason_poisoned"
 
-// republishMarks names the metadata that Watermill's poison queue and requeuer set before they publish a message again.
+// republishMarks are the metadata entries that Watermill's poison queue and requeuer set before republishing.
 var republishMarks = []string{metadataReason, "topic_poisoned", "handler_poisoned", "subscriber_poisoned", "_watermill_requeuer_retries"}
 
-// setID gives the event for a message its ID. That is the UUID, unless the message is published again on purpose: by the poison queue, by
-// the requeuer, or by a handler into a topic in which it has been. The topic may then have the UUID already.
+// setID sets the event's ID to the message's UUID, unless the message is being republished on purpose and the topic may
+// already contain that UUID. That applies to the poison queue, the requeuer, and a handler that forwards a message to a
+// topic that it has already passed through.
 func setID(e *rheo.Event, topic string, m *message.Message) {
 	e.ID = m.UUID
 	if e.ID == "" {
@@ -55,7 +56,8 @@ func setID(e *rheo.Event, topic string, m *message.Message) {
 	}
 }
 
-// roundID returns an ID that is new for each round of a message, and the same if a call of Publish is repeated. From may be nil.
+// roundID derives an ID that differs each time a message is republished, but stays the same when a Publish call is
+// retried. The argument from may be nil.
 func roundID(m *message.Message, from *rheo.Delivery) string {
 	round := []string{m.UUID}
 	for _, name := range republishMarks {
@@ -68,7 +70,7 @@ func roundID(m *message.Message, from *rheo.Delivery) string {
 	return fmt.Sprintf("again-%x", sum[:16])
 }
 
-// messageUUID returns the UUID of the message behind an event.
+// messageUUID returns the original UUID of an event's message.
 func messageUUID(id string, metadata map[string]string) string {
 	if uuid := metadata[MetadataUUID]; uuid != "" {
 		return uuid
@@ -76,7 +78,8 @@ func messageUUID(id string, metadata map[string]string) string {
 	return id
 }
 
-// storableReason returns the error of a handler as metadata can have it. Otherwise the poison queue could not publish the message.
+// storableReason truncates and sanitizes a handler's error text so that it is valid metadata. Otherwise the poison
+// queue could fail to publish the message.
 func storableReason(reason string) string {
 	const most = 8 << 10
 	return strings.ToValidUTF8(strings.ReplaceAll(reason[:min(len(reason), most)], "\x00", "\uFFFD"), "\uFFFD")

@@ -15,14 +15,15 @@ import (
 
 // SubscriberConfig configures a [Subscriber]. Group is required.
 type SubscriberConfig struct {
-	// Group is the name of the group. Subscribers of a group share the messages of a topic, and each group gets all of them.
+	// Group is the name of the group. Subscribers of a group share the messages of a topic, and each group gets all of
+	// them.
 	Group string
 	// GroupConfig configures groups that do not exist yet, for example where they start and whether they are ordered.
 	GroupConfig *rheo.GroupConfig
 	// Topic configures topics that do not exist yet. Default: one partition.
 	Topic *rheo.StreamConfig
-	// ExistingTopics makes Subscribe return [rheo.ErrNotFound] for a topic or a group that does not exist. Default: Subscribe creates
-	// them.
+	// ExistingTopics makes Subscribe return [rheo.ErrNotFound] for a topic or a group that does not exist. Default:
+	// Subscribe creates them.
 	ExistingTopics bool
 	// OnNack decides what happens to a nacked message, and its result is treated like a [rheo.Handler]'s. It is not
 	// used if [Reject] or [RetryAfter] was called for the message. Default: the first three nacks redeliver the
@@ -38,7 +39,6 @@ type SubscriberConfig struct {
 	Logger *slog.Logger
 }
 
-// maxPrefetch is the largest Prefetch.
 const maxPrefetch = 5000
 
 // Subscriber passes the messages of topics to your handlers. Create one with [NewSubscriber]. It is safe for
@@ -50,7 +50,7 @@ type Subscriber struct {
 	closing context.Context //nolint:containedctx // ends when the subscriber is closed
 	close   context.CancelFunc
 
-	mu            sync.Mutex // protects closed, and subscriptions.Add against subscriptions.Wait
+	mu            sync.Mutex // guards closed, and orders subscriptions.Add before subscriptions.Wait
 	closed        bool
 	subscriptions sync.WaitGroup
 }
@@ -73,7 +73,7 @@ func NewSubscriber(client *rheo.Client, config SubscriberConfig) *Subscriber {
 	return s
 }
 
-// retrySoonThenSlowly is the default of OnNack.
+// retrySoonThenSlowly is the default OnNack.
 func retrySoonThenSlowly(d *rheo.Delivery) error {
 	const atOnce = 3
 	if d.Attempt <= atOnce {
@@ -92,8 +92,8 @@ func (c *SubscriberConfig) validate() error {
 	return nil
 }
 
-// SubscribeInitialize implements [message.SubscribeInitializer]. It creates the topic and its group if they do not exist. From then on,
-// the group gets what is published.
+// SubscribeInitialize implements [message.SubscribeInitializer]. It creates the topic and its group if they do not
+// exist, so that the group receives everything that is published afterwards.
 func (s *Subscriber) SubscribeInitialize(topic string) error {
 	_, err := s.ensureGroup(s.closing, topic)
 	return err

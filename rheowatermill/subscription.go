@@ -12,18 +12,18 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// subscription passes one message at a time to a channel. A second goroutine receives events ahead. A third one settles the acknowledged
-// messages, so that those which arrive while the store works are settled together.
+// subscription sends one message at a time to a channel. A second goroutine prefetches events, and a third settles
+// acknowledged messages, batching those that arrive during a round trip to the store.
 type subscription struct {
 	config   *SubscriberConfig
 	receiver *rheo.Receiver
 	out      chan<- *message.Message
 	logger   *slog.Logger
 	pace     *pace
-	stalled  *time.Ticker // ticks while the subscriber needs longer than surplusTime for a message
+	stalled  *time.Ticker // fires when a single message takes longer than surplusTime
 
 	received     chan *rheo.Delivery // closed when the receiver has ended
-	acknowledged chan *rheo.Delivery // closed when no more messages are passed
+	acknowledged chan *rheo.Delivery // closed after the last message has been delivered
 }
 
 func newSubscription(config *SubscriberConfig, group *rheo.Group, out chan<- *message.Message) *subscription {
@@ -36,9 +36,9 @@ func newSubscription(config *SubscriberConfig, group *rheo.Group, out chan<- *me
 	}
 }
 
-// run returns when ctx is cancelled, or when the receiver has failed, and everything is settled.
+// run delivers messages until ctx is cancelled or the receiver fails, and returns once everything is settled.
 func (s *subscription) run(ctx context.Context) {
-	defer func() { _ = s.receiver.Close() }() // gives back what is not settled
+	defer func() { _ = s.receiver.Close() }() // releases any unsettled events
 	defer s.stalled.Stop()
 	var others sync.WaitGroup
 	defer others.Wait()
@@ -56,7 +56,7 @@ func (s *subscription) run(ctx context.Context) {
 	}
 }
 
-// giveBackWaiting leaves the events that were received ahead to other subscriptions.
+// giveBackWaiting releases the prefetched events so that other subscriptions can take them.
 func (s *subscription) giveBackWaiting(ctx context.Context) {
 	var waiting []*rheo.Delivery
 	for range len(s.received) {
@@ -66,7 +66,7 @@ func (s *subscription) giveBackWaiting(ctx context.Context) {
 	s.pace.drop(len(waiting))
 }
 
-// receive asks only for the events that the subscriber will begin soon, so that no event waits here that another subscriber could have.
+// receive prefetches only as many events as the subscriber will start soon, leaving the rest to other subscribers.
 func (s *subscription) receive(ctx context.Context) {
 	defer close(s.received)
 	for {
@@ -88,7 +88,7 @@ func (s *subscription) receive(ctx context.Context) {
 	}
 }
 
-// passMessage passes a message to the subscriber, and settles it as the subscriber says.
+// passMessage delivers one message and settles its event according to the subscriber's ack or nack.
 func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 	leased := s.receiver.Context(ctx, d)
 	h := &heldEvent{delivery: d}
@@ -97,11 +97,11 @@ func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 		s.settleEvents(ctx, rheo.Reject(err), d)
 		return
 	}
-	if leased.Err() != nil { // another consumer has got the event, or ctx has ended
+	if leased.Err() != nil { // the lease was lost, or ctx was cancelled
 		return
 	}
 	s.waitForAnswer(leased, msg)
-	// The context may have ended at the same moment as the subscriber acknowledged.
+	// Check for an ack or nack even if the context was cancelled, since both can happen at once.
 	select {
 	case <-msg.Acked():
 		s.acknowledged <- d
@@ -111,7 +111,7 @@ func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 	}
 }
 
-// waitForAnswer sends a message to the subscriber, and returns when it is acknowledged or nacked, or when ctx is cancelled.
+// waitForAnswer sends msg to the subscriber, and blocks until it is acked or nacked or ctx is cancelled.
 func (s *subscription) waitForAnswer(ctx context.Context, msg *message.Message) {
 	began := time.Now()
 	defer func() { s.pace.noteTime(time.Since(began)) }()
