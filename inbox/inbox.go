@@ -24,15 +24,16 @@ package inbox
 
 // # Changing the source
 //
-// A note is a row of the table rheo_inbox. The folder sql has the statements, and statements.go passes their parameters
-// by position, with a list of them in place of {rows}. PostgreSQL and SQLite share theirs.
+// A note is a row in rheo_inbox, which records that a group has handled an event. The statements are in the sql
+// directory. statements.go passes their parameters by position, and replaces {rows} with a list of placeholders.
+// PostgreSQL and SQLite use the same statements.
 //
-//	dialect            tells the databases apart: 0 is SQLite, 1 PostgreSQL, and 2 MySQL
-//	table*             create the table. Nothing migrates it, so all statements must work on existing tables
-//	note               inserts notes in your transaction, and must return only the new ones
-//	note_mysql         inserts them with a random token, and must leave existing notes unchanged
-//	noted_mysql        follows it in your transaction, and finds the new notes by that token
-//	remove_old         serves RemoveOld in a transaction of its own; $1 is in seconds, and becomes ? on MySQL
+//	dialect       identifies the database: 0 is SQLite, 1 is PostgreSQL and 2 is MySQL
+//	table*        create the table; it is never migrated, so all statements must work on existing tables
+//	note          inserts notes in the user's transaction, and must return only the new rows
+//	note_mysql    inserts notes with a random token, and must leave existing rows unchanged
+//	noted_mysql   runs next in the same transaction, and finds the new rows by that token
+//	remove_old    implements RemoveOld in its own transaction; $1 is in Unix seconds, and becomes ? on MySQL
 
 import (
 	"context"
@@ -60,7 +61,8 @@ func EnsureTable(ctx context.Context, db *sql.DB) error {
 		create = createTableMySQL
 	}
 	if _, err := db.ExecContext(ctx, create); err != nil {
-		// The database checks the permission first. PostgreSQL also returns an error if another process creates the table at the same time.
+		// The statement can fail even though the table exists, because permissions are checked first, and because
+		// PostgreSQL reports a conflict if another process creates the table concurrently.
 		if _, errMissing := db.ExecContext(ctx, "SELECT 1 FROM rheo_inbox WHERE 1 = 0"); errMissing != nil {
 			return fmt.Errorf("rheo: create the table rheo_inbox: %w; to create it with another role, run:\n%s", err, create)
 		}
@@ -88,13 +90,14 @@ func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, err
 	options := new(sql.TxOptions)
 	if d == mysql {
 		statement = strings.Replace(removeOld, "$1", "?", 1)
-		options.Isolation = sql.LevelReadCommitted // otherwise the statement locks all rows that it reads, and the gaps between them
+		// At MySQL's default isolation level, the DELETE would lock every row that it scans and the gaps between them.
+		options.Isolation = sql.LevelReadCommitted
 	}
 	tx, err := db.BeginTx(ctx, options)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = tx.Rollback() }() // does nothing after the commit
+	defer func() { _ = tx.Rollback() }() // a no-op after the commit
 	result, err := tx.ExecContext(ctx, statement, before.Unix())
 	if err == nil {
 		err = tx.Commit()
@@ -160,10 +163,11 @@ func (t inboxTx) Bind(rheo.Store) (rheo.Store, error) {
 		"the ID of the event", rheo.ErrUnsupported)
 }
 
-// NoteEvents notes events in the transaction. For each, it reports whether that had been done before. [rheo.AckTx] calls it.
+// NoteEvents records the events in the transaction, and reports for each whether it had already been recorded.
+// [rheo.AckTx] calls it.
 //
-// The table has their IDs and not their sequences: if somebody deletes the stream and creates it again, other events get the same
-// sequences, and must not be skipped.
+// Events are recorded by ID, because a stream that is deleted and recreated reuses its sequence numbers for new events,
+// which must not be skipped.
 func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []observe.Event) ([]bool, error) {
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err
@@ -179,7 +183,7 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 	if d == mysql {
 		note = noteWithToken
 	}
-	const most = 200 // in one statement; SQLite needs too long for thousands of parameters
+	const most = 200 // events per statement, because SQLite is slow with thousands of parameters
 	added := make(map[place]bool, len(events))
 	for some := range slices.Chunk(events, most) {
 		if err := note(ctx, t.tx, stream, group, some, added); err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// Noting an event is one insert that does nothing if the row exists. The caller must learn which of the two has
-// happened, and the databases differ in that. PostgreSQL and SQLite return the inserted rows. On MySQL the rows get a
-// random token, and a second statement selects the rows with that token.
+// An event is recorded with an insert that does nothing if the row exists, and the caller must find out which rows were
+// new. PostgreSQL and SQLite return the inserted rows. MySQL cannot, so the rows get a random token and a second
+// statement selects the rows with that token.
 
 var (
 	//go:embed sql/dialect.sql
@@ -34,7 +34,7 @@ var (
 	removeOld string
 )
 
-// dialect is the kind of a database, as dialect.sql returns it.
+// dialect identifies a database, using the numbers that dialect.sql returns.
 type dialect int
 
 const (
@@ -42,13 +42,13 @@ const (
 	mysql  dialect = 2
 )
 
-// findDialect asks the database, because a transaction does not show its driver.
+// findDialect has to run a query, because a transaction doesn't expose its driver.
 func findDialect(ctx context.Context, db SQLExecutor) (d dialect, err error) {
 	err = queryRows(ctx, db, selectDialect, nil, []any{&d}, func() {})
 	return d, err
 }
 
-// knownDialect remembers the dialect for the transactions of one database.
+// knownDialect caches one database's dialect across transactions.
 type knownDialect struct{ found atomic.Pointer[dialect] }
 
 func (k *knownDialect) find(ctx context.Context, db SQLExecutor) (dialect, error) {
@@ -62,17 +62,19 @@ func (k *knownDialect) find(ctx context.Context, db SQLExecutor) (dialect, error
 	return d, err
 }
 
-// hasEnded reports whether SQLite has rolled back a transaction by itself. A note would then be committed at once, without its effect.
+// hasEnded reports whether SQLite has rolled the transaction back on its own. Our insert would then be autocommitted,
+// recording the event as handled without the handler's writes.
 func hasEnded(ctx context.Context, tx SQLExecutor) bool {
 	ctx = context.WithoutCancel(ctx)
-	if runStatement(ctx, tx, "BEGIN") != nil { // it fails inside a transaction
+	if runStatement(ctx, tx, "BEGIN") != nil { // BEGIN fails inside a transaction
 		return false
 	}
-	_ = runStatement(ctx, tx, "ROLLBACK") // if it fails, the rollback of the caller ends the empty transaction
+	// If this fails, the caller's rollback ends the empty transaction.
+	_ = runStatement(ctx, tx, "ROLLBACK")
 	return true
 }
 
-// place names an event within a stream.
+// place identifies an event within a stream.
 type place struct {
 	partition int
 	id        string
@@ -80,7 +82,7 @@ type place struct {
 
 func placeOf(e *observe.Event) place { return place{e.Partition, e.ID} }
 
-// noteReturning notes events with one statement, and sets added for those that the table did not have.
+// noteReturning records the events with one statement, and sets added for those that were not in the table yet.
 func noteReturning(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[place]bool) error {
 	rows := make([]string, len(events))
 	args := []any{stream, group, time.Now().Unix()}
@@ -91,7 +93,7 @@ func noteReturning(ctx context.Context, tx SQLExecutor, stream, group string, ev
 	return readPlaces(ctx, tx, withRows(insertNotes, rows), args, added)
 }
 
-// noteWithToken does the same on MySQL, where an insert does not return its rows.
+// noteWithToken is the MySQL version of noteReturning.
 func noteWithToken(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[place]bool) error {
 	now := time.Now().Unix()
 	token := rand.Int64()
@@ -124,7 +126,7 @@ func runStatement(ctx context.Context, db SQLExecutor, statement string, args ..
 	return queryRows(ctx, db, statement, args, nil, func() {})
 }
 
-// queryRows reads each row into dest, and calls use.
+// queryRows calls use after scanning each row into dest.
 func queryRows(ctx context.Context, db SQLExecutor, query string, args, dest []any, use func()) (err error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {

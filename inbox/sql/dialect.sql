@@ -1,2 +1,2 @@
--- Only SQLite holds that '1' is not 1, and only MySQL runs what a comment with ! has.
+-- Only SQLite considers '1' different from 1, and only MySQL executes a comment that starts with an exclamation mark.
 SELECT CASE WHEN '1' = 1 THEN 1 /*! + 1 */ ELSE 0 END
