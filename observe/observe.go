@@ -23,9 +23,9 @@ import (
 // must not call the client that they observe, or modify the slices and maps that they receive. Payloads are never
 // passed to an observer.
 type Observer interface {
-	// Start returns the context for the operation: ctx, or one derived from it.
+	// Start is called before an operation, and returns the context for it: either ctx or a context derived from ctx.
 	Start(ctx context.Context, operation Operation) context.Context
-	// End receives the context that Start returned.
+	// End is called after an operation, with the context that Start returned.
 	End(ctx context.Context, operation Operation, result Result)
 	// Notice reports something that happened to a consumer or an event.
 	Notice(ctx context.Context, notice Notice)
@@ -54,7 +54,7 @@ type Operation struct {
 	Stream, Group, Consumer string
 	// Count is the number of events to append or settle, or the maximum number to return.
 	Count int
-	// Events describes the events that a handler gets.
+	// Events describes the events that are passed to the handler.
 	Events []Event
 }
 
@@ -81,8 +81,8 @@ type Result struct {
 	// is empty if the event's lease was lost while the handler was running.
 	Outcomes []string
 	Err      error
-	// Reason is a short name for the kind of Err, such as "unavailable". Use it as a label. It is empty if Err is nil. For a
-	// handler it is "error" or "panic".
+	// Reason is a short name for the kind of Err, such as "unavailable". Use it as a label. It is empty if Err is nil.
+	// For a handler it is "error" or "panic".
 	Reason string
 }
 
