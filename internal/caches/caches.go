@@ -1,6 +1,6 @@
-// Package caches has two maps that do not grow with the number of streams that a process has ever used. A service with a
-// stream for each job creates and deletes millions of them, and usually another process deletes them than the one that
-// has cached them.
+// Package caches provides two maps that forget unused entries, so that they do not grow with the number of streams that
+// a process has ever used. A service with one stream per job creates and deletes millions of streams, and the process
+// that cached a stream is usually not the one that deletes it.
 package caches
 
 import (
@@ -11,29 +11,30 @@ import (
 	"weak"
 )
 
-// sweepInterval is long enough that a stream in use is read again only rarely.
+// sweepInterval is long, so that a stream in use rarely drops out of the cache and has to be read again.
 const sweepInterval = 10 * time.Minute
 
-// Idle is a [sync.Map] that forgets entries which nobody has used for ten minutes or more. It looks for them when an entry is added, so it
-// needs no goroutine. Use it for what can be read again. The zero value is ready.
+// Idle is a [sync.Map] that forgets entries that have been unused for at least ten minutes, so use it only for values
+// that can be loaded again. It needs no goroutine, because it sweeps when an entry is added. The zero value is ready to
+// use.
 type Idle struct {
-	entries   sync.Map     // of *idleEntry
-	nextSweep atomic.Int64 // in nanoseconds since 1970
+	entries   sync.Map     // values are *idleEntry
+	nextSweep atomic.Int64 // Unix nanoseconds
 }
 
 type idleEntry struct {
 	value  any
-	isIdle atomic.Bool // since the last sweep
+	isIdle atomic.Bool // unused since the last sweep
 }
 
 func (e *idleEntry) use() any {
-	if e.isIdle.Load() { // most calls write nothing
+	if e.isIdle.Load() { // avoids a write on most calls
 		e.isIdle.Store(false)
 	}
 	return e.value
 }
 
-// Load returns the value of a key.
+// Load returns the value for a key.
 func (m *Idle) Load(key any) (value any, ok bool) {
 	entry, ok := m.entries.Load(key)
 	if !ok {
@@ -42,13 +43,13 @@ func (m *Idle) Load(key any) (value any, ok bool) {
 	return entry.(*idleEntry).use(), true
 }
 
-// Store sets the value of a key.
+// Store sets the value for a key.
 func (m *Idle) Store(key, value any) {
 	m.sweep()
 	m.entries.Store(key, &idleEntry{value: value})
 }
 
-// LoadOrStore returns the value of a key, and sets it first if there is none.
+// LoadOrStore returns the existing value for a key, or stores and returns the given value.
 func (m *Idle) LoadOrStore(key, value any) (actual any, loaded bool) {
 	m.sweep()
 	entry, loaded := m.entries.LoadOrStore(key, &idleEntry{value: value})
@@ -58,14 +59,14 @@ func (m *Idle) LoadOrStore(key, value any) (actual any, loaded bool) {
 // Delete removes a key.
 func (m *Idle) Delete(key any) { m.entries.Delete(key) }
 
-// CompareAndDelete removes a key if it has this value.
+// CompareAndDelete removes a key if it has the given value.
 func (m *Idle) CompareAndDelete(key, value any) {
 	if entry, ok := m.entries.Load(key); ok && entry.(*idleEntry).value == value {
 		m.entries.CompareAndDelete(key, entry)
 	}
 }
 
-// DeleteFunc removes the keys for which the function returns true.
+// DeleteFunc removes the keys for which isGone returns true.
 func (m *Idle) DeleteFunc(isGone func(key any) bool) {
 	for key := range m.entries.Range {
 		if isGone(key) {
@@ -74,7 +75,7 @@ func (m *Idle) DeleteFunc(isGone func(key any) bool) {
 	}
 }
 
-// sweep removes the entries that were not used since the last sweep, if that is long enough ago.
+// sweep removes the entries that have not been used since the previous sweep. It runs at most once per sweepInterval.
 func (m *Idle) sweep() {
 	now := time.Now()
 	due := m.nextSweep.Load()
@@ -88,13 +89,14 @@ func (m *Idle) sweep() {
 	}
 }
 
-// Weak has one V for each name, for as long as somebody else points to it. Use it for what users must share, and what is as good as new
-// when it has none. The zero value is ready. It is safe for concurrent use.
+// Weak maps each name to one V, and forgets the V once nothing else points to it. Use it for values that their users
+// must share, and that can be replaced by a zero value while they have no users. The zero Weak is ready to use, and is
+// safe for concurrent use.
 type Weak[V any] struct {
-	pointers sync.Map // of weak.Pointer[V]
+	pointers sync.Map // values are weak.Pointer[V]
 }
 
-// Get returns the value of a name. If there is none, it makes a zero value.
+// Get returns the value for a name, creating a zero value if necessary.
 func (m *Weak[V]) Get(name string) *V {
 	for {
 		if found, ok := m.pointers.Load(name); ok {
@@ -113,7 +115,8 @@ func (m *Weak[V]) Get(name string) *V {
 	}
 }
 
-// weakEntry names an entry to remove. It points weakly to its map, because the owner of the map may point to the value, which would then live forever.
+// weakEntry identifies the entry that a cleanup removes. Its pointer to the map is weak because the map's owner may
+// point to the value, in which case a strong pointer would keep the value alive forever.
 type weakEntry[V any] struct {
 	from    weak.Pointer[Weak[V]]
 	name    string
@@ -127,7 +130,8 @@ func (e weakEntry[V]) remove() {
 	}
 }
 
-// All yields all values. Call it only rarely: during a garbage collection, it keeps all values alive until the next one.
+// All yields all values. Call it sparingly, because a call during a garbage collection keeps every value alive until
+// the next collection.
 func (m *Weak[V]) All(yield func(*V) bool) {
 	for _, pointer := range m.pointers.Range {
 		value := pointer.(weak.Pointer[V]).Value()
