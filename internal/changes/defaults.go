@@ -2,7 +2,7 @@ package changes
 
 import "time"
 
-// The defaults of a group. Stores apply them, and the client needs them for [ListUnset].
+// The defaults for a group. Stores apply them, and the client needs them for [ListUnset].
 const (
 	DefaultMaxAttempts   = 25
 	DefaultMinRetryDelay = time.Second

@@ -9,25 +9,28 @@ import (
 	"time"
 )
 
-// This file describes a change of settings for people, such as "MaxAge from 7d to 30d". It compares the fields by
-// reflection, as texts: two values that are formatted alike count as equal. Package settings stores these texts.
+// This file describes a change of settings in readable form, such as "MaxAge from 7d to 30d". It formats the fields by
+// reflection and compares the resulting strings, so two values that look the same count as equal. Package settings
+// stores these strings.
 
-// Setting is a field of a configuration with two values, as text for people.
+// Setting is a configuration field with its old and new value, formatted for display.
 type Setting struct {
 	Name, Old, New string
 }
 
-// List returns the fields in which two configurations differ. It looks at all fields of the struct C, so a new setting needs no code here.
+// List returns the fields in which two configurations differ. It examines every field of the struct C, so a new setting
+// needs no code here.
 func List[C any](before, after C) []Setting {
 	return listFields(before, after, func(reflect.Value) bool { return true })
 }
 
-// ListWanted is like [List], but leaves out the fields of wanted that are zero, because these keep their value.
+// ListWanted is like [List], but omits the fields that are zero in wanted, because a zero field keeps its stored value.
 func ListWanted[C any](stored, wanted C) []Setting {
 	return listFields(stored, wanted, func(value reflect.Value) bool { return !value.IsZero() })
 }
 
-// ListUnset returns the fields that are zero in wanted, and whose stored value, which is New, differs from the default.
+// ListUnset returns the fields that are zero in wanted but whose stored value is not the default. In each result, Old
+// is the default and New is the stored value.
 func ListUnset[C any](defaults, stored, wanted C) []Setting {
 	return slices.DeleteFunc(List(defaults, stored), func(s Setting) bool { return !reflect.ValueOf(wanted).FieldByName(s.Name).IsZero() })
 }
@@ -49,7 +52,7 @@ func listFields[C any](before, after C, counts func(after reflect.Value) bool) [
 	return list
 }
 
-// formatValue returns "none" for a limit that is not set, whether it is 0 or -1.
+// formatValue formats a setting for display. Both 0 and -1 become "none", since both mean that a limit is not set.
 func formatValue(value reflect.Value) string {
 	const none = "none"
 	switch {
@@ -73,7 +76,7 @@ func formatValue(value reflect.Value) string {
 	return strings.TrimSpace(text.String())
 }
 
-// formatDuration returns 7d, 12h or 1m30s.
+// formatDuration formats d compactly, as in 7d, 12h or 1m30s.
 func formatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {

@@ -2,7 +2,7 @@ package changes
 
 import "context"
 
-// The roles in which a client can change settings. They are stored, and are the values of rheo.GroupInfo.FilterSetBy.
+// The roles in which a client can change settings. These values are stored, and appear in rheo.GroupInfo.FilterSetBy.
 const (
 	Program  = "program"
 	Operator = "operator"
@@ -10,12 +10,13 @@ const (
 
 type roleKey struct{}
 
-// WithRole returns a context for EnsureGroup of a store. If the call sets the filter, the document records the role.
+// WithRole returns a context to pass to a store's EnsureGroup. If that call sets the filter, the role is recorded in
+// the group's document.
 func WithRole(ctx context.Context, role string) context.Context {
 	return context.WithValue(ctx, roleKey{}, role)
 }
 
-// FindRole returns what [WithRole] has added, or "".
+// FindRole returns the role set by [WithRole], or "".
 func FindRole(ctx context.Context) string {
 	role, _ := ctx.Value(roleKey{}).(string)
 	return role

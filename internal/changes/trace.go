@@ -1,14 +1,15 @@
-// Package changes finds out what a call has changed in the settings of a stream or a group.
+// Package changes finds out what a call changed in the settings of a stream or group.
 //
-// Only the store sees the old and the new settings together, in the atomic step that replaces them. Only the client has the logger and the
-// name of the process. The methods of rheo.Store have no place for either, so a [Trace] travels in the context:
+// Only the store sees the old and new settings together, in the atomic step that replaces them, but only the client has
+// the logger and the process name. The methods of rheo.Store have no parameters or results for any of these, so a
+// [Trace] carries them in the context:
 //
 //	trace := &changes.Trace[rheo.GroupConfig]{Author: changes.Author{Process: "billing-7", Time: time.Now()}}
 //	err := store.EnsureGroup(trace.AddTo(ctx), ...) // package settings calls trace.Report
 //	result := trace.Result()                        // MaxAttempts was 25, and is 3
 //
-// Other arguments for package settings travel the same way, each with a file of its own.
-// Package rheo imports this package, so the configuration is a type parameter.
+// Other arguments for package settings also travel in the context, and each has its own file here. The configuration is
+// a type parameter because this package cannot import rheo, which imports it.
 package changes
 
 import (
@@ -17,19 +18,19 @@ import (
 	"time"
 )
 
-// Author says which process makes a change, and when.
+// Author says which process is making a change, and when.
 type Author struct {
 	Process string
 	Time    time.Time
 }
 
-// Result describes the effect of a call on a configuration C. If it has changed nothing, Before equals After.
+// Result describes a call's effect on a configuration of type C. If the call changed nothing, Before equals After.
 type Result[C any] struct {
-	IsNew         bool // the call has created the stream or the group, and Before is zero
+	IsNew         bool // the call created the stream or group, so Before is zero
 	Before, After C
 }
 
-// Trace follows one call that may change a configuration C.
+// Trace follows one call that may change a configuration of type C.
 type Trace[C any] struct {
 	Author Author
 	result atomic.Pointer[Result[C]]
@@ -48,7 +49,8 @@ func FindTrace[C any](ctx context.Context) *Trace[C] {
 	return t
 }
 
-// Report notes what the store is about to write. If another process is faster, the store tries again, and the last report counts. T may be nil.
+// Report records what the store is about to write. A store that loses a race with another process retries and reports
+// again, so only the last report counts. The receiver may be nil.
 func (t *Trace[C]) Report(r Result[C]) {
 	if t != nil {
 		t.result.Store(&r)
