@@ -1,5 +1,5 @@
-// Package excerpt shortens the input that an error repeats. Without it, a payload that is passed as the name of a stream would put a
-// megabyte into the log, in each error:
+// Package excerpt truncates input that is quoted in an error. Otherwise, a payload passed by mistake as a stream name
+// could add a megabyte to the log with every error:
 //
 //	fmt.Errorf("stream %q: %w", excerpt.Of(name), err)
 package excerpt
@@ -10,10 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// shownBytes is enough to recognize a text.
+// shownBytes is long enough for a reader to recognize the input.
 const shownBytes = 60
 
-// Of returns the beginning of a long text, followed by "…". It returns a text that is short enough for a name as it is.
+// Of returns text unchanged if it is short enough to be a name, and otherwise its beginning followed by "…".
 func Of(text string) string {
 	if len(text) <= store.MaxNameBytes {
 		return text
