@@ -9,17 +9,18 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// An encoder may write the same value in another way: 1.50 as 1.5, an integer as a string, a time in another zone. This
-// file tells that from a value that has changed.
+// An encoder may write the same value differently: 1.50 as 1.5, an integer as a string, or a time in another zone. This
+// file distinguishes such differences in notation from real changes. Throughout, "stored" is a value in the original
+// document, and "kept" is that value after decoding and re-encoding.
 
-// Change is a value that comes back as another one.
+// Change describes a value that differs after decoding and re-encoding.
 type Change struct {
 	Path string // empty for the whole document
-	How  string // without the values, which may be personal data
+	How  string // never quotes the values, which may be personal data
 }
 
-// describeChange returns "" if kept is the stored value, or if nobody can tell: an empty value may be left out, and an enum may be
-// stored as a number and come back as a name.
+// describeChange says how kept differs from stored. It returns "" if they are equal, and also if it cannot tell,
+// because an encoder may omit an empty value or turn an enum's number into its name.
 func describeChange(stored, kept any) string {
 	switch stored := stored.(type) {
 	case []any:
@@ -53,7 +54,8 @@ func describeChange(stored, kept any) string {
 	return ""
 }
 
-// numberOf also accepts a number in a string, as Protobuf writes large integers.
+// numberOf returns the text of a JSON number. It also accepts a number inside a string, which is how Protobuf writes
+// large integers.
 func numberOf(value any) (text string, ok bool) {
 	switch value := value.(type) {
 	case json.Number:
@@ -64,7 +66,8 @@ func numberOf(value any) (text string, ok bool) {
 	return "", false
 }
 
-// isSameNumber accepts 0.10000000000000001 for 0.1, because some languages write each float64 with 17 digits.
+// isSameNumber treats a stored 0.10000000000000001 as equal to 0.1, because some languages write every float64 with 17
+// digits.
 func isSameNumber(stored, kept string) bool {
 	if match.SameJSON([]byte(stored), []byte(kept)) {
 		return true
@@ -74,7 +77,7 @@ func isSameNumber(stored, kept string) bool {
 	return isFraction && match.SameJSON([]byte(stored), strconv.AppendFloat(nil, f, 'g', 17, 64))
 }
 
-// isSameText ignores the case, as in a UUID, and the notation of times and durations.
+// isSameText ignores differences in case (for UUIDs, for example) and in the notation of times and durations.
 func isSameText(stored, kept string) bool {
 	if strings.EqualFold(stored, kept) {
 		return true
@@ -88,7 +91,8 @@ func isSameText(stored, kept string) bool {
 	return storedErr == nil && keptErr == nil && storedDuration == keptDuration
 }
 
-// findRespelled returns the kept field that stands for a stored one with another spelling, such as OrderID for order_id, or nil.
+// findRespelled returns the value of the field in kept that is another spelling of name, such as OrderID for order_id.
+// It returns nil if there is no such field.
 func findRespelled(kept, stored map[string]any, name string) any {
 	for keptName, value := range kept {
 		_, isStored := stored[keptName]

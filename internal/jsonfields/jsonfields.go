@@ -1,11 +1,12 @@
-// Package jsonfields finds the fields of a JSON document that a decoder ignores. After "total" was renamed to "amount" in a struct,
-// {"id":"o-1","total":12} still decodes without an error, and this package says that "total" is lost.
+// Package jsonfields finds the fields of a JSON document that a decoder ignores. If you rename "total" to "amount" in a
+// struct, {"id":"o-1","total":12} still decodes without an error; this package reports that "total" is lost.
 //
-// It knows nothing about structs, so it works with every decoder. It needs only a function that decodes a document and encodes the result.
-// A field that comes back has been read. A field that does not may still have been read, because it is empty or comes back with another
-// spelling. So that field is given a value that hardly any type accepts. If the decoder does not notice, it ignores the field.
+// The package works with any decoder, because it knows nothing about structs and needs only a function that decodes a
+// document and re-encodes the result. A field that survives this round trip was evidently read. A missing field may
+// have been read too, and then omitted as empty or spelled differently. To find out, the package sets the field to a
+// value that hardly any type accepts. If that makes no difference, the decoder ignores the field.
 //
-// A field that comes back with another value was changed by the decoder, such as an ID that a float64 has rounded.
+// A field that survives with a different value was changed by the decoder, as when a float64 rounds an ID.
 package jsonfields
 
 import (
@@ -19,25 +20,25 @@ import (
 // Finder finds the fields that one decoder ignores. It is not safe for concurrent use.
 type Finder struct {
 	rewrite   func(document []byte) ([]byte, error)
-	isIgnored map[string]bool // by the paths that were tried
+	isIgnored map[string]bool // caches the result for each path that has been tested
 }
 
-// maxRemembered limits the memory, because the keys of a map can make any number of paths.
+// maxRemembered bounds the size of Finder.isIgnored, because map keys in a document can produce any number of paths.
 const maxRemembered = 10_000
 
-// NewFinder returns a finder for a function that decodes a document and encodes it again.
+// NewFinder returns a finder for rewrite, which must decode a document and re-encode the result.
 func NewFinder(rewrite func(document []byte) ([]byte, error)) *Finder {
 	return &Finder{rewrite: rewrite, isIgnored: make(map[string]bool)}
 }
 
-// Losses says what a decoder loses of one document. A path is like "customer.name". An element of an array is "*", as in "items.*.price". A
-// dot in a name has a backslash before it.
+// Losses lists what a decoder loses from one document. Paths look like "customer.name", with "*" for an array element,
+// as in "items.*.price". A dot within a name is escaped with a backslash.
 type Losses struct {
 	Ignored []string // the paths of the ignored fields, sorted
 	Changed []Change // sorted by path
 }
 
-// Find returns what the decoder loses of a document.
+// Find returns what the decoder loses from a document.
 func (f *Finder) Find(document []byte) (Losses, error) {
 	rewritten, err := f.rewrite(document)
 	if err != nil || bytes.Equal(document, rewritten) {
@@ -65,7 +66,7 @@ func parse(document []byte) (value any, err error) {
 	return value, err
 }
 
-// search looks through one document.
+// search collects the losses in one document.
 type search struct {
 	finder   *Finder
 	document any
@@ -73,8 +74,8 @@ type search struct {
 	changed  []Change
 }
 
-// searchValue looks for ignored fields and changes in a value of the document. Kept is the value at the same place after rewriting, or nil. The prefix
-// is empty or ends with a dot.
+// searchValue recursively collects the ignored and changed fields in value. The argument kept is the corresponding
+// value after re-encoding, or nil. The prefix is empty or ends with a dot.
 func (s *search) searchValue(prefix string, value, kept any) {
 	if how := describeChange(value, kept); how != "" {
 		s.changed = append(s.changed, Change{Path: strings.TrimSuffix(prefix, "."), How: how})
@@ -101,14 +102,15 @@ func (s *search) searchValue(prefix string, value, kept any) {
 			if i < len(keptElements) {
 				keptElement = keptElements[i]
 			}
-			if i < len(keptElements) || len(keptElements) == 0 { // what is cut off has been reported
+			// Skip truncated elements, since describeChange has already reported the truncation.
+			if i < len(keptElements) || len(keptElements) == 0 {
 				s.searchValue(prefix+"*.", element, keptElement)
 			}
 		}
 	}
 }
 
-// isIgnored reports whether the decoder gives the same result if a field of this object has another value.
+// isIgnored tests whether the decoder ignores a field, by changing the field's value and comparing the results.
 func (s *search) isIgnored(path string, object map[string]any, name string) bool {
 	if isIgnored, ok := s.finder.isIgnored[path]; ok {
 		return isIgnored
