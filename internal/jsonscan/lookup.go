@@ -6,14 +6,13 @@ import (
 	"strconv"
 )
 
-// A filter such as payload.customer.id = 7 runs on every event, so decoding each payload would be too slow. Lookup
-// skips through the text and returns only the bytes of the one value:
+// A filter such as payload.customer.id = 7 runs on every event, so decoding each payload would be too slow. Instead,
+// Lookup scans the text and returns only the bytes of the wanted value:
 //
 //	Lookup(`{"customer":{"id":7},"total":12}`, ["customer", "id"]) → `7`
 
-// Lookup returns the raw value at path in a text that [Validate] accepts. A
-// segment names an object's key or, where the value is an array, an index. If a
-// key is repeated, the last one counts, as in every JSON database.
+// Lookup returns the raw value at path. The data must be JSON that [Validate] accepts. Each path segment is an object
+// key or an array index. If an object repeats a key, the last occurrence wins, as it does in JSON databases.
 func Lookup(data []byte, path []string) (raw []byte, ok bool) {
 	s := scanner{data: data}
 	s.skipSpace()
@@ -38,7 +37,7 @@ func Lookup(data []byte, path []string) (raw []byte, ok bool) {
 	return data[start:s.pos], true
 }
 
-// seekKey moves from an object's brace to the value of the key.
+// seekKey advances from an object's opening brace to the value for key, and reports whether it found the key.
 func (s *scanner) seekKey(key string) bool {
 	found := -1
 	s.pos++
@@ -73,7 +72,7 @@ func (s *scanner) seekIndex(segment string) bool {
 	return false
 }
 
-// next moves to the next member's start; it is false at the closing bracket.
+// next advances to the start of the next member, and returns false at the closing bracket.
 func (s *scanner) next(closer byte) bool {
 	s.skipSpace()
 	if s.isAt(',') {
@@ -83,7 +82,7 @@ func (s *scanner) next(closer byte) bool {
 	return s.pos < len(s.data) && s.data[s.pos] != closer
 }
 
-// keyIs compares the string at the position, and moves past it.
+// keyIs consumes a string and reports whether it equals key.
 func (s *scanner) keyIs(key string) bool {
 	start := s.pos
 	escaped := s.skipString()
@@ -95,7 +94,7 @@ func (s *scanner) keyIs(key string) bool {
 	return ok && decoded == key
 }
 
-// skipString moves past the string and says whether it holds an escape.
+// skipString consumes a string and reports whether it contains an escape sequence.
 func (s *scanner) skipString() (escaped bool) {
 	for s.pos++; s.pos < len(s.data); s.pos++ {
 		switch s.data[s.pos] {
@@ -110,7 +109,6 @@ func (s *scanner) skipString() (escaped bool) {
 	return escaped
 }
 
-// skipValue moves past the value at the position.
 func (s *scanner) skipValue() {
 	depth := 0
 	for s.pos < len(s.data) {
@@ -146,7 +144,7 @@ func (s *scanner) skipScalar() {
 	}
 }
 
-// String decodes a raw JSON string; ok is false if raw is another kind of value.
+// String decodes a raw JSON string. If raw is another kind of value, ok is false.
 func String(raw []byte) (value string, ok bool) {
 	if len(raw) < 2 || raw[0] != '"' {
 		return "", false

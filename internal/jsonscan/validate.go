@@ -1,9 +1,8 @@
-// Package jsonscan reads JSON text without building values. Each append checks
-// its payloads, and a filter may need one field of each event. To decode them
-// into maps for that would be slow. This package checks that a text is the kind
-// of JSON that every store can give back unchanged, and finds the value at a path:
+// Package jsonscan scans JSON without decoding it. Every append validates its payloads, and a filter may need one field
+// of every event, so decoding into maps would be too slow. The package checks that a text is JSON that every store can
+// return unchanged, and finds the value at a path:
 //
-//	Validate(`{"total":1e999}`) → an error, because no float64 holds the number
+//	Validate(`{"total":1e999}`) → an error, because the number overflows a float64
 //	Lookup(`{"items":[{"id":7}]}`, ["items", "0", "id"]) → `7`
 package jsonscan
 
@@ -16,15 +15,15 @@ import (
 	"unicode/utf8"
 )
 
-// MaxDepth is how deep arrays and objects may nest. MongoDB allows 100 levels,
-// some of which a store needs for itself.
+// MaxDepth is how deeply arrays and objects may nest. MongoDB allows 100 levels, and the store needs some of them for
+// itself.
 const MaxDepth = 64
 
 var errEnd = errors.New("unexpected end of JSON")
 
-// Validate reports why data is not a JSON text that every store keeps
-// faithfully, or nil. Beyond RFC 8259 it asks for valid UTF-8, no NUL character,
-// no lone surrogate, numbers within the range of a float64, and [MaxDepth].
+// Validate returns an error unless data is JSON that every store preserves faithfully. In addition to RFC 8259, it
+// requires valid UTF-8, no NUL characters, no lone surrogates, numbers within the range of a float64, and nesting
+// within [MaxDepth].
 func Validate(data []byte) error {
 	s := scanner{data: data}
 	s.skipSpace()
@@ -112,7 +111,7 @@ func (s *scanner) scanArray(depth int) error {
 	return s.scanMembers(depth, ']', func() error { return s.scanValue(depth) })
 }
 
-// scanMembers scans the members of an object or array. No comma may follow the last one.
+// scanMembers scans the members of an object or array. It rejects a trailing comma.
 func (s *scanner) scanMembers(depth int, closer byte, member func() error) error {
 	if depth > MaxDepth {
 		return fmt.Errorf("nested deeper than %d levels", MaxDepth)
@@ -174,8 +173,8 @@ func (s *scanner) scanString() error {
 	}
 }
 
-// plain marks the bytes that stand for themselves inside a string: ASCII except
-// control characters, quote and backslash.
+// plain marks the bytes that need no further checks inside a string: all of ASCII except control characters, the quote
+// and the backslash.
 var plain = func() (table [256]bool) {
 	for c := 0x20; c < utf8.RuneSelf; c++ {
 		table[c] = c != '"' && c != '\\'
@@ -217,7 +216,7 @@ func (s *scanner) unicodeEscape() error {
 	return nil
 }
 
-// hex4 reads \uXXXX at the start of b.
+// hex4 parses the \uXXXX escape at the start of b.
 func hex4(b []byte) (rune, bool) {
 	if len(b) < 6 || b[0] != '\\' || b[1] != 'u' {
 		return 0, false
@@ -268,7 +267,7 @@ func (s *scanner) scanNumber() error {
 	return checkDigits(mantissa, s.data[start+len(mantissa):s.pos], f == 0)
 }
 
-// checkDigits refuses a number that PostgreSQL cannot keep, or would print with thousands of zeros.
+// checkDigits rejects a number that PostgreSQL cannot store, or would print with thousands of zeros.
 func checkDigits(mantissa, exponent []byte, isZero bool) error {
 	const (
 		maxExponent = 400
@@ -276,7 +275,7 @@ func checkDigits(mantissa, exponent []byte, isZero bool) error {
 	)
 	var power int64
 	if len(exponent) > 0 {
-		power, _ = strconv.ParseInt(string(exponent[1:]), 10, 32) // the limit if it is too large
+		power, _ = strconv.ParseInt(string(exponent[1:]), 10, 32) // saturates on overflow
 	}
 	_, decimals, _ := bytes.Cut(mantissa, []byte("."))
 	switch {
