@@ -7,12 +7,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// When a deploy changes the filter of a group, Rheo must know two things: whether it is a change at all, and whether
-// the group may now skip events that it used to get. Both come down to whether one filter selects all that another
-// does.
+// When a deploy sets a group's filter, Rheo needs to know whether the filter has really changed, and whether the group
+// may now skip events that it used to receive. Both questions come down to whether one filter selects every event that
+// the other selects.
 
-// Covers reports whether the filter wide selects every event that narrow selects. For example, type in (placed, refunded) covers
-// type = placed. It compares one predicate with one, so it may say no although the answer is yes, but never the reverse.
+// Covers reports whether the filter wide selects every event that narrow selects. For example, type in (placed,
+// refunded) covers type = placed. Because it compares predicates only in pairs, it can return a false negative, but
+// never a false positive.
 func Covers(wide, narrow []store.Predicate) bool {
 	for _, needed := range wide {
 		follows := func(given store.Predicate) bool { return implies(&given, &needed) }
@@ -23,17 +24,18 @@ func Covers(wide, narrow []store.Predicate) bool {
 	return true
 }
 
-// Same reports whether two filters surely select the same events, for example because they only list the same types in another order.
+// Same reports whether two filters certainly select the same events, as when they list the same types in a different
+// order.
 func Same(a, b []store.Predicate) bool {
 	return Covers(a, b) && Covers(b, a)
 }
 
-// selectsAll recognizes sequence > 0, which stands for no filter in the configuration of a group.
+// selectsAll recognizes predicates such as sequence > 0, which a group's configuration uses to mean "no filter".
 func selectsAll(p *store.Predicate) bool {
 	return p.Field == "sequence" && (p.Op == ">" || p.Op == ">=") && meetsValue(p, json.Number("1"), true)
 }
 
-// implies reports whether each event that meets given also meets needed.
+// implies reports whether every event that satisfies given also satisfies needed.
 func implies(given, needed *store.Predicate) bool {
 	if given.Field != needed.Field || !slices.Equal(given.Path, needed.Path) {
 		return false
@@ -44,7 +46,7 @@ func implies(given, needed *store.Predicate) bool {
 	switch given.Op {
 	case "=", "in":
 		return !slices.ContainsFunc(given.Values, func(value any) bool {
-			exists := needed.Op != "exists" || value != "" // an empty key or type does not exist
+			exists := needed.Op != "exists" || value != "" // an empty key or type counts as missing
 			return !meetsValue(needed, value, exists)
 		})
 	case ">", ">=", "<", "<=":

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// An append that repeats an ID is harmless if the content is the same, and a conflict if not. Databases reformat JSON,
-// so bytes cannot decide that: {"a":1.0,"b":2} and {"b": 2, "a": 1} are the same payload.
+// An append that repeats an ID is a harmless duplicate if the content is the same, and a conflict otherwise. Comparing
+// bytes is not enough, because databases reformat JSON: {"a":1.0,"b":2} and {"b": 2, "a": 1} are the same payload.
 
-// SameJSON reports whether two valid JSON texts have the same value. Spaces, the order of the names in an object, and the notation of
-// numbers and strings do not matter.
+// SameJSON reports whether two valid JSON texts have the same value. It ignores white space, the order of object keys,
+// and the notation of numbers and strings.
 func SameJSON(a, b []byte) bool {
 	if bytes.Equal(a, b) {
 		return true
@@ -21,8 +21,8 @@ func SameJSON(a, b []byte) bool {
 	return errX == nil && errY == nil && sameValue(x, y)
 }
 
-// Difference returns the first part of the content that differs between two events with the same ID: "key", "type" or "payload". It
-// returns "" if their content is the same. Timestamp and metadata do not belong to the content.
+// Difference compares two events with the same ID, and returns the first part that differs: "key", "type" or "payload".
+// It returns "" if all three are equal. Timestamps and metadata are not compared.
 func Difference(a, b *Event) string {
 	switch {
 	case a.Key != b.Key:

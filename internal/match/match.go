@@ -1,8 +1,8 @@
-// Package match decides whether an event meets the conditions of a filter. Package rheo and the stores share it, so
-// that a query selects the same events everywhere.
+// Package match decides whether an event satisfies a filter. Package rheo and the stores share it, so that a query
+// selects the same events everywhere.
 //
-// Databases disagree on the details, so this package is the definition. For example, payload.total > 100 holds for
-// {"total": 100.5}, but neither for {"total": "200"} nor for an event without a total.
+// Because databases disagree on the details, this package defines the semantics. For example, payload.total > 100
+// matches {"total": 100.5}, but neither {"total": "200"} nor an event without a total.
 package match
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Event has the fields of a rheo.Event, which this package cannot import. A *rheo.Event converts to an *Event without a copy.
+// Event mirrors rheo.Event, which this package cannot import. A *rheo.Event converts to an *Event without copying.
 type Event struct {
 	ID        string
 	Type      string
@@ -31,7 +31,7 @@ type Event struct {
 	Sequence  int64
 }
 
-// All reports whether the event meets all predicates.
+// All reports whether the event satisfies all predicates.
 func All(where []store.Predicate, e *Event) bool {
 	for i := range where {
 		if !meetsPredicate(&where[i], e) {
@@ -71,15 +71,16 @@ func meetsValue(p *store.Predicate, value any, exists bool) bool {
 	}
 }
 
-// composite stands for an object or an array. It exists, and equals no scalar.
+// composite stands for an object or array value, which satisfies "exists" but never equals a scalar.
 type composite struct{}
 
-// fieldValue returns the value of the event that the predicate looks at, in the form of [store.Predicate].Values.
+// fieldValue returns the event field that the predicate tests, using the same Go types as [store.Predicate].Values.
 func fieldValue(p *store.Predicate, e *Event) (value any, exists bool) {
 	switch p.Field {
 	case "id":
 		return e.ID, true
-	case "type": // every event has a type and a key to compare with, but an empty one does not exist
+	// An empty type or key can be compared like any other string, but does not satisfy "exists".
+	case "type":
 		return e.Type, p.Op != "exists" || e.Type != ""
 	case "key":
 		return e.Key, p.Op != "exists" || e.Key != ""
@@ -129,7 +130,7 @@ func equalScalars(a, b any) bool {
 	return ok && order == 0
 }
 
-// compareScalars orders two values of the same type, if the type has an order.
+// compareScalars compares two strings, numbers or times. For any other pair of values, ordered is false.
 func compareScalars(a, b any) (order int, ordered bool) {
 	switch a := a.(type) {
 	case string:
@@ -148,8 +149,8 @@ func compareScalars(a, b any) (order int, ordered bool) {
 	return 0, false
 }
 
-// compareNumbers compares exactly, as a decimal type of a database does: large integers and decimals such as 0.1 keep every
-// digit.
+// compareNumbers compares without rounding, like a database's decimal type, so that large integers and fractions such
+// as 0.1 keep every digit.
 func compareNumbers(a, b string) int {
 	x, errX := strconv.ParseInt(a, 10, 64)
 	y, errY := strconv.ParseInt(b, 10, 64)
