@@ -1,13 +1,15 @@
-// Package phash2 chooses the partition of a key. The events of a key keep their order only if they are in one partition, so all
-// processes and all releases must choose the same one. The hash is therefore fixed. For example, in a stream with 16 partitions:
+// Package phash2 chooses the partition for a key. A key's events stay in order only if they all go to the same
+// partition, so every process and every release must make the same choice, and the hash must never change. For example,
+// in a stream with 16 partitions:
 //
 //	Partition("abc", 16) → 11
 package phash2
 
 import "encoding/binary"
 
-// Partition returns the partition, from 0 to n-1, for a key: Erlang's phash2/2 of the key as a binary, so that Elixir and Go
-// programs that append to the same stream agree. The SQL function partition_of of pgstore must give the same result.
+// Partition returns the key's partition, from 0 to n-1. It computes Erlang's phash2/2 of the key as a binary, so that
+// Elixir and Go programs that append to the same stream agree. The SQL function partition_of in pgstore must give the
+// same result.
 func Partition(key string, n int) int {
 	return int(uint64(blockHash(key, phashBinary)) % uint64(n))
 }
@@ -17,7 +19,7 @@ const (
 	phashBinary = phashGolden * 13 & 0xffffffff // phash2's salt for the binary type
 )
 
-// blockHash is Bob Jenkins' lookup2 as Erlang/OTP uses it in phash2.
+// blockHash is Bob Jenkins' lookup2 hash, as Erlang/OTP uses it in phash2.
 func blockHash(key string, initial uint32) uint32 {
 	if key == "" {
 		return initial
@@ -33,7 +35,7 @@ func blockHash(key string, initial uint32) uint32 {
 		a, b, c = mix(a, b, c)
 		k = k[12:]
 	}
-	// The low byte of c belongs to the length, so the tail's last word shifts by one.
+	// The low byte of c is reserved for the length, so the last word of the tail is shifted up by one byte.
 	var tail [13]byte
 	n := copy(tail[:8], k)
 	copy(tail[9:], k[n:])
@@ -44,7 +46,6 @@ func blockHash(key string, initial uint32) uint32 {
 	return c
 }
 
-// mix is the mixing step of the hash.
 func mix(a, b, c uint32) (uint32, uint32, uint32) {
 	a = (a - b - c) ^ c>>13
 	b = (b - c - a) ^ a<<8
