@@ -2,22 +2,25 @@ package rates
 
 import "github.com/rheo-go/rheo/store"
 
-// Each scope (a key, or the whole group) has a time before which its rate limit lets no event go to a handler. This file decides which fetched events
-// may go now, and moves these times on: at 100 a second, by 10 ms for each event. That is a charge. A refund undoes it for events whose handler never began.
+// Each scope (a key, or the whole group) has a not-before time, until which its rate limit admits no events. This file
+// decides which fetched events to admit now, and charges them by advancing the not-before times: at 100 per second, by
+// 10 ms per event. A refund undoes the charge for events whose handler never started.
 //
-// Two tolerances apply (tolerances.go). At 100 a second, 10 events may go together (the share), and a scope that comes late may make up for 100 ms
-// (the credit). No period may exceed the rate by more than the burst: the events of 250 ms, rounded up (TestRandomProcessesKeepTheRates).
+// Two tolerances from tolerances.go apply here. At 100 per second, 10 events may be admitted together (the share), and
+// a scope that is running late may catch up by 100 ms (the credit). No period may exceed the rate by more than the
+// burst, which is 250 ms worth of events, rounded up (TestRandomProcessesKeepTheRates).
 //
-// Nothing is stored here. Package limiter stores the charges with compare-and-swap, before any handler begins.
+// This file only computes charges. Package limiter stores them by compare-and-swap before any handler starts.
 
-// Charge is the change of a state by which some events use their rate.
+// Charge is the change to a scope's state that accounts for newly admitted events.
 type Charge struct {
 	Before, After State
 	rate          store.Rate
 }
 
-// newCharge dates the events back to the time at which they were allowed, but by no more than the credit. An idle scope, which is more than
-// idleTime late, begins now.
+// newCharge charges a scope for some events. If the scope is running late, the charge is backdated towards the time at
+// which the events became allowed, by at most the credit. A scope that is more than idleTime late counts as idle, and
+// its charge starts now.
 func (r Rule) newCharge(scope Scope, s State, events int, now Time) Charge {
 	c := Charge{Before: s, After: s, rate: r.rateOf(scope)}
 	c.After.Key = scope.Key
@@ -34,30 +37,32 @@ func (s *State) setCount(rate store.Rate, events int) {
 	s.IdleAt = s.Start.Add(findCost(rate, events) + idleTime)
 }
 
-// Refund changes the present state as if only the events that have begun had been charged. If the scope was charged again since, the time of
-// the unused events is over, and there is nothing to refund.
+// Refund changes s as if only the first begun events had been charged. If the scope has been charged again in the
+// meantime, there is nothing to refund, because the time allotted to the unused events has already passed.
 func (c Charge) Refund(s *State, begun int) {
 	wasChargedAgain := s.Start != c.After.Start || s.Count != c.After.Count
 	switch {
 	case wasChargedAgain:
 	case begun > 0:
 		s.setCount(c.rate, begun)
-	default: // not the whole state, because a pause or a throttle may have come since
+	// Restore only the rate's fields, because a pause or throttle may have been added since the charge.
+	default:
 		s.Start = c.Before.Start
 		s.Count = c.Before.Count
 		s.IdleAt = c.Before.IdleAt
 	}
 }
 
-// Decision says which events may go now.
+// Decision says which events are admitted now.
 type Decision struct {
-	// Counts has, for each batch, how many of its first events may go.
+	// Counts says, for each batch, how many events at the start of the batch are admitted.
 	Counts []int
-	// Charges must be stored before they go. It has the scopes that have a rate and get events.
+	// Charges must be stored before any handler starts. It has an entry for each rate-limited scope with admitted
+	// events.
 	Charges map[Scope]Charge
 }
 
-// NewStates returns the states that the charges store.
+// NewStates returns each charged scope's state after the charge.
 func (d Decision) NewStates() map[Scope]State {
 	states := make(map[Scope]State, len(d.Charges))
 	for scope, c := range d.Charges {
@@ -66,17 +71,18 @@ func (d Decision) NewStates() map[Scope]State {
 	return states
 }
 
-// Decide takes the keys of fetched events, and the states of these keys and of the group. The events of a batch go in order, so one that waits
-// stops the rest of its batch.
+// Decide chooses which fetched events to admit. Each batch lists the keys of its events, and s must cover those keys
+// and the group. Since a batch is handled in order, an event that has to wait also blocks the rest of its batch.
 func (r Rule) Decide(batches [][]string, s *Snapshot) Decision {
 	d := Decision{Counts: make([]int, len(batches)), Charges: make(map[Scope]Charge)}
-	noKey := Key("") // only the group limits events without a key
+	noKey := Key("") // only the group's limits apply to events without a key
 	going := make(map[Scope]int)
 	hasRoom := func(scope Scope) bool {
 		if scope == noKey {
 			return true
 		}
-		// Without a rate, the share is store.MaxBatch. Until also covers throttles and pauses.
+		// This also works for a scope without a rate: its share is store.MaxBatch, and Until includes throttles and
+		// pauses.
 		return going[scope] < Share(r.rateOf(scope)) && r.Until(scope, s.States[scope], s.Now) <= s.Now
 	}
 	for i, batch := range batches {

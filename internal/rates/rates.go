@@ -1,20 +1,22 @@
-// Package rates decides which events may go to a handler now, in a group whose processes share a rate limit, a throttle or the pause of a key.
+// Package rates decides which events may be handled now, in a group whose processes share rate limits, throttles and
+// paused keys.
 //
-// All three are one rule: a key, or the whole group, has a time before which it gets nothing. A throttle and a pause name that time. A rate
-// moves it on with each event, as in the generic cell rate algorithm (GCRA):
+// All three follow one rule: a key, or the whole group, has a not-before time, and receives no events until then. A
+// throttle or pause sets that time directly, while a rate limit advances it with each event, as in the generic cell
+// rate algorithm (GCRA):
 //
-//	RatePerKey is 10 a second.
-//	9:00:00.000  "acme" has no state. It gets an event, and its time is 9:00:00.100.
-//	9:00:00.050  Its next event must wait.
-//	9:00:00.130  That event goes, 30 ms late. The delay is made up for: the time is 9:00:00.200.
-//	9:00:00.200  The handler returns Throttle(time.Minute). The time is 9:01:00.200.
+//	RatePerKey is 10 per second.
+//	9:00:00.000  "acme" has no state. An event is admitted, and the not-before time becomes 9:00:00.100.
+//	9:00:00.050  The next event for "acme" has to wait.
+//	9:00:00.130  That event is admitted 30 ms late. To make up for the delay, the time becomes 9:00:00.200.
+//	9:00:00.200  The handler returns Throttle(time.Minute), and the time becomes 9:01:00.200.
 //
-// To move the time on is called a charge (charge.go). tolerances.go says how far events may stray from their times. This file has the stored state,
-// and the time that follows from it. Processes of earlier releases read and write the same states, so a change may add a field, but must not rename
-// one or give it another meaning.
+// Advancing the time is called a charge (charge.go), and tolerances.go limits how far events may deviate from their
+// exact times. This file defines the stored state and derives the not-before time from it. Because processes of earlier
+// releases read and write the same states, you may add a field, but must not rename a field or change its meaning.
 //
-// The package has no I/O, no clock and no lock. Package limiter reads a [Snapshot], asks [Rule.Decide], and stores each [Charge] with
-// compare-and-swap. docs/design/rates.md has the whole picture.
+// The package has no I/O, clock or locks. Package limiter reads a [Snapshot], calls [Rule.Decide], and stores each
+// [Charge] by compare-and-swap. See docs/design/rates.md for the whole design.
 package rates
 
 import (
@@ -23,11 +25,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// idleTime is how late a key may come and still make up for a part of the delay. Later it counts as idle, which earns no credit, so its
-// state can be removed. Stored states rely on this value: see [State].IdleAt.
+// idleTime is how late a key may be and still make up part of the delay. After that, the key counts as idle and earns
+// no credit, which is why its state can be removed. Stored states depend on this value; see [State].IdleAt.
 const idleTime = 2 * time.Second
 
-// Scope names the subject of a [State]: one key, or the whole group.
+// Scope identifies what a [State] applies to: one key, or the whole group.
 type Scope struct {
 	Key     string
 	IsGroup bool
@@ -36,41 +38,45 @@ type Scope struct {
 // Group is the scope of the whole group.
 var Group = Scope{IsGroup: true}
 
-// Key returns the scope of the events with a key. Events without a key have no state of their own, so nothing is stored for Key("").
+// Key returns the scope of one event key. Events without a key have no state of their own, so nothing is stored for
+// Key("").
 func Key(key string) Scope { return Scope{Key: key} }
 
-// State has the facts about one scope that all processes share. It is stored as JSON. The zero value lets events go at once.
-// limitState in package cutoff repeats some of the JSON names, and semaphore.Table must share none of them.
-// The lag SQL of PostgreSQL and MySQL reads throttled_until, so a new reason to wait can need migrations.
+// State is what all processes share about one scope. It is stored as JSON, and the zero value admits events
+// immediately.
+//
+// Other code depends on the JSON names: limitState in package cutoff repeats some of them, and semaphore.Table must not
+// use any of them. The SQL that computes lag on PostgreSQL and MySQL reads throttled_until, so adding another reason to
+// wait may require migrations.
 type State struct {
-	// Key lets the root list the limits by key. No rule here reads it, and an erasure must remove it.
+	// Key lets package rheo list the limits by key. The algorithm never reads it. Erasure must remove it.
 	Key string `json:"key,omitempty"`
-	// The last Count events were charged at Start.
+	// The most recent charge was for Count events, starting at Start.
 	Start Time `json:"start,omitempty"`
 	Count int  `json:"count,omitempty"`
-	// IdleAt is idleTime after the end of that charge, by the rate that applied then.
+	// IdleAt is idleTime after the end of the most recent charge, calculated at the rate that applied then.
 	IdleAt Time `json:"idle_at,omitempty"`
-	// ThrottledUntil is the time that a handler has asked for, and PausedUntil the one that an operator has.
+	// ThrottledUntil is set by a handler, and PausedUntil by an operator.
 	ThrottledUntil Time   `json:"throttled_until,omitempty"`
 	PausedUntil    Time   `json:"paused_until,omitempty"`
 	PauseReason    string `json:"pause_reason,omitempty"`
 }
 
-// Expires returns the time from which the state means the same as none.
+// Expires returns the time from which the state has no effect and can be removed.
 func (s State) Expires() Time { return max(s.IdleAt, s.ThrottledUntil, s.PausedUntil) }
 
-// Snapshot has some states as they were at one time. A scope without a state is not in the map.
+// Snapshot contains some scopes' states as of Now. Scopes without a state are absent from the map.
 type Snapshot struct {
 	States map[Scope]State
 	Now    Time
 }
 
-// Rule has the rates of a group. A zero rate limits nothing.
+// Rule contains a group's rate limits. A zero rate means no limit.
 type Rule struct {
 	Rate, PerKey store.Rate
 }
 
-// HasRate reports whether the rule limits anything.
+// HasRate reports whether either rate is set.
 func (r Rule) HasRate() bool { return r != Rule{} }
 
 func (r Rule) rateOf(scope Scope) store.Rate {
@@ -80,18 +86,20 @@ func (r Rule) rateOf(scope Scope) store.Rate {
 	return r.PerKey
 }
 
-// RateUntil returns the time before which the rate lets no event of a scope go. It may be long past.
+// RateUntil returns the time before which the rate limit admits no events for a scope. That time may be long past.
 //
-// If the rate has changed since the last charge, that charge is priced at the higher of the two rates. So a higher rate applies at once, a lower
-// one from the next event on, and no wait outlasts the state that causes it.
+// If the rate has changed since the last charge, the charge is priced at the higher of the old and new rates. As a
+// result, a higher rate applies immediately, a lower rate applies from the next event, and the wait never extends past
+// the state's expiry.
 func (r Rule) RateUntil(scope Scope, s State, now Time) Time {
 	const past Time = 0
 	rate := r.rateOf(scope)
 	if rate.Events == 0 || s.Count == 0 {
 		return past
 	}
-	// Processes of earlier releases set Start up to the time of one event and 2 seconds ahead. A Start more than twice as far is from a lower
-	// rate, or the clock has gone back. It must not block the scope.
+	// Earlier releases may set Start in the future, by up to one event's cost plus 2 seconds. If Start is more than
+	// twice that far ahead, it was written under a lower rate or the clock has gone back, and it must not block the
+	// scope.
 	maxAhead := findCost(rate, 1) + 2*time.Second
 	if s.Start > now.Add(2*maxAhead) {
 		return past
@@ -101,12 +109,13 @@ func (r Rule) RateUntil(scope Scope, s State, now Time) Time {
 	return min(byPresentRate, byOldRate)
 }
 
-// Until returns the time before which a scope gets nothing, for any reason. It may be long past.
+// Until returns the scope's not-before time, taking the rate, throttle and pause into account. That time may be long
+// past.
 func (r Rule) Until(scope Scope, s State, now Time) Time {
 	return max(r.RateUntil(scope, s, now), s.ThrottledUntil, s.PausedUntil)
 }
 
-// Wait returns how long a scope must wait from the time of the snapshot, or 0 if it may go.
+// Wait returns how long a scope has to wait, as of the snapshot's time. It returns 0 if the scope may receive events.
 func (r Rule) Wait(scope Scope, s *Snapshot) time.Duration {
 	return max(r.Until(scope, s.States[scope], s.Now).Sub(s.Now), 0)
 }

@@ -6,29 +6,30 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Events cannot begin exactly at the times that a rate gives them. So rheo.Rate promises a burst: any period may exceed the rate by the events of
-// 250 ms, rounded up. This file divides that burst between three tolerances:
+// Handlers cannot start at exactly the times that a rate dictates, so rheo.Rate allows a burst: any period may exceed
+// the rate by 250 ms worth of events, rounded up. This file divides that burst among three tolerances:
 //
-//	tolerance  says                                               at 100 a second  without it
-//	share      how many events may go together                    10 events        each event would cost round trips to the store
-//	credit     how far a late key or group may catch up           100 ms           each round trip would lower the rate
-//	lateness   how long an admitted event may wait to begin       60 ms            events could pile up behind slow handlers, and begin together
+//	tolerance  limits                                    at 100/s   without it
+//	share      how many events are admitted together     10 events  every event would need its own round trips
+//	credit     how far a late key or group catches up    100 ms     every round trip would lower the rate
+//	lateness   how long an admitted event waits to start 60 ms      events behind slow handlers would start at once
 //
-// Together they must never exceed the burst (TestRandomProcessesKeepTheRates). So the lateness gets the part that the other two leave,
-// and shrinks if a change enlarges them. In the example, 9 events of a share are early, which is 90 ms: 250 - 90 - 100 = 60 ms.
+// Their sum must never exceed the burst (TestRandomProcessesKeepTheRates). The lateness is therefore whatever the other
+// two leave, and shrinks if you increase them. In the example, 9 of a share's 10 events are early, which accounts for
+// 90 ms and leaves 250 - 90 - 100 = 60 ms.
 
 const (
 	burstTime = 250 * time.Millisecond
-	// shareTime is the time whose events may go together.
+	// Up to shareTime worth of events may be admitted together.
 	shareTime = 100 * time.Millisecond
-	// The credit is a tenth of the gap between two events, within these bounds.
+	// The credit is a tenth of the interval between events, clamped to these bounds.
 	minCredit = 100 * time.Millisecond
 	maxCredit = time.Second
-	// maxLateness keeps the promise that no handler begins more than 5 seconds after a pause.
+	// maxLateness upholds the guarantee that no handler starts more than 5 seconds after a pause.
 	maxLateness = 2 * time.Second
 )
 
-// Share returns how many events may go together under a rate. It is at least one.
+// Share returns how many events may be admitted together under a rate. The result is at least 1.
 func Share(rate store.Rate) int {
 	if rate.Events == 0 { // no limit
 		return store.MaxBatch
@@ -37,13 +38,15 @@ func Share(rate store.Rate) int {
 	return int(min(max(share, 1), store.MaxBatch))
 }
 
-// findCredit returns how far back the rate may date events that come later than it allowed, so that the next ones need not be late, too.
+// findCredit returns how far a late event's charge may be backdated, so that the delay does not carry over to the
+// following events.
 func findCredit(rate store.Rate) time.Duration {
 	gap := findCost(rate, 1)
 	return min(max(gap/10, minCredit), maxCredit)
 }
 
-// Lateness returns how long an event may still begin after the rates have admitted it. It is the least that the group's rate and the key's allow.
+// Lateness returns how long after its admission an event's handler may still start. If the group has both rates, the
+// stricter result applies.
 func (r Rule) Lateness() time.Duration {
 	lateness := maxLateness
 	for _, rate := range []store.Rate{r.Rate, r.PerKey} {
@@ -57,14 +60,14 @@ func (r Rule) Lateness() time.Duration {
 	return lateness
 }
 
-// countBurst returns the events of burstTime, rounded up.
 func countBurst(rate store.Rate) int {
 	return int(divideUp(int64(rate.Events)*burstTime.Microseconds(), rate.Per.Microseconds()))
 }
 
-// findCost returns the time that some events use up, rounded up so that the rate is never exceeded.
+// findCost returns how much time the given number of events use up at a rate. It rounds up so that the rate is never
+// exceeded.
 func findCost(rate store.Rate, events int) time.Duration {
-	const most = 100 * 365 * 24 * time.Hour // so that nothing overflows
+	const most = 100 * 365 * 24 * time.Hour // prevents overflow
 	micros := divideUp(int64(events)*rate.Per.Microseconds(), int64(rate.Events))
 	return time.Duration(min(micros, most.Microseconds())) * time.Microsecond
 }
