@@ -7,31 +7,36 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A wait is a throttle (a handler asks for it) or the pause of a key (an operator does). It is a record in the store. But consumers read no records
-// while their group has no limits, so that such groups pay nothing. This file announces waits: it writes into the settings of the group, which
-// each fetch reports, that there are records to read.
+// A wait is a throttle, which a handler requests, or an operator's pause of a key. Each wait is stored in a limit
+// record. However, consumers read no records while their group has no limits, so that such groups pay nothing for the
+// feature. A wait therefore also has to be announced in the group's settings, which every fetch reports:
 //
-//	a wait          is announced by                   until
-//	with an end     the latest end of all waits       that time has passed
-//	without an end  a random number that is not 0     AnnounceLastResume withdraws the number
+//	kind of wait  announced as                      in effect until
+//	timed         the latest end time of all waits  that time has passed
+//	indefinite    a nonzero random number           AnnounceLastResume withdraws the number
 //
-// A change must keep that every wait is announced for as long as it lasts. To announce too long only costs reads.
+// Every wait must stay announced for as long as it lasts. Announcing it for too long merely costs extra reads.
 
 func (r Records) announce(ctx context.Context, a store.Announcement) error {
 	return r.Keeper.AnnounceLimits(ctx, r.Group, a)
 }
 
-// AnnounceWait makes all consumers of the group check their events with the records until a time, which may be [rates.Never].
+// AnnounceWait makes all of the group's consumers check their events against the limit records until the given time,
+// which may be [rates.Never].
 func (r Records) AnnounceWait(ctx context.Context, until rates.Time) error {
 	if until == rates.Never {
-		return r.announce(ctx, store.Announcement{Pause: randomVersion()}) // a new number, which a concurrent AnnounceLastResume cannot withdraw
+		// Use a fresh number, so that a concurrent AnnounceLastResume cannot withdraw this announcement.
+		return r.announce(ctx, store.Announcement{Pause: randomVersion()})
 	}
 	return r.announce(ctx, store.Announcement{WaitsUntil: int64(until)})
 }
 
-// AnnounceLastResume follows each resume of a key. If no key is paused indefinitely any more, it spares consumers the reads of the records.
-// It first announces a random number of its own, then looks for such a pause, and withdraws the number if there is none. The order matters:
-// a pause that is announced in between replaces the number, so the withdrawal has no effect.
+// AnnounceLastResume is called after a key is resumed. If no key is paused indefinitely any more, it withdraws the
+// announcement so that consumers can stop reading the records.
+//
+// It first announces its own random number, then looks for an indefinite pause, and withdraws the number if it finds
+// none. The order matters: a pause that is announced in between replaces the number, which makes the withdrawal a
+// no-op.
 func (r Records) AnnounceLastResume(ctx context.Context) error {
 	number := randomVersion()
 	if err := r.announce(ctx, store.Announcement{Pause: number}); err != nil {

@@ -11,22 +11,22 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The places of a group's MaxConcurrent have a record of their own. They cannot be in that of the whole group, because
-// earlier releases drop the fields that they do not know when they write it. To those releases, the record looks like
-// the state of a key that does not wait (TestPlacesLookLikeAKeyWithoutWait).
+// The concurrency slots ("places") of a group's MaxConcurrent are stored in a separate record. They cannot share the
+// group's record, because earlier releases drop unknown fields when they rewrite that record. To those releases, the
+// separate record looks like the state of a key that has no wait (TestPlacesLookLikeAKeyWithoutWait).
 
-// PlacesRecord is the ID of the record. It is stored, so it must never change. A key is as unlikely to have this ID as
-// that of another key.
+// PlacesRecord is the ID of the record that stores the concurrency slots. It is stored, so it must never change. A
+// key's hash is no more likely to collide with this ID than with another key's hash.
 const PlacesRecord = 2
 
-// Places has the result of [Records.ReadPlaces], with the version that [Records.SwapPlaces] compares.
+// Places is the result of [Records.ReadPlaces]. It includes the version that [Records.SwapPlaces] compares.
 type Places struct {
 	semaphore.Table
 	Now     rates.Time
 	version int64
 }
 
-// ReadPlaces returns who has the places of the group, and the time of the store.
+// ReadPlaces returns the table of the group's concurrency slots, and the store's current time.
 func (r Records) ReadPlaces(ctx context.Context) (*Places, error) {
 	records, now, err := r.readRecords(ctx, store.ReadLimitsRequest{IDs: []int64{PlacesRecord}})
 	if err != nil {
@@ -44,9 +44,10 @@ func (r Records) ReadPlaces(ctx context.Context) (*Places, error) {
 	return read, nil
 }
 
-// SwapPlaces stores a table that was read and then changed. It returns false if another process has written since.
+// SwapPlaces writes back a table that was read and then modified. It returns false if another process has written the
+// record in the meantime.
 func (r Records) SwapPlaces(ctx context.Context, p *Places) (isStored bool, err error) {
-	value, _ := json.Marshal(p.Table) // it has only numbers and texts
+	value, _ := json.Marshal(p.Table) // cannot fail: only numbers and strings
 	expires := max(p.Expires(), p.Now)
 	record := store.LimitRecord{ID: PlacesRecord, Version: randomVersion(), Expires: int64(expires), Value: string(value)}
 	stored, err := r.swapRecords(ctx, []store.LimitSwap{{LimitRecord: record, Replaces: p.version}})

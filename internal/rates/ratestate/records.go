@@ -1,6 +1,6 @@
-// Package ratestate keeps the rates, throttles and pauses of a group in its store. A throttle is a wait that a handler has asked for, and a pause
-// one that an operator has. It also keeps the places of MaxConcurrent. Package rheocopy copies the records without
-// this package, and announces their waits itself.
+// Package ratestate stores the state of a group's rate limits, throttles, paused keys and concurrency slots. A throttle
+// is a wait that a handler requests, whereas a pause comes from an operator. Package rheocopy bypasses this package
+// when it copies the records, and announces their waits itself.
 package ratestate
 
 import (
@@ -20,37 +20,39 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// All processes of a group share its limits, so their state is in the store. Each scope, which is one key or the whole group, has a record with a
-// [rates.State]: for example, "acme gets no event before 9:01". There is no lock: each write is a compare-and-swap, which fails if another process
-// has written since the read.
+// All of a group's processes share its limits, so the state lives in the store. Each scope (one key, or the whole
+// group) has a record containing a [rates.State], such as "no events for acme before 9:01". There are no locks: every
+// write is a compare-and-swap, which fails if another process has written the record since it was read.
 //
-// Package limiter counts events against a rate with Read and Swap. Pauses, throttles and refunds (of counted events that did not begin) use Edit,
-// which retries a lost swap.
+// Package limiter uses Read and Swap to charge events against a rate. Pauses, throttles and refunds for events that
+// never started use Edit, which retries when it loses a swap.
 //
-// The ID and the JSON of a record are stored, and earlier releases use them, too. So neither may change, but the JSON may get new fields.
+// Earlier releases use the same records, so neither their IDs nor their JSON may change, except by adding fields.
 
-// Records reads and writes the states of package rates in the store: one record for each scope that has a state.
+// Records reads and writes a group's limit records. There is one record for each scope that has a [rates.State].
 type Records struct {
 	Keeper store.LimitKeeper
 	Group  store.LimitGroup
-	// Unsupported is the error that each call returns if the store keeps no records. Otherwise it is nil.
+	// Unsupported is nil if the store supports limit records. Otherwise it is the error that every call returns.
 	Unsupported error
 }
 
-// groupRecord is the ID of the record of the whole group.
+// groupRecord is the record ID for the scope [rates.Group].
 const groupRecord = 0
 
-// recordID is stored, so it must never change. The hash is strong, because a customer who could choose a key with the ID of another
-// customer could use up that customer's rate.
+// recordID returns the ID of a scope's record. IDs are stored, so the result must never change. The hash is
+// cryptographic because a customer who could find a key that collides with another customer's key could use up that
+// customer's quota.
 func recordID(scope rates.Scope) int64 {
 	if scope.IsGroup {
 		return groupRecord
 	}
 	sum := sha256.Sum256([]byte(scope.Key))
-	return max(int64(binary.BigEndian.Uint64(sum[:])>>1), 1) // the store takes no negative IDs, and 0 is the group
+	return max(int64(binary.BigEndian.Uint64(sum[:])>>1), 1) // stores reject negative IDs, and 0 is the group's
 }
 
-// randomVersion is never 0, which means "no record". A counter would start again after a record was removed, and a stale swap could then succeed.
+// randomVersion returns a new record version, which is never 0 because 0 means "no record". A counter would not do: it
+// would restart after the record was removed, and a stale swap could then succeed.
 func randomVersion() int64 { return 1 + rand.Int64N(math.MaxInt64) }
 
 func (r Records) readRecords(ctx context.Context, request store.ReadLimitsRequest) (records []store.LimitRecord, now rates.Time, err error) {
@@ -59,14 +61,14 @@ func (r Records) readRecords(ctx context.Context, request store.ReadLimitsReques
 	return records, rates.TimeOf(at), err
 }
 
-// swapRecords sorts the swaps by ID, as the store requires, and then reports for each whether it was stored.
+// swapRecords sorts swaps in place by ID, as the store requires, and reports which of them succeeded.
 func (r Records) swapRecords(ctx context.Context, swaps []store.LimitSwap) (stored []bool, err error) {
 	slices.SortFunc(swaps, func(a, b store.LimitSwap) int { return cmp.Compare(a.ID, b.ID) })
 	return r.Keeper.SwapLimits(ctx, r.Group, swaps)
 }
 
 func encodeState(id int64, state rates.State) store.LimitRecord {
-	value, _ := json.Marshal(state) // it has only numbers and texts
+	value, _ := json.Marshal(state) // cannot fail: only numbers and strings
 	return store.LimitRecord{ID: id, Version: randomVersion(), Expires: int64(state.Expires()), Value: string(value)}
 }
 
@@ -77,13 +79,13 @@ func decodeState(record *store.LimitRecord) (state rates.State, err error) {
 	return state, nil
 }
 
-// Snapshot has the result of [Records.Read], with the versions that [Records.Swap] compares.
+// Snapshot is the result of [Records.Read]. It includes the versions that [Records.Swap] compares.
 type Snapshot struct {
 	rates.Snapshot
 	versions map[rates.Scope]int64
 }
 
-// Read returns the states of the scopes, and the time of the store. It needs at least one scope. A scope may be in the list several times.
+// Read returns the scopes' states and the store's current time. It needs at least one scope, and allows duplicates.
 func (r Records) Read(ctx context.Context, scopes ...rates.Scope) (*Snapshot, error) {
 	byID := make(map[int64]rates.Scope, len(scopes))
 	for _, scope := range scopes {
@@ -105,9 +107,11 @@ func (r Records) Read(ctx context.Context, scopes ...rates.Scope) (*Snapshot, er
 	return found, nil
 }
 
-// ReadLongest returns the states of up to limit keys that expire last, the latest first, and the time of the store.
+// ReadLongest returns the states of up to limit keys, starting with the key that expires last, and the store's current
+// time.
 func (r Records) ReadLongest(ctx context.Context, limit int) ([]rates.State, rates.Time, error) {
-	records, now, err := r.readRecords(ctx, store.ReadLimitsRequest{Latest: limit + 2}) // two may be of no key
+	// Ask for two more, because the group's record and the record of concurrency slots may be among the results.
+	records, now, err := r.readRecords(ctx, store.ReadLimitsRequest{Latest: limit + 2})
 	if err != nil {
 		return nil, now, err
 	}
@@ -125,7 +129,8 @@ func (r Records) ReadLongest(ctx context.Context, limit int) ([]rates.State, rat
 	return states, now, nil
 }
 
-// Swap stores changes of the states that were read, and adds them to the snapshot. It returns the scopes that another process has changed first.
+// Swap stores new states for scopes that were read, and updates the snapshot for each swap that succeeds. It returns
+// the scopes that another process changed first.
 func (r Records) Swap(ctx context.Context, read *Snapshot, changes map[rates.Scope]rates.State) (lost []rates.Scope, err error) {
 	if len(changes) == 0 {
 		return nil, nil
@@ -153,7 +158,8 @@ func (r Records) Swap(ctx context.Context, read *Snapshot, changes map[rates.Sco
 	return lost, nil
 }
 
-// Edit changes the states of some scopes. If another process was faster, it calls edit again for that scope.
+// Edit applies edit to each scope's state and stores the result. If another process changes a scope first, Edit rereads
+// that scope and calls edit again.
 func (r Records) Edit(ctx context.Context, edit func(scope rates.Scope, s *rates.State, now rates.Time), scopes ...rates.Scope) error {
 	for len(scopes) > 0 {
 		read, err := r.Read(ctx, scopes...)

@@ -9,24 +9,26 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file removes the records of a consumer group's limits, so that a million event keys leave nothing behind. The store has a record for each
-// key that has used its rate limit, or has a throttle (a wait that a handler has asked for) or a pause. A record expires when all three are over,
-// and then means the same as no record. Consumers remove expired records from time to time, and so do the calls that end a limit.
-// If the group's rate limit per key is removed, ForgetKeyRates also ends records early.
+// This file removes a group's limit records, so that a million event keys leave nothing behind. The store has a record
+// for every key that has been charged against a rate, throttled or paused. Once all three have ended, the record is
+// expired and has no effect. Consumers remove expired records periodically, as do the calls that lift a limit. When a
+// group's RatePerKey is removed, ForgetKeyRates also expires records early.
 //
-// Other processes write records meanwhile. So never delete a record by its ID: let the store pick the expired ones. To end a record
-// early, write an expired one over it with compare-and-swap. If another process writes first, the next read finds the record again.
+// Because other processes write records concurrently, never delete a record by its ID; let the store pick the expired
+// records. To get rid of a record early, replace it with an expired record by compare-and-swap. If another process wins
+// that swap, the next read finds the record again.
 
-// recordsPerCall is how many records one call of the store removes or rewrites.
+// recordsPerCall is the most records that one store call removes or rewrites.
 const recordsPerCall = 1000
 
-// RemoveExpired removes up to 1,000 records, and reports whether more may be left.
+// RemoveExpired removes up to 1,000 expired records, and reports whether more may be left.
 func (r Records) RemoveExpired(ctx context.Context) (hasMore bool, err error) {
 	removed, err := r.Keeper.RemoveLimits(ctx, r.Group, recordsPerCall)
 	return removed == recordsPerCall, err
 }
 
-// RemoveAllExpired is for a call that ends a limit. Consumers remove records regularly only while their group has limits.
+// RemoveAllExpired removes every expired record. Calls that lift a limit need it, because consumers clean up
+// periodically only while their group has limits.
 func (r Records) RemoveAllExpired(ctx context.Context) error {
 	for {
 		hasMore, err := r.RemoveExpired(ctx)
@@ -36,10 +38,12 @@ func (r Records) RemoveAllExpired(ctx context.Context) error {
 	}
 }
 
-// ForgetKeyRates removes what the group's rate for each key (RatePerKey) has written before the call. Throttles and pauses stay.
+// ForgetKeyRates removes the charges that were made under the group's RatePerKey before this call. It keeps throttles
+// and pauses.
 //
-// A store cannot page through records: it returns only the n that expire last. So each round clears the rate in those, removes the records that
-// have expired as a result, and reads again. Records with a throttle or a pause remain and may be read again, so n grows to reach past them.
+// A store cannot page through records; it can only return the n records that expire last. Each round therefore clears
+// the charges in those records, removes the records that have expired as a result, and reads again. Records with a
+// throttle or pause remain and may be returned again, so n grows to reach past them.
 func (r Records) ForgetKeyRates(ctx context.Context) error {
 	var began rates.Time // the store's time at the first read
 	limit := recordsPerCall
@@ -65,12 +69,13 @@ func (r Records) ForgetKeyRates(ctx context.Context) error {
 			}
 		}
 		staying := len(records) - len(swaps)
-		limit = recordsPerCall + 2*staying // doubling needs few reads to get past many of them
+		// Doubling gets past many remaining records in few reads.
+		limit = recordsPerCall + 2*staying
 	}
 }
 
-// dropKeyRates returns the swaps that remove the rate from the records of keys. It leaves out keys that have used their rate after the time through,
-// because somebody may have set a rate again.
+// dropKeyRates returns the swaps that clear the charges in the keys' records. It skips keys that were charged later
+// than through, because someone may have set a new rate since then.
 func dropKeyRates(records []store.LimitRecord, through rates.Time) (swaps []store.LimitSwap, err error) {
 	for i := range records {
 		record := &records[i]
@@ -82,7 +87,7 @@ func dropKeyRates(records []store.LimitRecord, through rates.Time) (swaps []stor
 		if !hasKeyRate || state.Start > through {
 			continue
 		}
-		// These three are the rate's part of the state: the last Count events were admitted at Start, and that expires at IdleAt.
+		// Clear the fields that describe the last charge, and keep any throttle or pause.
 		state.Start = 0
 		state.Count = 0
 		state.IdleAt = 0
