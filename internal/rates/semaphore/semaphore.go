@@ -1,22 +1,26 @@
-// Package semaphore divides a group's MaxConcurrent among its processes. It is the rule of a distributed semaphore, without
-// I/O, clock or lock. Package limiter reads the [Table], calls [Table.Update], and stores it with compare-and-swap.
+// Package semaphore divides a group's MaxConcurrent among its processes. It contains the logic of a distributed
+// semaphore, with no I/O, clock or locks. Package limiter reads the [Table], calls [Table.Update], and stores the
+// result by compare-and-swap.
 //
-// A place is the right to run one handler. A holder is a consumer or receiver that has leased some places. It uses them
-// for one call after the other, so a call costs no round trip. Each holder changes only its own entry:
+// A concurrency slot ("place" in the identifiers) is permission to run one handler. A holder is a consumer or receiver
+// that has leased some slots. It reuses them for successive handler calls, so a call costs no round trip. Each holder
+// changes only its own entry, following these rules:
 //
-//  1. It takes free places, up to as many as it can use, and gives them back when it has become idle.
-//  2. If it needs more and none is free, it makes a request. The table keeps one: that of the holder with the fewest
-//     places, and among these the oldest.
-//  3. One request is served in each turn. The others give up the places that they do not use. If they use all, the
-//     largest gives up one, provided that the requester has none, or at least two fewer.
-//  4. Slow and failing events may use nine tenths of the places. The rest is the reserve. It stays with a holder that
-//     knows of such events, because a new holder would first have to hang on one to learn of it.
-//  5. A holder whose calls all fail makes no request, and gives up all its places as soon as another holder makes one.
+//  1. A holder takes as many free slots as it can use, and returns them when it becomes idle.
+//  2. If it needs more and none are free, it files a request. The table has room for only one request. The holder with
+//     the fewest slots has priority, and the oldest request wins a tie.
+//  3. One request is served per turn (Demand.Turn). To serve it, the other holders give up their unused slots. If all
+//     slots are in use, the holder with the most slots gives one up, provided that the requester has no slots, or at
+//     least two fewer than that holder.
+//  4. Slow and failing events may use nine tenths of the slots. The rest are the reserve, which stays with a holder
+//     that knows which events are slow or failing. A new holder would find that out only by hanging on such an event.
+//  5. A holder whose calls all fail files no request, and gives up all its slots as soon as another holder files one.
 //
-// For example, the limit is 5, and A has all places. B and C start. After three turns, they have 2, 2 and 1.
+// For example, suppose that the limit is 5 and A has all the slots when B and C start. After three turns, they have 2,
+// 2 and 1.
 //
-// A change must keep this: a holder never stores fewer places than it runs handlers, and may use only those that the
-// other entries leave (TestRandomHoldersKeepTheLimit).
+// The invariant is that a holder's entry never lists fewer slots than it has handlers running, and that a holder uses
+// only the slots that the other entries leave (TestRandomHoldersKeepTheLimit).
 package semaphore
 
 import (
@@ -26,30 +30,32 @@ import (
 	"github.com/rheo-go/rheo/internal/rates"
 )
 
-// maxHolders keeps the JSON of a table below the 16 KiB of a record. Further processes wait until an entry is gone.
+// maxHolders keeps a table's JSON below the 16 KiB limit for a record. Any further process has to wait until an entry
+// is removed.
 const maxHolders = 250
 
-// Table says who has the places of a group. It is stored as JSON. Earlier releases decode that as a [rates.State], so
-// the two must not share the name of a field.
+// Table records who holds a group's concurrency slots. It is stored as JSON, which earlier releases decode as a
+// [rates.State], so the two types must have no JSON field names in common.
 type Table struct {
 	Holders []Holder `json:"holders,omitempty"`
 	Request Request  `json:"request,omitzero"`
-	// NextTurn is the time from which the request is served.
+	// NextTurn is the earliest time at which the request may be served.
 	NextTurn rates.Time `json:"next_turn,omitempty"`
 }
 
-// Holder is the lease of one consumer or receiver. The stored names are short, so that many fit into a record.
+// Holder is one consumer's or receiver's lease on slots. The JSON names are short so that many holders fit into a
+// record.
 type Holder struct {
 	ID      string     `json:"id"`
 	Places  int        `json:"n"`
-	ForSlow int        `json:"s"` // how many of them slow and failing events may use
+	ForSlow int        `json:"s"` // how many of the slots are available to slow and failing events
 	Expires rates.Time `json:"e"`
 }
 
-// Request asks the other holders for a place.
+// Request asks the other holders for a slot.
 type Request struct {
 	ID      string     `json:"id"`
-	Has     int        `json:"has"` // how many places it has for its events
+	Has     int        `json:"has"` // how many slots the requester can already use for its events
 	Since   rates.Time `json:"since"`
 	Expires rates.Time `json:"expires"`
 }
@@ -57,35 +63,37 @@ type Request struct {
 // Demand describes a holder to [Table.Update].
 type Demand struct {
 	ID          string
-	Limit       int // MaxConcurrent, as far as the holder knows
+	Limit       int // MaxConcurrent, as last seen by the holder
 	Lease, Turn time.Duration
 
-	Capacity int // how many handlers it can run
-	Wanted   int // how many places it has a use for, up to Limit; 0 if it is idle or stops
-	Running  int // handlers, now
-	Used     int // the most handlers that it has recently run at once
-	// ShortSince is since when it has needed more places than it has, or 0.
+	Capacity int // how many handlers the holder can run
+	Wanted   int // how many slots it could use, up to Limit; 0 if it is idle or stopping
+	Running  int // how many handlers are running now
+	Used     int // the recent peak of Running
+	// ShortSince is when the holder began to need more slots than it has, or 0 if it has enough.
 	ShortSince rates.Time
-	// KnowsSlow is true if it knows of slow or failing events.
+	// KnowsSlow is true if the holder has identified slow or failing events.
 	KnowsSlow bool
-	// Yields is true if all its calls fail, so that its places are better used by any other holder.
+	// Yields is true if all of the holder's calls are failing, so that any other holder would make better use of its
+	// slots.
 	Yields bool
-	// Pinned is how many places besides the reserve no request can have now, such as those of slow calls.
+	// Pinned is the number of slots, not counting the reserve, that cannot be handed over now, for example because slow
+	// calls occupy them.
 	Pinned int
 }
 
-// Share says how much a holder may use once the table is stored.
+// Share says how many slots a holder may use once the table has been stored.
 type Share struct {
-	Places  int // no handler may begin while so many run
+	Places  int // no handler may start while this many are running
 	ForSlow int
-	Reserve int // how many of the places it keeps from requests, for healthy events
-	Others  int // the places of all other holders
+	Reserve int // how many of the slots are kept for healthy events, even if another holder requests them
+	Others  int // the total slots of all other holders
 }
 
-// CountForSlow returns how many of some places slow and failing events may use.
+// CountForSlow returns how many of the given slots are available to slow and failing events.
 func CountForSlow(places int) int { return min(max(places*9/10, 1), places) }
 
-// Find returns the entry of a holder, or the zero value.
+// Find returns a holder's entry, or the zero value.
 func (t *Table) Find(id string) Holder {
 	i := slices.IndexFunc(t.Holders, func(h Holder) bool { return h.ID == id })
 	if i < 0 {
@@ -94,7 +102,7 @@ func (t *Table) Find(id string) Holder {
 	return t.Holders[i]
 }
 
-// Expires returns the time from which the table means the same as an empty one.
+// Expires returns the time from which the table is equivalent to an empty table.
 func (t *Table) Expires() rates.Time {
 	latest := t.Request.Expires
 	for _, h := range t.Holders {
@@ -103,7 +111,7 @@ func (t *Table) Expires() rates.Time {
 	return latest
 }
 
-// Update changes the entry and the request of one holder. It reports whether the table must be stored.
+// Update brings one holder's entry and request up to date. It reports whether the table needs to be stored.
 func (t *Table) Update(d *Demand, now rates.Time) (share Share, isChanged bool) {
 	t.Holders = slices.DeleteFunc(t.Holders, func(h Holder) bool { return h.Expires <= now })
 	if t.Request.Expires <= now {
@@ -125,7 +133,8 @@ func (t *Table) Update(d *Demand, now rates.Time) (share Share, isChanged bool) 
 	return share, after != before || t.Request != request
 }
 
-// chooseShare returns what a holder may use, and the counts of its entry. The table has only the other holders.
+// chooseShare returns the slots that a holder may use, and the counts for its new entry. The caller must already have
+// removed the holder's old entry from the table.
 func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Share, after Holder) {
 	roomForSlow := CountForSlow(d.Limit)
 	roomForReserve := d.Limit - roomForSlow
@@ -152,7 +161,8 @@ func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Sha
 			target = min(target, d.Used+share.Reserve)
 		}
 	}
-	// If it gave up the place of a slow call at once, that call would occupy the reserve.
+	// Keep the pinned slots for now. If the holder gave up a slot that a slow call is still using, that call would end
+	// up occupying the reserve.
 	share.Places = max(target, min(d.Pinned+share.Reserve, before.Places, most))
 
 	after.Places = max(share.Places, d.Running)
@@ -161,10 +171,12 @@ func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Sha
 	return share, after
 }
 
-// countKept returns how many of its places a busy holder need not give to the request.
+// countKept returns how many slots a busy holder may keep while another holder's request is being served.
 func (t *Table) countKept(d *Demand, has, reserve int, now rates.Time) int {
 	otherHasMore := slices.ContainsFunc(t.Holders, func(h Holder) bool { return h.Places > has })
-	isOverdue := now >= max(t.NextTurn, t.Request.Since).Add(d.Turn) // the calls of the other may take hours
+	// The holder with the most slots should give one up, but its calls may take hours, so we wait for it for only one
+	// turn.
+	isOverdue := now >= max(t.NextTurn, t.Request.Since).Add(d.Turn)
 	switch {
 	case otherHasMore && !isOverdue:
 		return has
@@ -174,19 +186,21 @@ func (t *Table) countKept(d *Demand, has, reserve int, now rates.Time) int {
 	return min(has, reserve+t.Request.Has+1)
 }
 
-// updateRequest makes, renews or withdraws the request of a holder.
+// updateRequest files, renews or withdraws a holder's request.
 func (t *Table) updateRequest(d *Demand, before, after Holder, now rates.Time) {
 	r := &t.Request
 	isOwn := r.ID == d.ID
 	has := after.Places
-	if d.KnowsSlow { // with only the reserve, it could never find out that such events work again
+	// Don't count the reserve, because a holder with only reserve slots could never find out that its slow or failing
+	// events have recovered.
+	if d.KnowsSlow {
 		has = after.ForSlow
 	}
 	hasGrown := after.Places > before.Places || after.ForSlow > before.ForSlow
 	canUseMore := after.Places < d.Wanted || has == 0 && d.Wanted > 0
 	needsMore := d.ShortSince != 0 && !hasGrown && canUseMore && !d.Yields
 	hasPriority := has < r.Has || has == r.Has && d.ShortSince < r.Since
-	hasShrunk := after.Places < before.Places // it must not claim the place that it is handing over
+	hasShrunk := after.Places < before.Places // a holder must not ask for the slot that it is handing over
 	goesFirst := r.ID == "" || hasPriority && !hasShrunk
 	switch {
 	case isOwn && needsMore:
@@ -202,7 +216,7 @@ func (t *Table) updateRequest(d *Demand, before, after Holder, now rates.Time) {
 	}
 }
 
-// renew returns a new end for a lease of which a third is over, and otherwise its present end.
+// renew returns a lease's expiry time, extending the lease only once a third of it has elapsed.
 func (d *Demand) renew(expires, now rates.Time) rates.Time {
 	if expires.Sub(now) > d.Lease*2/3 {
 		return expires
