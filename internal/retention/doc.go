@@ -1,12 +1,13 @@
-// Package retention decides how far a trim goes. It removes nothing itself. The store checks each step again, so a
-// wrong plan costs space or time, and loses no event.
+// Package retention plans how far to trim a stream, but removes nothing itself. Because the store checks every step
+// again, a bad plan can waste space or time, but cannot lose events.
 //
-// An event is old if MaxAge or MaxEvents no longer allows it, and open if a group has begun and not finished it. A trim
-// never passes an event that a group has not reached. It passes an open event only where at least nine in ten old
-// events are finished, because the store must then keep a copy of it.
+// An event is old once it is past MaxAge or MaxEvents, and open if a group has reached it but not finished it. A trim
+// never removes an event that a group has not reached. To trim past an open event, the store has to retain a copy of
+// it, so a trim does that only where at least nine in ten old events are finished:
 //
 //	o = open, . = finished    o.........o...............oooo.oooooo.oo
 //	                          └─ removed, with 2 copies ┘└─ a backlog, which stays in the log
 //
-// So one paused customer does not keep the events of all others, and a backlog under a rate is not copied.
+// This way, one paused customer does not keep everyone else's events in the log, and a rate-limited backlog is not
+// copied.
 package retention

@@ -2,27 +2,28 @@ package retention
 
 import "slices"
 
-// Group is a group that is not abandoned.
+// Group describes the progress of a consumer group. Callers omit abandoned groups.
 type Group struct {
 	Name       string
 	Partitions []Progress
 }
 
-// Progress says how far a group is in one partition.
+// Progress says how far a group has got in one partition.
 type Progress struct {
-	Frontier int64 // all events up to it are finished
-	Cursor   int64 // the last event that the group has had
-	Open     int64 // the number of open events
+	Frontier int64 // the committed offset: all events up to here are finished
+	Cursor   int64 // the last event that the group has reached
+	Open     int64 // how many events it has reached but not finished
 }
 
-// Needs says which events the groups of a stream still need.
+// Needs says which events a stream's groups still need.
 type Needs struct {
 	groups  []Group
-	Reached []int64  // the last event of each partition that a trim may pass
-	heldBy  []string // the group that has not reached the next one; empty if there is none
+	Reached []int64  // per partition, the last event that a trim may remove
+	heldBy  []string // per partition, the group that needs the event after Reached, or ""
 }
 
-// FindNeeds takes the last sequence of each partition. Without passesOpen, a trim stops at the lowest frontier.
+// FindNeeds works out how far each partition may be trimmed, given each partition's last sequence number. If passesOpen
+// is false, the trim must stop at the lowest committed offset instead of going past open events.
 func FindNeeds(groups []Group, last []int64, passesOpen bool) Needs {
 	needs := Needs{groups: groups, Reached: slices.Clone(last), heldBy: make([]string, len(last))}
 	for _, g := range groups {
@@ -41,7 +42,8 @@ func FindNeeds(groups []Group, last []int64, passesOpen bool) Needs {
 	return needs
 }
 
-// HasGrownSince reports whether a group may need events that it did not need before, as after a seek or a replay.
+// HasGrownSince reports whether a group may now need events that it did not need before, as happens after a seek or
+// replay.
 func (n *Needs) HasGrownSince(before *Needs) bool {
 	for p := range n.Reached {
 		frontier, open := n.sumUp(p)
@@ -53,7 +55,7 @@ func (n *Needs) HasGrownSince(before *Needs) bool {
 	return false
 }
 
-// sumUp returns the lowest frontier in a partition, and the sum of the groups' open events.
+// sumUp returns the lowest committed offset in a partition, and the total number of open events across all groups.
 func (n *Needs) sumUp(partition int) (frontier, open int64) {
 	frontier = n.Reached[partition]
 	for i := range n.groups {

@@ -10,21 +10,22 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// eventsPerCopy is how many events a trim must remove for each open event among them.
+// eventsPerCopy is how many events a trim must remove to justify retaining a copy of one open event.
 const eventsPerCopy = 10
 
 // Plan says how far a trim goes in each partition.
 type Plan struct {
 	Needs   Needs
 	Through []int64
-	// Goal is like Through, but later if the plan ends only because it has not listed all open events. The next plan goes on from there.
+	// Goal equals Through, unless the plan stops early only because it did not list all the open events. In that case
+	// Goal is further on, and the next plan continues the work.
 	Goal   []int64
 	HeldBy []string // the group that needs the event after Goal
-	Copied int64    // open events up to Through
-	Listed int64    // open events that it has listed in partitions where it passes none
+	Copied int64    // how many open events up to Through need a retained copy
+	Listed int64    // how many open events were listed in partitions where none will be copied
 }
 
-// Planner plans the trims of one stream.
+// Planner plans the trims for one stream.
 type Planner struct {
 	Store  Store
 	Stream string
@@ -35,7 +36,8 @@ type Store interface {
 	Pending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error)
 }
 
-// PlanTrim plans the removal of the events from first to old in each partition.
+// PlanTrim plans how many of the old events to remove. In partition p, the old events are those from first[p] to
+// old[p].
 func (pl Planner) PlanTrim(ctx context.Context, first, old []int64, needs Needs) (Plan, error) {
 	plan := Plan{Needs: needs, HeldBy: slices.Clone(needs.heldBy)}
 	for p := range first {
@@ -61,21 +63,21 @@ func (pl Planner) PlanTrim(ctx context.Context, first, old []int64, needs Needs)
 	return plan, nil
 }
 
-// openEvents has the first open events among the old events of a partition.
+// openEvents lists the first open events among a partition's old events.
 type openEvents struct {
-	events      []openEvent // ascending; all up to listedUntil
+	events      []openEvent // in ascending order, and complete up to listedUntil
 	listedUntil int64
-	last        int64 // old event
-	most        int64 // no more of the old events are open
+	last        int64 // the last old event
+	most        int64 // an upper bound on how many of the old events are open
 }
 
 type openEvent struct {
 	sequence int64
-	group    string // a group that has not finished it
+	group    string // one of the groups that have not finished the event
 }
 
-// listOpen makes one call for each group that has open events in the range. It needs no more than a tenth of the range: if a group has more,
-// the trim ends before the rest.
+// listOpen lists the open events in a range, with one store call per group that has any. It lists only about a tenth as
+// many events as the range contains, because a trim could not afford to copy more than that.
 func (pl Planner) listOpen(ctx context.Context, groups []Group, partition int, old store.Range) (openEvents, error) {
 	open := openEvents{listedUntil: old.To, last: old.To}
 	limit := min((old.To-old.From+1)/eventsPerCopy+1, store.MaxBatch)
@@ -108,9 +110,11 @@ func (pl Planner) listOpen(ctx context.Context, groups []Group, partition int, o
 	return open, nil
 }
 
-// chooseEnd returns the last event to remove, and how many open events that passes. Each removed event counts 1 for an end, and each copy
-// counts eventsPerCopy against it. The best end has nine in ten events finished in every stretch that leads up to it. So a long
-// finished stretch does not pay for a backlog after it.
+// chooseEnd returns the last event to remove, and the number of open events up to that point.
+//
+// It scores each possible end with 1 for every removed event and -eventsPerCopy for every copy, and picks the best. In
+// every stretch that leads up to that end, nine in ten events are finished, which means that a long run of finished
+// events cannot pay for copying a backlog that follows it.
 func (o *openEvents) chooseEnd() (through int64, passed int) {
 	for i := 0; i <= len(o.events); i++ {
 		end := o.listedUntil
@@ -122,7 +126,8 @@ func (o *openEvents) chooseEnd() (through int64, passed int) {
 			passed = i
 		}
 	}
-	// A burst may be longer than the list. Then the counts of the groups show whether enough finished events follow it.
+	// A burst of open events may be longer than our list. In that case, use the groups' counts to decide whether enough
+	// finished events follow the burst to justify copying it.
 	if passed == 0 && o.listedUntil < o.last && o.last-through >= eventsPerCopy*o.most {
 		return o.listedUntil, len(o.events)
 	}

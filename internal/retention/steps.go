@@ -6,30 +6,31 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has what Stream.Trim shares with the trimmer in package maintenance.
+// This file contains what Stream.Trim shares with the background trimmer in package maintenance.
 
-// Step is the usual number of events that one call to the store removes.
+// Step is the usual number of events that one store call removes.
 const Step = 1000
 
-// Pace says how hard a trim works.
+// Pace limits the load that a trim puts on the store.
 type Pace struct {
-	Step    int64         // events in one call to the store
-	Rest    int           // after a step, it waits this many times as long as the step has taken
-	MaxTime time.Duration // after which it begins no further step; 0 means no limit
-	// LeavesOpen stops the trim at the first open event of each group.
+	Step    int64         // events per store call
+	Rest    int           // after each step, sleep for this multiple of the step's duration
+	MaxTime time.Duration // start no further step after this long; 0 means no limit
+	// LeavesOpen stops the trim at the first open event, instead of retaining copies of open events.
 	LeavesOpen bool
 }
 
-// Result says what a trim has done.
+// Result describes what a trim did.
 type Result struct {
 	Removed   int64
-	Left      int64         // events that it could have removed with more time
-	TimeToOld time.Duration // for how long the stream will have no old event, unless somebody appends
-	Copied    int64         // open events that its plans have passed
-	Listed    int64         // open events that they have listed in vain
+	Left      int64         // events that could have been removed, given more time
+	TimeToOld time.Duration // how long until an event becomes old, if nothing is appended
+	Copied    int64         // open events that the plans chose to trim past
+	Listed    int64         // open events that the plans listed without trimming past any
 }
 
-// CountChecks returns how many trims it takes until the store has checked n copies, wherever the store begins.
+// CountChecks returns how many trim calls the store needs to check n retained copies, no matter which copy it starts
+// with.
 func CountChecks(n int64) int64 {
 	if n == 0 {
 		return 0
