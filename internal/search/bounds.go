@@ -11,9 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The functions of this file find out where a search must look. They may select too much, because each condition is checked again.
+// This file derives from a query's conditions which parts of the log a search has to read. The bounds may be too wide,
+// because every condition is checked again when the events are read.
 
-// IsNeeded reports whether a store may have to read many more events for a query than it returns.
+// IsNeeded reports whether a query needs a stepwise search, because the store might have to read many more events than
+// it returns.
 func IsNeeded(r *store.QueryRequest) bool {
 	if slices.ContainsFunc(r.Where, func(p store.Predicate) bool { return p.Field == "id" && (p.Op == "=" || p.Op == "in") }) {
 		return false
@@ -26,7 +28,8 @@ func IsNeeded(r *store.QueryRequest) bool {
 	})
 }
 
-// isOneStep reports whether a query names a range of one partition that is so short that a search would only add round trips.
+// isOneStep reports whether a query covers such a short range of a single partition that a search would only add round
+// trips.
 func isOneStep(r *store.QueryRequest) bool {
 	most := int64(marks.FirstStep)
 	if r.ByTime || selectTimes(r.Where) != marks.AllTimes {
@@ -37,7 +40,6 @@ func isOneStep(r *store.QueryRequest) bool {
 		slices.ContainsFunc(r.Where, func(p store.Predicate) bool { return p.Field == "partition" && p.Op == "=" })
 }
 
-// selectTimes returns the timestamps that the conditions allow.
 func selectTimes(where []store.Predicate) marks.Times {
 	times := marks.AllTimes
 	for _, p := range where {
@@ -58,7 +60,8 @@ func selectTimes(where []store.Predicate) marks.Times {
 	return times
 }
 
-// selectNumbers returns a range with all numbers that meet a condition.
+// selectNumbers returns an inclusive range that contains every number that satisfies the condition, and possibly
+// others.
 func selectNumbers(op string, values []int64) (low, high int64) {
 	switch {
 	case len(values) == 0:
@@ -72,7 +75,6 @@ func selectNumbers(op string, values []int64) (low, high int64) {
 	return math.MinInt64, math.MaxInt64
 }
 
-// selectSequences returns the sequences that the conditions allow.
 func selectSequences(where []store.Predicate) store.Range {
 	all := store.Range{From: 1, To: math.MaxInt64}
 	for _, p := range where {
@@ -95,7 +97,7 @@ func selectSequences(where []store.Predicate) store.Range {
 	return all
 }
 
-// SelectBlocks returns the part of each partition that can have events of the query.
+// SelectBlocks returns the part of each partition that may contain results for the query.
 func SelectBlocks(r *store.QueryRequest, partitions int) (blocks []store.Block) {
 	sequences := selectSequences(r.Where)
 	onPartition := slices.DeleteFunc(slices.Clone(r.Where), func(p store.Predicate) bool { return p.Field != "partition" })

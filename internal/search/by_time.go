@@ -9,20 +9,20 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The log is sorted by sequence, and timestamps only mostly follow it. To sort by time without reading everything, a
-// search uses the time mark of each block. Say that blocks begin at 09:00, 09:05 and 09:20, and the first two fill a
-// page that ends at 09:12. Then the third cannot have an event of the page, and is not read.
+// The log is ordered by sequence number, and timestamps only roughly follow that order. To sort by time without reading
+// everything, a search uses each block's time mark. Suppose that three blocks start at 09:00, 09:05 and 09:20, and that
+// the first two fill a page that ends at 09:12. The third block cannot contribute to that page, so it is not read.
 
-// readByTime returns the next page of a query that sorts by time. It reads the candidates in the order of their earliest possible event, until
-// the page is full and all other candidates begin after it.
+// readByTime returns the next page of a query that is sorted by time. It reads the candidate blocks in order of their
+// earliest possible event, until the page is full and every remaining candidate starts after the page's end.
 func (s *Search[E]) readByTime(ctx context.Context, r store.QueryRequest) ([]E, bool, error) {
 	f := s.finder
-	defer f.Pause() // a failover may come before the next page, so no later mark may rest on these reads
+	defer f.Pause() // a failover before the next page could invalidate what we have read
 	page := timePage[E]{log: &s.log, limit: r.Limit, descending: r.Descending}
 	isReady := func(c *marks.Candidate) bool { return f.IsNarrow(c) || page.endsBefore(c.Begin(r.Descending)) }
 	isToRead := func(c *marks.Candidate) bool { return f.IsNarrow(c) && !page.endsBefore(c.Begin(r.Descending)) }
-	var read []*marks.Candidate // those with events that the page may have no room for
-	wasted := int64(0)          // events that the store has read and not returned
+	var read []*marks.Candidate // candidates that we have read, but whose events may not all fit into the page
+	wasted := int64(0)          // how many events the store scanned without returning them
 	for {
 		s.dropPassed(&r)
 		s.reportProgress(ctx)
@@ -36,7 +36,8 @@ func (s *Search[E]) readByTime(ctx context.Context, r store.QueryRequest) ([]E, 
 			}
 			continue
 		}
-		// The budget limits the events in the ranges. It grows with the waste, so that rare matches take few calls.
+		// The budget limits how many events one call scans. It grows with the number scanned in vain, so that a query
+		// with few matches needs few calls.
 		s.budget = max(firstBudget+int64(r.Limit), wasted)
 		within := s.chooseRanges(isToRead, r.Descending)
 		events, more, err := s.log.Query(ctx, page.restrictRequest(r), within)
@@ -70,21 +71,21 @@ func (s *Search[E]) dropPassed(r *store.QueryRequest) {
 	})
 }
 
-// timePage collects the first events by time from several answers of the store.
+// timePage merges the results of several store calls into one page that is sorted by time.
 type timePage[E any] struct {
 	log        *Log[E]
 	limit      int
 	descending bool
 	events     []E  // sorted
-	isFull     bool // whether an event after the last one must wait for the next page
+	isFull     bool // whether at least one more event has to wait for the next page
 }
 
-// endsBefore reports whether the page has no room for an event at this place.
+// endsBefore reports whether the page is full and its last event sorts before the given position.
 func (p *timePage[E]) endsBefore(place marks.Place) bool {
 	return p.isFull && marks.Compare(p.log.PlaceOf(p.events[len(p.events)-1]), place, p.descending) < 0
 }
 
-// restrictRequest returns a request without the times for which the page has no room.
+// restrictRequest adds a condition that excludes timestamps beyond the end of the page, if the page is already full.
 func (p *timePage[E]) restrictRequest(r store.QueryRequest) store.QueryRequest {
 	if !p.isFull {
 		return r
@@ -98,14 +99,16 @@ func (p *timePage[E]) restrictRequest(r store.QueryRequest) store.QueryRequest {
 	return r
 }
 
-// add takes the events of one answer. If the store has more, they may come right after these. So the page must end there.
+// add merges the result of one store call into the page. If that result was truncated (more is true), the page must end
+// no later than the result does, because the omitted events could come right after it.
 func (p *timePage[E]) add(events []E, more bool) {
 	answer := timePage[E]{log: p.log, descending: p.descending, events: events, isFull: more && len(events) > 0}
 	all := slices.DeleteFunc(slices.Concat(p.events, events), func(e E) bool {
 		return p.endsBefore(p.log.PlaceOf(e)) || answer.endsBefore(p.log.PlaceOf(e))
 	})
 	slices.SortFunc(all, func(a, b E) int { return marks.Compare(p.log.PlaceOf(a), p.log.PlaceOf(b), p.descending) })
-	all = slices.CompactFunc(all, func(a, b E) bool { return p.log.PlaceOf(a) == p.log.PlaceOf(b) }) // ranges can overlap
+	// Ranges can overlap, so an event may have been read twice.
+	all = slices.CompactFunc(all, func(a, b E) bool { return p.log.PlaceOf(a) == p.log.PlaceOf(b) })
 	kept, isFull := p.log.CutPage(all, p.limit)
 	p.events = kept
 	p.isFull = p.isFull || answer.isFull || isFull

@@ -4,12 +4,12 @@ import "context"
 
 type progressKey struct{}
 
-// WithProgress returns a context with which a search calls report before each step. Report may be nil.
+// WithProgress returns a context that makes a search call report before each step. The function may be nil.
 func WithProgress(ctx context.Context, report func(searched, total int64)) context.Context {
 	return context.WithValue(ctx, progressKey{}, report)
 }
 
-// ProgressOf returns the function of [WithProgress], or nil.
+// ProgressOf returns the function set by [WithProgress], or nil.
 func ProgressOf(ctx context.Context) func(searched, total int64) {
 	report, _ := ctx.Value(progressKey{}).(func(searched, total int64))
 	return report

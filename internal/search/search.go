@@ -1,12 +1,16 @@
-// Package search answers a query that no index helps with. One statement for it could read a whole log, and would fail
-// under a statement timeout. So a search asks the store for one small range of events after the other. If the query
-// selects or sorts by time, package marks tells it which ranges it can leave out.
+// Package search answers queries that cannot use an index. A single statement for such a query might scan the whole log
+// and hit a statement timeout, so a search asks the store for one small range of events at a time. If the query selects
+// or sorts by time, package marks tells the search which ranges it can skip.
 //
-// A time mark has the oldest and the newest timestamp of a block of events. A candidate is a block that the search has
-// neither read nor ruled out. To refine it is to split it or measure its times. It is narrow if marks can say no more
-// about it, also if it has no mark, and wanted if the query selects all its times. It is ready if it need not be refined.
+// A time mark records the oldest and newest timestamp in a block of events. A candidate is a block that the search has
+// neither read nor ruled out, and refining a candidate means splitting it or measuring its timestamps. A candidate is:
 //
-// A search must return what one statement would return, in the same order. search_test.go in the root checks that.
+//   - narrow if marks can reveal nothing more about it, which includes blocks that cannot have a mark
+//   - wanted if the query selects its whole time range
+//   - ready if it can be read without further refining
+//
+// A search must return the same events as a single statement would, in the same order. The root package's
+// search_test.go checks this.
 package search
 
 import (
@@ -17,26 +21,26 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Log gives a search access to a stream. E is the type of its events, which this package cannot import.
+// Log gives a search access to a stream. E is the event type, which this package cannot import.
 type Log[E any] struct {
 	Marks marks.Log
-	// Query reads only the partitions in within, and only that range of each.
+	// Query runs r on just the given range of each partition in within.
 	Query   func(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []E, more bool, err error)
 	PlaceOf func(E) marks.Place
 	// CutPage ends a page after limit events, or earlier if they are large.
 	CutPage func(events []E, limit int) (page []E, isFull bool)
 }
 
-// Search is one query under way.
+// Search is the state of one query in progress.
 type Search[E any] struct {
 	log    Log[E]
 	finder *marks.Finder
-	total  int64 // the number of events in the ranges that the query began with
-	done   int64 // the most that reportProgress has reported
-	budget int64 // how many events chooseRanges may choose; readBySequence and readByTime each have a rule for it
+	total  int64 // how many events were in the candidates at the start
+	done   int64 // the highest progress reported so far
+	budget int64 // how many events the next store call may scan; set by readBySequence and readByTime
 }
 
-// firstBudget is small, because marks usually lead right to the wanted events.
+// firstBudget is small, because marks usually lead straight to the matching events.
 const firstBudget = 1024
 
 // Start begins a search for a query.
@@ -55,7 +59,8 @@ func Start[E any](ctx context.Context, r *store.QueryRequest, log Log[E]) (s *Se
 	return s, err
 }
 
-// ReadPage returns the next page. The request is that of [Start], and names the last event of the page before.
+// ReadPage returns the next page. Pass the same request as to [Start], updated to continue after the last event of the
+// previous page.
 func (s *Search[E]) ReadPage(ctx context.Context, r store.QueryRequest) (page []E, more bool, err error) {
 	if r.ByTime {
 		return s.readByTime(ctx, r)
@@ -63,10 +68,10 @@ func (s *Search[E]) ReadPage(ctx context.Context, r store.QueryRequest) (page []
 	return s.readBySequence(ctx, r)
 }
 
-// readBySequence returns the events of the next ranges that have any.
+// readBySequence reads one range after another in log order, until it finds some matching events.
 func (s *Search[E]) readBySequence(ctx context.Context, r store.QueryRequest) (page []E, more bool, err error) {
 	f := s.finder
-	defer f.Pause() // a failover may come before the next page, so no later mark may rest on these reads
+	defer f.Pause() // a failover before the next page could invalidate what we have read
 	isReady := func(c *marks.Candidate) bool { return f.IsNarrow(c) || f.IsWanted(c) }
 	for len(page) == 0 && len(f.Candidates) > 0 {
 		s.reportProgress(ctx)
@@ -94,7 +99,7 @@ func (s *Search[E]) readBySequence(ctx context.Context, r store.QueryRequest) (p
 	return page, len(f.Candidates) > 0, nil
 }
 
-// keepRangesUpTo cuts off what follows an event.
+// keepRangesUpTo shortens the ranges so that they end at the event last.
 func keepRangesUpTo(ranges map[int]store.Range, last marks.Place, descending bool) {
 	for partition, r := range ranges {
 		switch {
@@ -108,7 +113,9 @@ func keepRangesUpTo(ranges map[int]store.Range, last marks.Place, descending boo
 	}
 }
 
-// chooseRanges returns the ranges for one call to the store: those of the first candidates, as far as they are ready and the budget goes.
+// chooseRanges returns the ranges to read in the next store call. It takes candidates in order until it reaches one
+// that is not ready or would exceed the budget. If even the first candidate exceeds the budget, it takes a part of that
+// candidate.
 func (s *Search[E]) chooseRanges(isReady func(*marks.Candidate) bool, descending bool) map[int]store.Range {
 	left := min(s.budget, s.finder.Step)
 	ranges := make(map[int]store.Range)
@@ -137,8 +144,8 @@ func (s *Search[E]) chooseRanges(isReady func(*marks.Candidate) bool, descending
 	return ranges
 }
 
-// takeRanges removes the events of the ranges from the candidates, and returns them as candidates of their own. No range lies in the middle
-// of a candidate.
+// takeRanges cuts the ranges out of the candidates, and returns the removed parts as new candidates. A range must not
+// lie strictly inside a candidate, since that would split the candidate in two.
 func (s *Search[E]) takeRanges(ranges map[int]store.Range) (taken []*marks.Candidate) {
 	for _, c := range s.finder.Candidates {
 		r, ok := ranges[c.Partition]
