@@ -6,33 +6,33 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Blocks have fixed sizes and places, so that all processes agree on them: 256 events, 4,096, 65,536 and so on, counted
-// from sequence 1. A search begins with the largest blocks that cover the log. For 8,500 events these are 1..4096,
-// 4097..8192, 8193..8448, and the rest, which has no mark.
+// Blocks have fixed sizes and boundaries, so that all processes agree on them. They contain 256 events, 4,096, 65,536
+// and so on, counted from sequence 1. A search starts with the largest blocks that cover the log. For 8,500 events,
+// these are 1..4096, 4097..8192, 8193..8448, and a remainder that has no mark.
 
-// Stored marks have these sizes, so they must not change.
+// Stored marks depend on these sizes, so they must not change.
 const (
 	smallestSize = 256
-	fanOut       = 16 // how many blocks form the next larger one
+	fanOut       = 16 // how many blocks make up one block of the next size
 	largestSize  = smallestSize * fanOut * fanOut * fanOut * fanOut * fanOut
 )
 
-// Times is a range of timestamps, in microseconds since 1970. It includes both ends.
+// Times is an inclusive range of timestamps, in Unix microseconds.
 type Times struct{ Oldest, Newest int64 }
 
-// AllTimes has every timestamp.
+// AllTimes contains every timestamp.
 var AllTimes = Times{Oldest: math.MinInt64, Newest: math.MaxInt64}
 
 var noTimes = Times{Oldest: math.MaxInt64, Newest: math.MinInt64}
 
 func (t Times) isEmpty() bool { return t.Oldest > t.Newest }
 
-// Intersect returns the timestamps that both ranges have.
+// Intersect returns the overlap of two ranges.
 func (t Times) Intersect(other Times) Times {
 	return Times{Oldest: max(t.Oldest, other.Oldest), Newest: min(t.Newest, other.Newest)}
 }
 
-// join returns a range that has the timestamps of both.
+// join returns the smallest range that contains both ranges.
 func (t Times) join(other Times) Times {
 	if other.isEmpty() {
 		return t
@@ -40,30 +40,31 @@ func (t Times) join(other Times) Times {
 	return Times{Oldest: min(t.Oldest, other.Oldest), Newest: max(t.Newest, other.Newest)}
 }
 
-// Candidate is a block that may have events which a search wants.
+// Candidate is a block that may contain events that a search wants.
 type Candidate struct {
 	store.Block       // the part of the block that is still to be searched
-	Times       Times // each event of the block has one of these timestamps
+	Times       Times // bounds the timestamps of the block's events
 
 	whole   store.Block
-	hasMark bool // whether the block is one of those that stores keep a mark for
-	isExact bool // whether Times is from a mark, or was measured
+	hasMark bool // whether the block has a standard size and position, so that it can have a stored mark
+	isExact bool // whether Times was measured or read from an exact mark, rather than inherited or estimated
 	parent  *parent
 }
 
-// parent is a large block without a mark. It collects the times of its parts, until it has all.
+// parent is a large block whose mark is missing. It accumulates the time ranges of its parts, and once they are all
+// known, the result becomes its mark.
 type parent struct {
 	whole   store.Block
 	times   Times
-	missing int // the number of parts
+	missing int // how many parts still have unknown times
 	round   int // see [Finder.Pause]
 	parent  *parent
 }
 
-// Size returns the number of sequences in a block.
+// Size returns the number of sequence numbers in a block.
 func Size(b store.Block) int64 { return max(b.Last-b.First+1, 0) }
 
-// Count returns the number of sequences in the candidates.
+// Count returns the total size of the candidates.
 func Count(candidates []*Candidate) (events int64) {
 	for _, c := range candidates {
 		events += Size(c.Block)
@@ -73,7 +74,6 @@ func Count(candidates []*Candidate) (events int64) {
 
 func (c *Candidate) isSmall() bool { return Size(c.whole) <= smallestSize }
 
-// newPart returns a candidate for a part of the block.
 func (c *Candidate) newPart(first, last int64, hasMark bool) *Candidate {
 	return &Candidate{
 		Block:   store.Block{Partition: c.Partition, First: max(c.First, first), Last: min(c.Last, last)},
@@ -83,7 +83,8 @@ func (c *Candidate) newPart(first, last int64, hasMark bool) *Candidate {
 	}
 }
 
-// cover returns the largest blocks that together have the wanted events, in a partition with this last sequence.
+// cover returns the largest blocks that together cover the wanted events. The argument last is the partition's last
+// sequence number.
 func cover(wanted store.Block, last int64) []*Candidate {
 	all := &Candidate{Block: wanted, Times: AllTimes}
 	var parts []*Candidate

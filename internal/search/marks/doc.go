@@ -1,8 +1,9 @@
-// Package marks tells a search where in a log the events of a time are, so that it need not read the others.
+// Package marks tells a search which parts of a log contain the events from a given time, so that it can skip the rest.
 //
-// A log is sorted by sequence. Its timestamps rise, but not strictly: clocks differ, and an import brings old events. An index on the time
-// would slow down each append. So a store keeps one mark for each block of 256 events, with their earliest and their latest timestamp. Sixteen
-// blocks in a row form a larger block with a mark of its own, and so on:
+// A log is ordered by sequence number. Its timestamps increase too, but not strictly, because clocks differ and imports
+// add old events. An index on the timestamp would slow down every append, so a store instead keeps one mark for each
+// block of 256 events, containing the block's earliest and latest timestamp. Sixteen consecutive blocks form a larger
+// block with its own mark, and so on:
 //
 //	   1 ...  4096   Monday 09:00 to Tuesday 11:00
 //	4097 ...  8192   Tuesday 10:59 to Wednesday 13:00
@@ -11,9 +12,11 @@
 //	    ...
 //	8193 ...  8210   no mark, because the block is not complete
 //
-// To find the events of Tuesday 13:00, a search reads the large marks, then the sixteen within the second one, and then the events from 4353 to
-// 4608 and from 8193 on. One event with a wrong time adds only its own block to that.
+// To find the events from Tuesday 13:00, a search reads the large marks, then the sixteen marks within the second
+// block, and finally the events from 4353 to 4608 and from 8193 onwards. An event with a wrong timestamp adds only its
+// own block to the search.
 //
-// A mark may be missing, but it is never wrong: sequences have no gaps, and timestamps never change. Whoever needs a missing mark measures the
-// block and saves the result. So it does not matter which version of Rheo has appended the events, and processes need no agreement.
+// A mark can be missing but never wrong, because sequence numbers have no gaps and timestamps never change. A process
+// that needs a missing mark measures the block and saves the result. Processes therefore need no coordination, and it
+// does not matter which version of Rheo appended the events.
 package marks

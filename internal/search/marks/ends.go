@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// MeasureEnds learns the times of the last events of all partitions, which have no marks yet. Call it after UseMarks, unless the search
-// wants the latest events anyway. Otherwise it would read the end of each partition, with the payloads.
+// MeasureEnds measures the timestamps in the incomplete block at the end of each partition, which has no mark yet.
+// Without this, a search would read all of those events, including their payloads. Call it after UseMarks, unless the
+// search wants the latest events anyway.
 func (f *Finder) MeasureEnds(ctx context.Context) error {
 	ends := slices.DeleteFunc(slices.Clone(f.Candidates), func(c *Candidate) bool { return c.hasMark })
 	if len(ends) == len(f.Candidates) && f.Remaining() <= fewEvents {
@@ -16,7 +17,7 @@ func (f *Finder) MeasureEnds(ctx context.Context) error {
 	for some := range slices.Chunk(ends, FirstStep/smallestSize) {
 		err := f.measureTimes(ctx, some)
 		if f.SlowDown(err) {
-			return nil // the search reads the other ends in its smaller steps
+			return nil // the search will read the remaining ends itself, in smaller steps
 		}
 		if err != nil {
 			return err

@@ -8,45 +8,47 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A Finder narrows a search down. It begins with a few large blocks as candidates, and drops those whose times cannot
-// match. Each call of Refine replaces some of the others by their sixteen parts, and drops again. So one hour in a
-// million events is found after about three reads of marks. If a mark is missing, the finder measures the block and
-// saves the result for later searches.
+// A Finder narrows down a search. It starts with a few large blocks as candidates, and drops those whose time range
+// cannot match. Each call to Refine replaces some of the remaining blocks with their sixteen parts, and again drops
+// those that cannot match. Finding one hour among a million events thus takes about three reads of marks. If a mark is
+// missing, the finder measures the block and saves the result for later searches.
 
-// Log is the log of a stream, as it was when a search began.
+// Log describes a stream's log as it was when the search started.
 type Log struct {
 	Marks       store.TimeMarks
-	First, Last []int64 // the sequences of the first and the last event, by partition
+	First, Last []int64 // each partition's first and last sequence number
 }
 
-// Finder keeps the candidates of one search. The search sorts them, reads the first ones if they are ready, and otherwise calls Refine.
+// Finder manages the candidates of one search. The search sorts the candidates, reads the first ones if they are narrow
+// enough, and otherwise calls Refine.
 type Finder struct {
-	// Candidates do not overlap. The search removes or shortens those that it has read.
+	// Candidates never overlap. The search removes or shortens them as it reads their events.
 	Candidates []*Candidate
-	// Step is the largest number of events that one call to the store may read.
+	// Step is the most events that one store call may scan.
 	Step int64
 
 	log     Log
 	times   Times
-	width   int // how many candidates Refine works on, besides the first of each partition
+	width   int // how many candidates Refine works on; it always includes the first unready one of each partition
 	round   int
 	unsaved []store.TimeMark
-	saveErr error // after the first one, the finder saves nothing
+	saveErr error // once set, the finder stops saving marks
 }
 
-// FirstStep is the [Finder].Step that a search begins with. It takes a database some tens of milliseconds.
+// FirstStep is the initial [Finder].Step. A database scans this many events in a few tens of milliseconds.
 const FirstStep = 20_000
 
 const (
-	// fewEvents are quicker to read than their marks.
+	// Reading up to fewEvents events directly is quicker than consulting their marks first.
 	fewEvents = 1024
 	maxWidth  = 64
-	// maxBlocks limits a request for marks.
+	// maxBlocks is the most blocks in one request for marks.
 	maxBlocks = 2000
 )
 
-// NewFinder returns a finder for the events of the wanted blocks, at most one for each partition, that have one of the times. It needs no
-// marks. Call UseMarks if the times matter.
+// NewFinder returns a finder for the events that lie in the wanted blocks and have a timestamp within times. There may
+// be at most one wanted block per partition. The finder reads no marks until you call UseMarks, which is worthwhile
+// only if timestamps matter.
 func NewFinder(log Log, wanted []store.Block, times Times) *Finder {
 	f := &Finder{Step: FirstStep, log: log, times: times, width: 1}
 	for _, b := range wanted {
@@ -61,7 +63,8 @@ func NewFinder(log Log, wanted []store.Block, times Times) *Finder {
 // Remaining returns the number of events in the candidates.
 func (f *Finder) Remaining() int64 { return Count(f.Candidates) }
 
-// UseMarks divides the candidates into blocks with marks, unless they have only few events.
+// UseMarks splits the candidates into standard blocks and reads their marks, unless there are too few events to make
+// that worthwhile.
 func (f *Finder) UseMarks(ctx context.Context) error {
 	if f.Remaining() <= fewEvents {
 		return nil
@@ -80,20 +83,20 @@ func (f *Finder) readCover(ctx context.Context) error {
 	return err
 }
 
-// IsNarrow reports whether marks can say no more about a candidate.
+// IsNarrow reports whether marks can reveal nothing more about a candidate.
 func (f *Finder) IsNarrow(c *Candidate) bool { return !c.hasMark || c.isExact && c.isSmall() }
 
-// IsWanted reports whether all events of a candidate have one of the wanted times.
+// IsWanted reports whether a candidate's whole time range lies within the wanted times.
 func (f *Finder) IsWanted(c *Candidate) bool { return c.Times.Intersect(f.times) == c.Times }
 
-// Pause tells the finder that much time may pass until the next call. The log may go back meanwhile, as in a failover. So the finder
-// will make no mark from what it has read so far.
+// Pause tells the finder that a long time may pass before the next call. Because a failover could roll back the log in
+// the meantime, the finder will not build new marks from anything that it has read so far.
 func (f *Finder) Pause() {
 	f.round++
 	f.width = 1
 }
 
-// SlowDown makes the steps smaller if err says that the last one took too long. It reports whether the step is worth another try.
+// SlowDown reduces Step if err is a statement timeout, and reports whether the caller should retry.
 func (f *Finder) SlowDown(err error) bool {
 	const smallestStep = 8
 	if !errors.Is(err, store.ErrStatementTimeout) || f.Step <= smallestStep {
@@ -103,8 +106,9 @@ func (f *Finder) SlowDown(err error) bool {
 	return true
 }
 
-// Refine learns more about the first candidates that are not ready: it replaces large blocks by their parts, and measures small ones.
-// Each call works on more of them than the one before, so that a long way takes few round trips.
+// Refine learns more about the first candidates that are not ready, by splitting large blocks and measuring small ones.
+// Each call works on twice as many candidates as the previous call, up to maxWidth, so that a long search needs few
+// round trips.
 func (f *Finder) Refine(ctx context.Context, isReady func(*Candidate) bool) error {
 	chosen := f.choose(isReady)
 	var refined, toRead, toMeasure []*Candidate
@@ -156,7 +160,7 @@ func (f *Finder) choose(isReady func(*Candidate) bool) map[*Candidate]bool {
 	return chosen
 }
 
-// splitLarge returns the next smaller blocks that the log still has.
+// splitLarge splits a block into blocks of the next smaller size, omitting those that have been trimmed from the log.
 func (f *Finder) splitLarge(c *Candidate) (parts []*Candidate) {
 	var collector *parent
 	if !c.isExact {
@@ -176,7 +180,7 @@ func (f *Finder) splitLarge(c *Candidate) (parts []*Candidate) {
 	return parts
 }
 
-// splitSmall returns parts for which no store keeps marks.
+// splitSmall splits a block into up to sixteen parts, which are too small to have stored marks.
 func splitSmall(c *Candidate) (parts []*Candidate) {
 	size := (Size(c.Block) + fanOut - 1) / fanOut
 	for first := c.First; first <= c.Last; first += size {
@@ -191,7 +195,7 @@ func (f *Finder) dropExcluded() {
 	})
 }
 
-// readMarks gives the candidates the times of their marks.
+// readMarks sets the candidates' times from their stored marks, where those exist.
 func (f *Finder) readMarks(ctx context.Context, candidates []*Candidate) error {
 	marked := slices.DeleteFunc(slices.Clone(candidates), func(c *Candidate) bool { return !c.hasMark })
 	for some := range slices.Chunk(marked, maxBlocks) {
@@ -213,7 +217,7 @@ func (f *Finder) readMarks(ctx context.Context, candidates []*Candidate) error {
 	return nil
 }
 
-// measureTimes gives the candidates the times of their events.
+// measureTimes has the store scan the candidates' events for their time ranges, and queues the new marks for saving.
 func (f *Finder) measureTimes(ctx context.Context, candidates []*Candidate) error {
 	var found []store.TimeMark
 	for some := range slices.Chunk(candidates, maxBlocks) {
@@ -226,7 +230,7 @@ func (f *Finder) measureTimes(ctx context.Context, candidates []*Candidate) erro
 	byBlock := indexMarks(found)
 	for _, c := range candidates {
 		mark, ok := byBlock[c.whole]
-		if !ok { // the log has become shorter
+		if !ok { // the block's events are no longer in the log
 			c.Times = noTimes
 			continue
 		}
@@ -238,7 +242,8 @@ func (f *Finder) measureTimes(ctx context.Context, candidates []*Candidate) erro
 	return nil
 }
 
-// setExact also makes the marks of the larger blocks that have waited only for this one.
+// setExact records a candidate's exact time range. If this was the last unknown part of a larger block, it also queues
+// that block's mark for saving, and so on upwards.
 func (f *Finder) setExact(c *Candidate, times Times) {
 	c.Times = times
 	c.isExact = true
@@ -253,7 +258,8 @@ func (f *Finder) setExact(c *Candidate, times Times) {
 	}
 }
 
-// save keeps its error to itself, because a search must also work for somebody who may only read.
+// save stores the queued marks. It records an error instead of returning it, because searches must also work for users
+// with read-only access.
 func (f *Finder) save(ctx context.Context) {
 	if len(f.unsaved) > 0 && f.saveErr == nil {
 		f.saveErr = f.log.Marks.SaveMarks(ctx, f.unsaved)
@@ -277,8 +283,9 @@ func indexMarks(all []store.TimeMark) map[store.Block]store.TimeMark {
 	return byBlock
 }
 
-// FindBlocks returns the parts of the wanted blocks that can have one of the times, by partition and sequence. It rules out only whole blocks
-// with a mark, so it misses no erased event if the marks have them.
+// FindBlocks returns the parts of the wanted blocks that may contain a timestamp within times, sorted by partition and
+// sequence number. It rules out only whole standard blocks, so it also finds erased events, provided that the marks
+// include them.
 func FindBlocks(ctx context.Context, log Log, wanted []store.Block, times Times) (found []store.Block, err error) {
 	f := NewFinder(log, wanted, times)
 	isReady := func(c *Candidate) bool { return f.IsNarrow(c) || f.IsWanted(c) }

@@ -7,18 +7,18 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Positions and retention need a single event, such as the first one since Monday. FindFirst goes down to the first
-// block of 256 that can have it. Then it lets the store measure sixteenths of that block, twice, until one event is
-// left.
+// Positions and retention need to find a single event, such as the first one since Monday. FindFirst descends to the
+// first block of 256 events that could contain the event. It then has the store measure that block in sixteen parts,
+// and the matching part in sixteen again, which leaves a single event.
 
-// Found is an event that [FindFirst] has found. Its sequence is 0 if there is none.
+// Found is an event that [FindFirst] found. Sequence is 0 if no event matched.
 type Found struct {
 	Sequence  int64
 	Timestamp int64
 }
 
-// FindFirst returns the first event of each wanted block that has one of the times, or the last one. The result has an element for each
-// partition of the log. It works on all partitions at once, and reads no payloads.
+// FindFirst returns the first event in each wanted block whose timestamp is within times, or the last such event if
+// isLast is true. The result is indexed by partition. It searches all partitions together, and reads no payloads.
 func FindFirst(ctx context.Context, log Log, wanted []store.Block, times Times, isLast bool) ([]Found, error) {
 	f := NewFinder(log, wanted, times)
 	if slices.ContainsFunc(f.Candidates, func(c *Candidate) bool { return !c.isSmall() }) {
@@ -33,7 +33,8 @@ func FindFirst(ctx context.Context, log Log, wanted []store.Block, times Times, 
 		if len(f.Candidates) == 0 {
 			return found, nil
 		}
-		// Later candidates of a partition seldom matter, unless they have no marks either.
+		// Refine mainly the first candidate of each partition, since later candidates rarely matter. Those whose marks
+		// are missing are the exception.
 		first := f.listFirstOfEach()
 		err := f.Refine(ctx, func(c *Candidate) bool { return c != first[c.Partition] && (c.isExact || !c.hasMark) })
 		if err != nil {
@@ -42,7 +43,8 @@ func FindFirst(ctx context.Context, log Log, wanted []store.Block, times Times, 
 	}
 }
 
-// takeFound ends the search in the partitions whose first candidate is a single event.
+// takeFound records a result for each partition whose first candidate has been narrowed to a single event, and drops
+// that partition's candidates.
 func (f *Finder) takeFound(found []Found) {
 	for partition, c := range f.listFirstOfEach() {
 		if c.isExact && Size(c.whole) == 1 {

@@ -7,14 +7,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A search can make the marks that it misses, but must read the events for that. These functions make them ahead of
-// time: MarkNew after an append, and MarkAll in the background of a consumer.
+// A search can create missing marks itself, but has to scan the events to do so. These functions create marks ahead of
+// time: MarkNew after an append, and MarkAll as a consumer's background task.
 
-// Interval is the number of events in a partition after which it is worth to make their marks. A search measures the rest itself.
+// Interval is how many new events a partition needs before it is worth creating their marks ahead of time. Searches
+// measure any later events themselves.
 const Interval = 2 * fanOut * smallestSize
 
-// MarkAll makes the missing marks of a log, up to the last multiple of [Interval] in each partition. It calls
-// betweenSteps before each step. If ctx ends, the next call continues.
+// MarkAll creates a log's missing marks, up to the last multiple of [Interval] in each partition. It calls betweenSteps
+// before each step. If ctx is cancelled, the next call picks up from the marks that were already saved.
 func MarkAll(ctx context.Context, log Log, betweenSteps func()) error {
 	wanted := make([]store.Block, len(log.Last))
 	for partition, last := range log.Last {
@@ -36,7 +37,8 @@ func MarkAll(ctx context.Context, log Log, betweenSteps func()) error {
 	return f.saveErr
 }
 
-// MarkNew makes the marks of the [Interval] events that end with last, a multiple of it. It takes two calls to the store.
+// MarkNew creates the marks for the [Interval] events that end at last, which must be a multiple of Interval. It makes
+// two store calls.
 func MarkNew(ctx context.Context, stored store.TimeMarks, partition int, last int64) error {
 	const size = fanOut * smallestSize
 	f := &Finder{log: Log{Marks: stored, First: make([]int64, partition+1)}}

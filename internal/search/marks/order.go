@@ -5,17 +5,18 @@ import (
 	"slices"
 )
 
-// A query by time sorts by timestamp, then partition, then sequence. This file puts blocks into the same order, by the
-// first place at which they can have an event. So a search can tell that a block begins after the end of its page.
+// A query by time sorts events by timestamp, then partition, then sequence number. This file sorts blocks the same way,
+// by the earliest position at which they could have an event, so that a search can tell when a block starts after the
+// end of its page.
 
-// Place is where an event stands in a result that is sorted by time.
+// Place is an event's position in a result that is sorted by time.
 type Place struct {
 	Timestamp int64
 	Partition int
 	Sequence  int64
 }
 
-// Compare returns a negative number if a comes first.
+// Compare returns a negative number if a sorts before b, zero if they are equal, and a positive number otherwise.
 func Compare(a, b Place, descending bool) int {
 	if descending {
 		a, b = b, a
@@ -23,7 +24,7 @@ func Compare(a, b Place, descending bool) int {
 	return cmp.Or(cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))
 }
 
-// Begin returns a place before which the candidate has no event.
+// Begin returns the earliest position, in sort order, at which the candidate could have an event.
 func (c *Candidate) Begin(descending bool) Place {
 	if descending {
 		return Place{c.Times.Newest, c.Partition, c.Last}
@@ -31,10 +32,10 @@ func (c *Candidate) Begin(descending bool) Place {
 	return Place{c.Times.Oldest, c.Partition, c.First}
 }
 
-// End returns a place after which the candidate has no event.
+// End returns the latest position, in sort order, at which the candidate could have an event.
 func (c *Candidate) End(descending bool) Place { return c.Begin(!descending) }
 
-// SortByTime sorts the candidates by their Begin.
+// SortByTime sorts the candidates by [Candidate.Begin].
 func (f *Finder) SortByTime(descending bool) {
 	slices.SortFunc(f.Candidates, func(a, b *Candidate) int { return Compare(a.Begin(descending), b.Begin(descending), descending) })
 }
