@@ -1,4 +1,4 @@
-// Package sqliteerr reads SQLite's result code from the error of any driver.
+// Package sqliteerr extracts SQLite's result code from any driver's errors.
 package sqliteerr
 
 import (
@@ -6,17 +6,18 @@ import (
 	"reflect"
 )
 
-// The result codes that concern locks: https://www.sqlite.org/rescode.html
+// The result codes related to locking: https://www.sqlite.org/rescode.html
 const (
 	codeBusy     = 5
 	codeLocked   = 6
 	codeProtocol = 15
 
-	// codeBusySnapshot is an extended code: a transaction that has read can no longer write, however long it waits.
+	// codeBusySnapshot is an extended code. It means that the transaction's read snapshot is out of date, so the
+	// transaction cannot write, no matter how long it waits.
 	codeBusySnapshot = codeBusy | 2<<8
 )
 
-// IsLocked reports whether a statement failed because another connection holds a lock, and can succeed later.
+// IsLocked reports whether a statement failed because another connection holds a lock, so that a retry may succeed.
 func IsLocked(err error) bool {
 	code, known := Code(err)
 	if !known || code == codeBusySnapshot {
@@ -26,11 +27,11 @@ func IsLocked(err error) bool {
 	return code == codeBusy || code == codeLocked || code == codeProtocol
 }
 
-// Code returns SQLite's result code of a driver's error. It is the extended code if the driver has it.
+// Code returns the SQLite result code in a driver's error, preferring the extended code if the driver provides it.
 //
-// The drivers have different types for their errors, and this package imports none of them. modernc.org/sqlite has a method
-// Code, ncruces/go-sqlite3 has methods Code and ExtendedCode that return types of their own, and mattn/go-sqlite3 has fields
-// with these names.
+// Code uses reflection because each driver has its own error type, and this package imports none of the drivers.
+// modernc.org/sqlite has a Code method, ncruces/go-sqlite3 has Code and ExtendedCode methods that return its own types,
+// and mattn/go-sqlite3 has fields with those names.
 func Code(err error) (code int, known bool) {
 	var withCode interface{ Code() int }
 	if errors.As(err, &withCode) {
@@ -52,7 +53,8 @@ func Code(err error) (code int, known bool) {
 	return 0, false
 }
 
-// causeOf is like [errors.Unwrap], but also knows the errors of sqlitestore, which wrap their kind and then their cause.
+// causeOf is like [errors.Unwrap], but also handles sqlitestore's errors, which wrap their kind first and their cause
+// last.
 func causeOf(err error) error {
 	if several, ok := err.(interface{ Unwrap() []error }); ok {
 		wrapped := several.Unwrap()
@@ -61,7 +63,7 @@ func causeOf(err error) error {
 	return errors.Unwrap(err)
 }
 
-// integerOf returns the value of an integer, or the integer that a method returns.
+// integerOf returns v's value if v is an integer, or its result if v is a method that returns an integer.
 func integerOf(v reflect.Value) (value int, ok bool) {
 	if v.IsValid() && v.Kind() == reflect.Func && v.Type().NumIn() == 0 && v.Type().NumOut() == 1 {
 		v = v.Call(nil)[0]
