@@ -1,27 +1,32 @@
-// Package storehook gives stores and tools what rheo and storekit know and do not export. For example, pgstore.HandlePgxTx gets only a
-// delivery, and needs its store before the transaction begins. Package rheo sets the variables of this file, so its
-// types cannot be named here. Both sides assert them, and a mismatch panics at run time.
+// Package storehook gives stores and tools access to unexported parts of rheo and storekit. For example,
+// pgstore.HandlePgxTx receives only a delivery, but needs the delivery's store before it begins the transaction.
+//
+// Package rheo assigns the variables in this file, so they cannot refer to its types and use any instead. Both sides
+// use type assertions, which panic at run time on a mismatch.
 package storehook
 
 import "github.com/rheo-go/rheo/internal/dbpool"
 
-// StoreOf returns the rheo.Store that a *rheo.Delivery has come from. If no consumer or receiver has got the delivery, the error is rheo.ErrInvalid.
+// StoreOf returns the rheo.Store that a *rheo.Delivery came from. It returns rheo.ErrInvalid if the delivery did not
+// come from a consumer or receiver.
 var StoreOf func(delivery any) (store any, err error)
 
-// CommitsAfter returns the field After of the settlement that rheo.AckTx would make for a *rheo.Delivery, if StoreOf has accepted it.
+// CommitsAfter returns the Settlement.After that rheo.AckTx would use for a *rheo.Delivery. Call it only after StoreOf
+// has accepted the delivery.
 var CommitsAfter func(delivery any) (sequence int64)
 
-// HandlerOf returns where the handler of a *rheo.Delivery reports its waits for connections.
+// HandlerOf returns the object to which a *rheo.Delivery's handler reports that it is waiting for a connection.
 var HandlerOf func(delivery any) dbpool.Handler
 
 // ResultAfterRollback implements storekit.RefuseContinue.
 var ResultAfterRollback func(err error) error
 
-// SamplePending is a function like rheo.Group.SamplePending with a choice of start and size, for package diagnosis.
+// SamplePending is like rheo.Group.SamplePending, but lets package diagnosis choose the sample's start and size.
 var SamplePending any
 
-// SampleDeadLetters is a function like rheo.Group.RecentDeadLetters that makes one store call, for diagnosis and dashboard.
+// SampleDeadLetters is like rheo.Group.RecentDeadLetters, but makes only one store call. Packages diagnosis and
+// dashboard use it.
 var SampleDeadLetters any
 
-// NextScheduled is a function like rheo.Client.ScheduleInfos that does not count the events, for package diagnosis.
+// NextScheduled is like rheo.Client.ScheduleInfos, but does not count the events. Package diagnosis uses it.
 var NextScheduled any
