@@ -6,6 +6,7 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// IsAwaited reports whether the caller of Store.Groups waits for the groups to finish events, as Group.Wait does.
-// PostgreSQL then wakes the groups that would pass unwanted events only later. A wrong answer costs only time.
+// IsAwaited reports whether the caller of Store.Groups is waiting for the groups to finish events, as Group.Wait does.
+// In that case pgstore wakes the groups that would otherwise skip filtered-out events only later. A wrong answer merely
+// costs time.
 func IsAwaited(ctx context.Context) bool { return storehook.IsAwaited(ctx) }

@@ -6,14 +6,14 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// GroupInfo says when a group last made a dead letter, but no store has an index of dead letters by time. A group
-// mostly gives up on its latest events, so stores look at the last few of each partition.
+// GroupInfo reports when a group last dead-lettered an event, but no store indexes dead letters by time. Since the most
+// recent dead letters usually have the highest sequence numbers, stores examine only the last few in each partition.
 
-// LastDeadLetters is the number of dead letters at the end of each partition that count for [rheo.GroupInfo].LastFailedAt.
-// exactLetters in package diagnosis must equal it.
+// LastDeadLetters is how many dead letters at the end of each partition are considered for
+// [rheo.GroupInfo].LastFailedAt. It must equal exactLetters in package diagnosis.
 const LastDeadLetters = 20
 
-// NoteFailure raises LastFailedAt to the time of a dead letter.
+// NoteFailure advances LastFailedAt to a dead letter's failure time, if that is later.
 func NoteFailure(info *rheo.GroupInfo, failedAt time.Time) {
 	if failedAt.After(info.LastFailedAt) {
 		info.LastFailedAt = failedAt.UTC()

@@ -5,8 +5,8 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// StoreOf returns the store that a delivery has come from, without its wrappers, for a handler that needs it before its transaction begins. If no consumer or
-// receiver has got the delivery, the error is [rheo.ErrInvalid].
+// StoreOf returns the unwrapped store that a delivery came from, for a handler that needs the store before it begins
+// its transaction. It returns [rheo.ErrInvalid] if the delivery did not come from a consumer or receiver.
 func StoreOf(d *rheo.Delivery) (rheo.Store, error) {
 	s, err := storehook.StoreOf(d)
 	if err != nil {
@@ -15,6 +15,6 @@ func StoreOf(d *rheo.Delivery) (rheo.Store, error) {
 	return s.(rheo.Store), nil
 }
 
-// CommitsAfter returns the field After of the settlement that [rheo.AckTx] would make for a delivery. Call it only if [StoreOf] has
-// accepted the delivery.
+// CommitsAfter returns the Settlement.After that [rheo.AckTx] would use for a delivery. Call it only after [StoreOf]
+// has accepted the delivery.
 func CommitsAfter(d *rheo.Delivery) int64 { return storehook.CommitsAfter(d) }

@@ -1,8 +1,9 @@
-// Package storeparts has what several stores of this repository share, and the stores of other people do not need. Each name of package storekit
-// is promised forever, so new shared code goes here. For example, the stores on MySQL and MongoDB both compute time marks with a [Measurement].
+// Package storeparts contains code that several of this repository's stores share, but that third-party stores do not
+// need. For example, the MySQL and MongoDB stores both compute time marks with a [Measurement]. New shared code belongs
+// here, because every name in package storekit has to be supported forever.
 //
-// A user may have an older store with a newer root module. So a name that a released store calls must stay; "make api" checks that.
+// Users may combine an older store module with a newer root module, so any name that a released store uses must stay.
+// "make api" checks this.
 //
-// The callers are the stores. Some files only pass on a name of another internal package, so that
-// the stores need not import that one.
+// Some files merely re-export names from other internal packages, so that the stores need to import only this package.
 package storeparts

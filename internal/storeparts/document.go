@@ -9,25 +9,25 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// Several features keep their state in the document of a group, and no fetch needs it. Each store has one function that
-// edits the document, and gets all these features by embedding [Documents]. A further one needs a method there, its
-// interface in [DocumentKeeper], and a message on the socket of package filestore.
+// Several features keep state in a group's document that no fetch needs. A store gets all of these features by
+// embedding [Documents] and providing one function that edits the document. To add such a feature, add a method to
+// Documents, its interface to [DocumentKeeper], and a message to filestore's socket protocol.
 //
-// Pauses, limits and the ordering are not among them, because Redis and MongoDB also write those to each partition.
+// Pauses, limits and the ordering work differently, because Redis and MongoDB also write them to each partition.
 
-// DocumentKeeper has the optional interfaces that [Documents] implements.
+// DocumentKeeper combines the optional interfaces that [Documents] implements.
 type DocumentKeeper interface {
 	rheo.HoldKeeper
 	store.HistoryKeeper
 }
 
-// DocumentEdit returns the next document of a group. Now is the time of the store's clock. It may be called again if
-// another process was faster.
+// DocumentEdit returns the edit to apply to a group's document, given the store's current time. It may be called again
+// if another process changes the document first.
 type DocumentEdit func(now time.Time) settings.GroupEdit
 
-// Documents edits the documents of a store's groups.
+// Documents implements [DocumentKeeper] on top of a store's function for editing group documents.
 type Documents struct {
-	// EditDocument applies an edit in one atomic step.
+	// EditDocument applies an edit atomically.
 	EditDocument func(ctx context.Context, stream, group string, edit DocumentEdit) error
 }
 

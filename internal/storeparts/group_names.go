@@ -6,9 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// WithoutGroups returns the groups that are not among the others. It takes time in proportion to the lists, which can
-// have thousands of names. FindDue and FindQuiet of several stores use it, because their databases answer the opposite
-// question.
+// WithoutGroups returns the groups that are not in others. It runs in linear time, since the lists can contain
+// thousands of names. Several stores use it in FindDue and FindQuiet, where the database returns the complement of the
+// wanted set.
 func WithoutGroups(groups, others []store.GroupName) []store.GroupName {
 	isOther := make(map[store.GroupName]bool, len(others))
 	for _, g := range others {

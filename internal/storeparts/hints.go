@@ -11,31 +11,34 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file passes the hints (wake-up notifications) of a store on to the readers and consumers of its process. Readers get all of them. The consumers of a group
-// get those about the events of other processes only as standby.go says.
+// This file forwards a store's wake-up notifications ("hints") to the readers and consumers in this process. Readers
+// receive every notification. A group's consumers may be on standby, in which case they receive only some of the
+// notifications about other processes' appends; see standby.go.
 
-// Hints has the hints of all streams that somebody watches. The zero value is ready. It is safe for concurrent use.
+// Hints distributes the notifications for all watched streams. The zero value is ready to use, and it is safe for
+// concurrent use.
 type Hints struct {
 	byStream caches.Weak[StreamHints]
 	channels channelSet
 }
 
-// Stream returns the hints of a stream.
+// Stream returns the notifier for one stream.
 func (h *Hints) Stream(name string) *StreamHints {
 	hints := h.byStream.Get(name)
 	hints.channels.Store(&h.channels)
 	return hints
 }
 
-// WakeAll wakes the watchers of all streams. Call it when hints may have been missed.
+// WakeAll wakes the watchers of all streams. Call it when notifications may have been missed.
 func (h *Hints) WakeAll() {
 	for hints := range h.byStream.All {
 		hints.Wake()
 	}
 }
 
-// WaitUntilNeeded waits while each watcher has a hint that it has not taken, for at most 250 ms. A second hint would
-// tell it nothing, so a store need not ask for changes while its consumers are busy or space their fetches.
+// WaitUntilNeeded blocks for up to 250 ms while every watcher still has an unread notification. Another notification
+// would tell them nothing new, so a store can use this to avoid checking for changes while its consumers are busy or
+// are spacing out their fetches.
 func (h *Hints) WaitUntilNeeded(ctx context.Context) {
 	const (
 		interval = 5 * time.Millisecond
@@ -53,22 +56,24 @@ func (h *Hints) WaitUntilNeeded(ctx context.Context) {
 	}
 }
 
-// NoteFetch notes the result of a fetch. Call it after each one.
+// NoteFetch updates the group's standby state. Call it after every fetch.
 func (h *Hints) NoteFetch(r *store.FetchRequest, leased int, report *store.FetchReport, err error) {
-	isPartial := len(r.Partitions) > 0 // the others may not serve these partitions
+	// A consumer of only some partitions never goes on standby, because other processes may not serve those partitions.
+	isPartial := len(r.Partitions) > 0
 	if leased > 0 || report.Skipped > 0 || err != nil || isPartial {
 		h.Stream(r.Stream).changeStandby(r.Group, func(s *standby) { s.noteWork(leased >= r.Max) })
 	}
 }
 
-// NoteCursors notes the sum of all cursors of a group, as a fetch has found them. Call it before NoteFetch.
+// NoteCursors records the sum of a group's cursors, as a fetch found them. Call it before NoteFetch.
 func (h *Hints) NoteCursors(stream, group string, sum int64) {
 	h.Stream(stream).changeStandby(group, func(s *standby) { s.noteCursors(sum) })
 }
 
-// StreamHints has the hints of one stream.
+// StreamHints distributes the notifications for one stream.
 type StreamHints struct {
-	all      storekit.Hub               // consumers watch it, too, but do not read from it
+	// all notifies the readers. Consumers register with it too, but only so that the stream counts as watched.
+	all      storekit.Hub
 	channels atomic.Pointer[channelSet] // shared by all streams
 
 	mu      sync.Mutex
@@ -82,10 +87,10 @@ type groupHints struct {
 	standby   standby
 }
 
-// Hub is for a [storekit.Mover], which runs only while the stream has watchers.
+// Hub returns the hub to pass to a [storekit.Mover], which runs only while the stream has watchers.
 func (h *StreamHints) Hub() *storekit.Hub { return &h.all }
 
-// Watch returns a channel with all hints.
+// Watch returns a channel that receives all of the stream's notifications.
 func (h *StreamHints) Watch() (hints <-chan struct{}, stop func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -101,8 +106,9 @@ func (h *StreamHints) Watch() (hints <-chan struct{}, stop func()) {
 	})
 }
 
-// WatchGroup returns the hints for a consumer that also polls at this interval. If that is long, the consumer gets all hints, because it
-// would be too late for an event that the others leave. Zero stands for the default of the store.
+// WatchGroup returns the notifications for a consumer that also polls at the given interval, where zero means the
+// store's default. A consumer that polls rarely never goes on standby, because it would take too long to find an event
+// that the other processes have left.
 func (h *StreamHints) WatchGroup(group string, poll time.Duration) (hints <-chan struct{}, stop func()) {
 	const longestPoll = 3 * time.Second
 	if poll > longestPoll {
@@ -135,7 +141,8 @@ func (h *StreamHints) WatchGroup(group string, poll time.Duration) (hints <-chan
 	})
 }
 
-// Wake sends a hint to every watcher. It is for what this process has done, and for changes other than new events.
+// Wake notifies every watcher, even those on standby. Use it for this process's own writes, and for changes other than
+// new events.
 func (h *StreamHints) Wake() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -145,7 +152,8 @@ func (h *StreamHints) Wake() {
 	h.all.Wake()
 }
 
-// Hear passes on that so many events were appended. Other processes hear that, too.
+// Hear reports that the given number of events were appended. Since other processes get the same news, consumers on
+// standby are usually not woken.
 func (h *StreamHints) Hear(events int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -157,7 +165,7 @@ func (h *StreamHints) Hear(events int64) {
 	h.all.Wake()
 }
 
-// IsAwaited reports whether the stream has a reader, or a group that does not stand by.
+// IsAwaited reports whether the stream has a reader, or a group that is not on standby.
 func (h *StreamHints) IsAwaited() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -178,7 +186,7 @@ func (h *StreamHints) changeStandby(group string, change func(*standby)) {
 	}
 }
 
-// channelSet has the channels of all readers and consumers.
+// channelSet contains the notification channels of all readers and consumers.
 type channelSet struct {
 	mu       sync.Mutex
 	channels map[<-chan struct{}]bool
@@ -199,7 +207,7 @@ func (s *channelSet) remove(hints <-chan struct{}) {
 	delete(s.channels, hints)
 }
 
-// hasEmpty reports whether a watcher has taken its last hint.
+// hasEmpty reports whether any watcher has no unread notification.
 func (s *channelSet) hasEmpty() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

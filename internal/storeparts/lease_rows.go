@@ -7,12 +7,13 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// ErrLeaseLocked is the result of a settlement that would have made its partition wait for an open transaction.
+// ErrLeaseLocked is the result of a settlement that the store skipped, because it would have made the whole partition
+// wait for an open transaction.
 var ErrLeaseLocked = fmt.Errorf("%w: %w; unless it commits, the event is redelivered after the lease expires", errkind.ErrStaleLease, errkind.ErrLocked)
 
-// ClaimMark is the bit of a fencing token that a store may choose.
+// ClaimMark is the one bit of a fencing token that a store may choose.
 const ClaimMark = storehook.ClaimMark
 
-// LockedLeases is among the mechanisms of a store whose AckTx locks the lease. Nobody can then take the event over until
-// the transaction ends, so the conformance suite does not try to.
+// LockedLeases is the mechanism that a store lists in its capabilities if its AckTx locks the lease. No other consumer
+// can take over the event until the transaction ends, so the conformance suite does not attempt that.
 const LockedLeases = "locked leases in transactions"

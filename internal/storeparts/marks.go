@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A time mark has the earliest and the latest timestamp of a block of events; see store.TimeMarks. This file computes
-// marks for stores that cannot let their database do it.
+// A time mark records the earliest and latest timestamp in a block of events; see store.TimeMarks. This file computes
+// marks for stores whose database cannot compute them.
 
 // MeasureMarks implements [store.TimeMarks.MeasureMarks] by walking through the source.
 func MeasureMarks(ctx context.Context, source storekit.Source, blocks []store.Block) (marks []store.TimeMark, err error) {
@@ -36,7 +36,7 @@ func MeasureMarks(ctx context.Context, source storekit.Source, blocks []store.Bl
 	return marks, ctx.Err()
 }
 
-// GroupMarks returns the marks by their partition.
+// GroupMarks groups marks by partition.
 func GroupMarks(marks []store.TimeMark) map[int][]store.TimeMark {
 	byPartition := make(map[int][]store.TimeMark)
 	for _, mark := range marks {
@@ -45,12 +45,14 @@ func GroupMarks(marks []store.TimeMark) map[int][]store.TimeMark {
 	return byPartition
 }
 
-// Measurement implements [store.TimeMarks.MeasureMarks] for a store that reads the timestamps of several blocks at once.
+// Measurement implements [store.TimeMarks.MeasureMarks] for a store that reads the timestamps of several blocks at
+// once.
 type Measurement struct {
 	marks []store.TimeMark // sorted by partition and sequence
 }
 
-// NewMeasurement leaves out the blocks that end after the last sequence of their partition. The blocks must not overlap.
+// NewMeasurement starts measuring the blocks, which must not overlap. It skips blocks that extend past the end of their
+// partition.
 func NewMeasurement(blocks []store.Block, last func(partition int) int64) *Measurement {
 	m := new(Measurement)
 	for _, b := range blocks {
@@ -77,7 +79,7 @@ func (m *Measurement) Ranges() map[int][]store.Range {
 	return ranges
 }
 
-// Add takes the timestamp of an event. It ignores events outside the blocks.
+// Add records an event's timestamp. It ignores events outside the blocks.
 func (m *Measurement) Add(partition int, sequence, timestamp int64, isErased bool) {
 	i, _ := slices.BinarySearchFunc(m.marks, store.Block{Partition: partition, Last: sequence}, compareEnd)
 	if i < len(m.marks) && m.marks[i].Partition == partition && m.marks[i].First <= sequence && (!isErased || m.marks[i].CountsErased()) {

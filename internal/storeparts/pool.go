@@ -9,15 +9,16 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// This file gives package dbpool to the stores that are modules of their own.
+// This file re-exports parts of package dbpool for the stores that are separate modules.
 
-// Pool describes a pool of connections at one moment.
+// Pool is a snapshot of a connection pool.
 type Pool = dbpool.Pool
 
-// DescribeSQLPool describes a pool of database/sql.
+// DescribeSQLPool returns a snapshot of a database/sql pool.
 func DescribeSQLPool(db *sql.DB) Pool { return dbpool.DescribeSQL(db) }
 
-// BeginHandlerTx calls begin when the handler of a delivery may take a connection of the pool; see [dbpool.Limiter.Begin].
+// BeginHandlerTx waits until the delivery's handler may take a connection from the pool, and then calls begin; see
+// [dbpool.Limiter.Begin].
 func BeginHandlerTx[P any](ctx context.Context, pool *P, d *rheo.Delivery, describe func() Pool, begin func() error) (release func(), err error) {
 	return dbpool.LimiterOf(pool).Begin(ctx, storehook.HandlerOf(d), describe, begin)
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// EventWalk yields the events of a range in each partition, by partition and sequence.
+// EventWalk yields the events in each partition's range, ordered by partition and sequence number.
 type EventWalk func(ranges map[int]store.Range) iter.Seq2[*rheo.Event, error]
 
-// SelectTogether is like delivery.SelectEach, with one walk for all partitions. Only if a partition reaches the limit,
-// it begins another walk for the later ones. It returns the selections in the order of their partitions.
+// SelectTogether is like delivery.SelectEach, but uses a single walk for all partitions. If a partition reaches the
+// limit, it abandons the walk and starts another for the remaining partitions. The selections are returned in partition
+// order.
 func SelectTogether(where []store.Predicate, ranges map[int]store.Range, limit int, walk EventWalk) ([]*ledger.Selection, error) {
 	selected := make(map[int][]int64, len(ranges))
 	for remaining := maps.Clone(ranges); len(remaining) > 0; {

@@ -2,38 +2,41 @@ package storeparts
 
 import "math/rand/v2"
 
-// All processes of a group hear of a new event, but one is enough to fetch it. This file is the rule for stores on which a process cannot
-// tell the others that it has done so, without a round trip for each of them.
+// Every process in a group is notified of a new event, but only one of them needs to fetch it. This file prevents a
+// thundering herd on stores where that process cannot tell the others without costing each of them a round trip.
 //
-// A group has a cursor in each partition, which a fetch of new events moves. A loss is a fetch that finds them moved by others. A process that keeps
-// losing stands by. It then answers the hints (wake-up notifications; see hints.go) for only one of 32 events, so a burst still wakes all
-// processes. Its polls go on. They find what the others leave, and the first fetch that finds events ends the standby.
+// A group has a cursor in each partition, which advances when new events are fetched. A fetch counts as a loss if it
+// finds that other processes have advanced the cursors. A process that keeps losing goes on standby, where it reacts to
+// the notifications (see hints.go) for only one event in 32, so that a burst still wakes every process. It also keeps
+// polling, which finds any events that the others leave. The first fetch that finds events ends the standby.
 //
-// The rule keeps one property: the process that was the last to move a cursor does not stand by. So a lone process never does.
-// TestOneEventDoesNotWakeEveryProcess needs the rule.
+// The process that last advanced a cursor is never on standby, and so neither is a lone process.
+// TestOneEventDoesNotWakeEveryProcess depends on this file.
 const (
 	lossesToStandBy = 3
 	eventsPerAnswer = 32
-	// lossesAfterFull is how many losses do not count after a fetch that got all that it wanted. One process is not enough for such work.
+	// lossesAfterFull is how many losses are ignored after a fetch that returned a full batch, which suggests that
+	// there is more work than one process can do.
 	lossesAfterFull = 40
 )
 
-// standby decides whether this process answers the hints for one group.
+// standby decides whether this process reacts to the notifications for one group.
 type standby struct {
-	losses     int   // how often others have moved the cursors since this process has
-	freeLosses int   // how many of the next losses do not count
-	cursors    int64 // their sum, as a fetch has last seen it
-	hasCursors bool  // false if this process may have moved one since, so that a higher sum says nothing about others
-	untilNext  int64 // how many more events it takes until the process answers although it stands by
+	losses     int   // losses since this process last advanced a cursor
+	freeLosses int   // how many upcoming losses to ignore
+	cursors    int64 // the sum of the cursors at the last fetch
+	hasCursors bool  // false if our own fetch may have changed that sum, so that an increase is not a loss
+	untilNext  int64 // on standby, how many more events until the process reacts to a notification
 }
 
 func newStandby() standby {
-	return standby{untilNext: 1 + rand.Int64N(eventsPerAnswer)} // processes that have started together answer at different events
+	// Start at a random point, so that processes that started together wake up for different events.
+	return standby{untilNext: 1 + rand.Int64N(eventsPerAnswer)}
 }
 
 func (s *standby) isOn() bool { return s.losses >= lossesToStandBy }
 
-// countEvents counts the new events of a hint, and reports whether the process answers it.
+// countEvents counts a notification's new events, and reports whether the process should react to it.
 func (s *standby) countEvents(events int64) (answers bool) {
 	if !s.isOn() {
 		return true
@@ -46,7 +49,7 @@ func (s *standby) countEvents(events int64) (answers bool) {
 	return true
 }
 
-// noteCursors notes the sum of the group's cursors, as a fetch has found it.
+// noteCursors counts a loss if other processes have advanced the group's cursors since the last fetch.
 func (s *standby) noteCursors(sum int64) {
 	isLoss := s.hasCursors && sum > s.cursors
 	switch {
@@ -59,7 +62,7 @@ func (s *standby) noteCursors(sum int64) {
 	s.hasCursors = true
 }
 
-// noteWork notes a fetch that may have moved a cursor.
+// noteWork ends the standby after a fetch that may have advanced a cursor.
 func (s *standby) noteWork(isFull bool) {
 	s.hasCursors = false
 	s.losses = 0

@@ -8,9 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A client plans a trim through event 900, because its group has reached event 1,000. Then an operator seeks to the
-// beginning, and the request arrives. This file has the rules by which a store cuts such a request short. The store
-// must keep seeks, replays, new groups and new settings out from this check until the events are removed.
+// A trim request can be out of date by the time it arrives. Suppose that a client plans to trim through event 900
+// because the group has reached event 1,000, but an operator then seeks the group back to the beginning. This file lets
+// a store shorten such a request. The store must lock out seeks, replays, new groups and settings changes from the time
+// of this check until the events have been removed.
 
 // GroupCursor is the last event that a group has reached in a partition.
 type GroupCursor struct {
@@ -19,15 +20,16 @@ type GroupCursor struct {
 	Idle      time.Duration // as in [rheo.GroupInfo]
 }
 
-// MustLimitTrim reports whether a request has conditions. If not, the store need not read the arguments of [LimitTrim].
+// MustLimitTrim reports whether a request needs to be checked by [LimitTrim]. If not, the store can avoid reading the
+// settings and cursors.
 func MustLimitTrim(r store.TrimRequest) bool { return r.Retention != store.Retention{} }
 
-// IsAbandoned reports whether a trim ignores a group that has had no consumer for so long.
+// IsAbandoned reports whether a group has been without a consumer for so long that trims ignore it.
 func IsAbandoned(r store.Retention, idle time.Duration) bool {
 	return r.AbandonedAfter > 0 && idle > r.AbandonedAfter
 }
 
-// LimitTrim returns the part of a request that the present settings and cursors allow; see [store.TrimRequest].
+// LimitTrim returns the part of a request that the current settings and cursors allow; see [store.TrimRequest].
 func LimitTrim(r store.TrimRequest, config rheo.StreamConfig, cursors []GroupCursor) store.TrimRequest {
 	if !MustLimitTrim(r) {
 		return r

@@ -10,24 +10,25 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A fetch can fail after the database has stored its leases, for example because the reply is lost. No consumer has
-// these events. If the leases expired, the events would wait for that, and get a strike as after a crash. So the store
-// remembers the failed fetch, and the next fetch of the group first releases its leases.
+// A fetch can fail after the database has stored its leases, for example when the reply is lost. No consumer knows
+// about these leases. If they were left to expire, the events would be delayed, and would each get a strike as if they
+// had crashed a process. The store therefore remembers the failed fetch, and releases its leases before the group's
+// next fetch.
 //
-// The database may still be working on the failed fetch then. So a release that finds no lease is repeated with
-// exponential backoff: before the 2nd, 4th, 8th fetch and so on.
+// At that point the database may still be executing the failed fetch. If a release finds no leases, it is retried with
+// exponential backoff: before the 2nd, 4th and 8th following fetch, and so on.
 
-// lastReleaseFetch is the fetch before which a release is tried for the last time.
+// lastReleaseFetch is the number of later fetches after which we stop trying to release a failed fetch's leases.
 const lastReleaseFetch = 512
 
-// UnreturnedLeases has the leases of a group that fetches may have stored, but have not returned. The zero value is
-// ready. It is safe for concurrent use.
+// UnreturnedLeases tracks the leases that a group's fetches may have stored but did not return. The zero value is ready
+// to use, and it is safe for concurrent use.
 type UnreturnedLeases struct {
 	mu     sync.Mutex
 	failed []failedFetch
 }
 
-// LeaseFinder lists the leases of a failed fetch. It may list some that were never stored.
+// LeaseFinder lists the leases of a failed fetch. It may include leases that were never stored.
 type LeaseFinder func(ctx context.Context) ([]store.Lease, error)
 
 // Settler is [rheo.Store.Settle] for one group.
@@ -41,7 +42,7 @@ type failedFetch struct {
 // Add remembers a failed fetch.
 func (u *UnreturnedLeases) Add(find LeaseFinder) { u.keep(failedFetch{find: find}) }
 
-// AddUnsettled remembers the leases that a fetch has failed to settle itself.
+// AddUnsettled remembers leases that a fetch tried to settle itself, but could not.
 func (u *UnreturnedLeases) AddUnsettled(settlements []store.Settlement) {
 	leases := make([]store.Lease, len(settlements))
 	for i := range settlements {
@@ -56,8 +57,8 @@ func (u *UnreturnedLeases) keep(failed ...failedFetch) {
 	u.failed = append(u.failed, failed...)
 }
 
-// Release must come before each fetch. It returns an error only if it has not reached the store. Do not fetch then, so
-// that an outage adds no further failed fetches.
+// Release releases the remembered leases, and must be called before every fetch. It returns an error only if the store
+// did not answer. Skip the fetch in that case, so that failed fetches do not pile up during an outage.
 func (u *UnreturnedLeases) Release(ctx context.Context, settle Settler) error {
 	u.mu.Lock()
 	failed := u.failed
