@@ -1,5 +1,7 @@
-// Package testhook lets the tests in internal/tests/consumertest reach into package rheo, which sets these variables.
+// Package testhook gives the tests in internal/tests/consumertest access to the internals of package rheo, which
+// assigns these variables.
 package testhook
 
-// SimulateProcess makes a *rheo.Client belong to a process of its own. The type cannot be named here, because rheo imports this package.
+// SimulateProcess makes a *rheo.Client behave as if it were in a separate process. The parameter is untyped because
+// rheo imports this package.
 var SimulateProcess func(client any)
