@@ -8,7 +8,8 @@ import (
 
 var placeInSource = regexp.MustCompile(`[\w.-]+\.go:\d+`)
 
-// Headline returns an error as one line. Of the stack of a panic it keeps only the place.
+// Headline formats an error message as one line. For a panic, it reduces the stack trace to the first file and line
+// number.
 func Headline(text string) string {
 	first, stack := SplitStack(text)
 	if place := placeInSource.FindString(stack); place != "" && !strings.Contains(first, place) {
@@ -17,8 +18,8 @@ func Headline(text string) string {
 	return JoinLines(first)
 }
 
-// SplitStack separates the error of a handler that has panicked from its stack. Other errors have no stack.
-// The text comes from panic.go of package consumer, and is stored with failed events.
+// SplitStack splits the error of a panicked handler into its message and stack trace. For other errors the stack is
+// empty. The format is defined in package consumer's panic.go, and is stored with failed events.
 func SplitStack(text string) (message, stack string) {
 	if !strings.HasPrefix(text, "handler panicked: ") {
 		return text, ""
@@ -27,7 +28,8 @@ func SplitStack(text string) (message, stack string) {
 	return message, stack
 }
 
-// JoinLines replaces everything by spaces that could break a line or change its direction.
+// JoinLines replaces every unprintable character with a space, including those that could break a line or reverse the
+// text direction.
 func JoinLines(s string) string {
 	return strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {

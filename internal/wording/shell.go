@@ -8,15 +8,16 @@ import (
 	"unicode/utf8"
 )
 
-// People copy our commands into a shell, and these have names and keys that strangers have chosen.
+// People paste our suggested commands into a shell, and those commands contain names and keys from untrusted sources,
+// so the quoting has to be safe.
 
 var (
 	plainWord = regexp.MustCompile(`^[\w@+:,./-][\w@%+=:,./-]*$`)
-	// A backslash stands outside the quotes, too, because fish takes it for an escape inside them.
+	// Backslashes are moved outside the quotes too, because fish treats a backslash inside single quotes as an escape.
 	quoteEscapes = strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`)
 )
 
-// ShellWord returns the word as a shell needs it, in one line of printable characters.
+// ShellWord quotes a word for a shell, if necessary. The result is a single line of printable characters.
 func ShellWord(word string) string {
 	if plainWord.MatchString(word) {
 		return word
@@ -24,7 +25,8 @@ func ShellWord(word string) string {
 	if utf8.ValidString(word) && !strings.ContainsFunc(word, func(c rune) bool { return !strconv.IsPrint(c) }) {
 		return "'" + quoteEscapes.Replace(word) + "'"
 	}
-	// No quote stands inside $'...', so it is harmless even in a shell that does not know this form.
+	// Quotes inside $'...' are escaped in octal, so the result is harmless even in a shell that does not support this
+	// syntax.
 	var escaped strings.Builder
 	for _, c := range []byte(word) {
 		if c < ' ' || c > '~' || c == '\'' || c == '\\' {

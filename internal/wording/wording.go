@@ -1,7 +1,7 @@
-// Package wording formats numbers, rates and durations for people, such as "1,204 events" and "4 min". It also quotes
+// Package wording formats numbers, rates and durations for display, as in "1,204 events" and "4 min". It also quotes
 // words for a shell.
 //
-// The command line imports it from another module, so .ci/api keeps it compatible.
+// Because the command-line tool imports it from another module, .ci/api checks that it stays compatible.
 package wording
 
 import (
@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// ErasedKey stands in place of a key whose events were erased. It is stored, so it cannot change.
+// ErasedKey replaces a key whose events were erased. It is stored, so it must not change.
 const ErasedKey = "(erased)"
 
-// Number returns n with a comma before each three digits.
+// Number formats n with commas as thousands separators.
 func Number[N int | int64](n N) string {
 	s := strconv.FormatInt(int64(n), 10)
 	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
@@ -37,7 +37,7 @@ func CountVerb(n int64, thing, one, many string) string {
 	return Count(n, thing) + " " + many
 }
 
-// Rate returns a number of events a second.
+// Rate formats a number of events per second, or per hour if the rate is very low.
 func Rate(r float64) string {
 	switch {
 	case r == 0:
@@ -50,7 +50,7 @@ func Rate(r float64) string {
 	return Number(int64(r+0.5)) + "/s"
 }
 
-// Duration returns a duration as people say it.
+// Duration rounds a duration to a single unit, as in "4 min" or "3 days".
 func Duration(d time.Duration) string {
 	const day = 24 * time.Hour
 	count := func(unit time.Duration) string { return Number(int64((d + unit/2) / unit)) }
