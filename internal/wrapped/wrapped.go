@@ -1,16 +1,17 @@
-// Package wrapped looks through stores that wrap other stores.
+// Package wrapped looks inside stores that wrap other stores.
 //
-// A struct that embeds a rheo.Store has only the methods of that interface. So it hides the optional abilities of the store inside, such as
-// scheduled events. If it has a method Unwrap() rheo.Store, they can be found all the same:
+// A struct that embeds a rheo.Store has only that interface's methods, so it hides the inner store's optional
+// interfaces, such as rheo.Scheduler. If the wrapper has an Unwrap() rheo.Store method, this package can still find
+// them:
 //
 //	scheduler, ok := wrapped.As[rheo.Scheduler](s)
 //
-// Package rheo imports this package, so the type parameter Store stands for rheo.Store.
+// The type parameter Store stands for rheo.Store, which this package cannot name because rheo imports it.
 package wrapped
 
 import "iter"
 
-// Layers yields the store, then the one that it wraps, and so on.
+// Layers yields s, then the store that s wraps, and so on.
 func Layers[Store any](s Store) iter.Seq[Store] {
 	return func(yield func(Store) bool) {
 		for layer := s; any(layer) != nil && yield(layer); {
@@ -23,7 +24,8 @@ func Layers[Store any](s Store) iter.Seq[Store] {
 	}
 }
 
-// As returns the outermost layer of the store that has the ability. So a wrapper that has the methods itself gets the calls.
+// As returns the outermost layer of the store that implements the interface, so that a wrapper that has the methods
+// itself is not bypassed.
 func As[Ability, Store any](s Store) (found Ability, ok bool) {
 	for layer := range Layers(s) {
 		found, ok = any(layer).(Ability)
@@ -34,7 +36,7 @@ func As[Ability, Store any](s Store) (found Ability, ok bool) {
 	return found, ok
 }
 
-// Innermost returns the store that wraps no other one.
+// Innermost returns the store inside all of the wrappers.
 func Innermost[Store any](s Store) Store {
 	innermost := s
 	for layer := range Layers(s) {
