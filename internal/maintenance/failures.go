@@ -39,8 +39,8 @@ func (c *Config) callStore(ctx context.Context, failures *FailureLog, call func(
 	return err
 }
 
-// noteResult logs the error of a task, unless it looks like an outage. If the task keeps failing while the consumers work, it is none:
-// for example, one statement always runs into a timeout.
+// noteResult logs the error of a task, unless it looks like an outage. If the task keeps failing while the consumers
+// work, it is none: for example, one statement always runs into a timeout.
 func (c *Config) noteResult(ctx context.Context, failures *FailureLog, err error) {
 	const tolerated = 4
 	if !c.isOutage(ctx, err) {
@@ -57,8 +57,8 @@ func (c *Config) noteResult(ctx context.Context, failures *FailureLog, err error
 	}
 }
 
-// isOutage reports whether an error of the maintenance means trouble of the whole store, which the consumers report. A refusal does
-// if the store also refuses to list its streams, as after a change of passwords.
+// isOutage reports whether an error of the maintenance means trouble of the whole store, which the consumers report. A
+// refusal does if the store also refuses to list its streams, as after a change of passwords.
 func (c *Config) isOutage(ctx context.Context, err error) bool {
 	if err == nil || errkind.IsTemporary(err) {
 		return err != nil

@@ -10,11 +10,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// sendHeartbeats saves the heartbeat every 15 seconds, and when a consumer starts. Once a minute it also calls KeepAlive for all groups. In
-// between it names only new groups, so that the start of 2,000 consumers does not write each group many times.
+// sendHeartbeats saves the heartbeat every 15 seconds, and whenever a consumer starts. Once a minute it also calls
+// KeepAlive for all groups. In between, it calls KeepAlive only for new groups, so that starting 2,000 consumers does
+// not write every group many times.
 //
-// Tools list processes by their heartbeats, and retention relies on KeepAlive. The save must come first, or readers
-// take the KeepAlive for that of an earlier release, which saves no heartbeat.
+// Tools use heartbeats to list processes, and retention relies on KeepAlive. The heartbeat must be saved first, or
+// readers would attribute the KeepAlive to a process of an earlier release, which saves no heartbeats.
 func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
 	saves := FailureLog{Logger: c.Logger, Message: "cannot save the heartbeat, so tools may not list this process; trying again every 15s"}
 	calls := FailureLog{Logger: c.Logger, Message: "cannot tell the store that consumers are running; trying again every minute"}

@@ -1,15 +1,15 @@
-// Package maintenance does the work that belongs to no single consumer. While a client has at least one run (a consumer
-// or a receiver), a goroutine for each task works for all of them:
+// Package maintenance does the background work that belongs to no single consumer. While a client has at least one run
+// (a running consumer or receiver), each of these tasks has one goroutine, which serves all of the runs:
 //
 //	heartbeats.go  tells the store which groups have a consumer
-//	timelines.go   adds to the timelines of the busy groups
-//	trimmer.go     removes the events that retention no longer allows
-//	marks.go       makes the missing time marks, with which a search skips events
-//	scheduled.go   appends the scheduled events that are due
-//	poller.go      asks in one call which of the idle groups have events
+//	timelines.go   adds samples to the timelines of busy groups
+//	trimmer.go     removes events that are past the retention limits
+//	marks.go       creates missing time marks, which let searches skip events
+//	scheduled.go   appends scheduled events when they are due
+//	poller.go      finds out with one call which idle groups have work
 //
-// There is no leader, so each task must be safe if all processes do it at once. A task keeps its state to itself, and
-// reaches the client only through [Config]. The tests are in internal/tests/consumertest.
+// There is no leader, so every task must be safe to run in all processes at once. Tasks keep their own state, and
+// access the client only through [Config]. Most of the tests are in internal/tests/consumertest.
 package maintenance
 
 import (
@@ -26,7 +26,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Config is all that the tasks know of their client.
+// Config is everything that the tasks need from their client.
 type Config struct {
 	Client     Client
 	Store      Store
@@ -34,11 +34,11 @@ type Config struct {
 	Heartbeats *heartbeat.Writer
 	// ScheduledSoon receives a value when this process has scheduled an event that is due within [IdleDueWait].
 	ScheduledSoon <-chan struct{}
-	// These say whether Store supports FindDue, FindQuiet and NextScheduled.
+	// These flags say whether Store supports FindDue, FindQuiet and NextScheduled.
 	CanFindDue, CanFindQuiet, CanSchedule bool
 }
 
-// Store has the calls that the tasks make themselves. Package rheo and package store explain them.
+// Store contains the store methods that the tasks call directly. They are documented in packages rheo and store.
 type Store interface {
 	consumer.Store
 	KeepAlive(ctx context.Context, groups []store.GroupName) error
@@ -48,45 +48,48 @@ type Store interface {
 	NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error)
 }
 
-// Client has the calls that need the types of package rheo.
+// Client contains the operations that the client has to implement, because they involve package rheo's types.
 type Client interface {
-	// ListRuns returns the present runs in a new slice.
+	// ListRuns returns the current runs, in a slice that the caller may modify.
 	ListRuns() []*consumer.Run
-	// HasOutage reports whether the runs have logged that the store fails.
+	// HasOutage reports whether a run has logged a store outage that has not ended yet.
 	HasOutage() bool
-	// DescribeStreams leaves out deleted streams. Without names, it describes all.
+	// DescribeStreams describes the named streams, omitting any that were deleted. With no names, it describes all
+	// streams.
 	DescribeStreams(ctx context.Context, names ...string) ([]Stream, error)
-	// AppendDue appends some of the events that have become due from first to now. More is true if others may be left.
+	// AppendDue appends a batch of the scheduled events that became due between first and now. It sets more if others
+	// may be left.
 	AppendDue(ctx context.Context, stream string, first, now time.Time) (appended int, more bool, err error)
-	// SaveSamples adds a sample to each timeline that is due, and returns the timelines of all the runs.
+	// SaveSamples adds a sample to each timeline that is due for one, and returns the timelines of all the given runs.
 	SaveSamples(ctx context.Context, runs []*consumer.Run) (timeline.Set, error)
 }
 
-// Stream describes a stream at one moment.
+// Stream is a snapshot of a stream.
 type Stream struct {
 	Name, ID    string
 	Limits      store.Retention
-	First, Last []int64 // sequences, by partition
+	First, Last []int64 // each partition's first and last sequence number
 	Events      int64
 	Log         Log
 }
 
-// Log has the calls for the events of a [Stream].
+// Log contains the operations on a [Stream]'s events.
 type Log interface {
 	TrimOld(ctx context.Context, pace retention.Pace) (retention.Result, error)
-	// CountKept returns how many copies of removed events the store keeps for groups, or 0 if it cannot count them.
+	// CountKept returns how many copies of trimmed events the store retains for groups, or 0 if it cannot count them.
 	CountKept(ctx context.Context) (int64, error)
-	// CheckSomeKept lets the store check the next copies, and remove the finished copies.
+	// CheckSomeKept has the store check the next batch of retained copies, and remove those that no group needs any
+	// more.
 	CheckSomeKept(ctx context.Context) error
-	// MarkAll makes the missing time marks.
+	// MarkAll creates the missing time marks.
 	MarkAll(ctx context.Context) error
 }
 
-// Tasks owns the goroutines of the tasks.
+// Tasks owns the tasks' goroutines.
 type Tasks struct {
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
-	joined  chan struct{} // receives a value when a group has got a run
+	joined  chan struct{} // signalled when a run starts
 	trimmer *trimmer
 }
 
@@ -109,10 +112,10 @@ func Start(ctx context.Context, config Config) *Tasks {
 	return t
 }
 
-// NoteNewRun has the heartbeat saved at once. It does not wait for that.
+// NoteNewRun asks for the heartbeat to be saved immediately, without waiting for the save.
 func (t *Tasks) NoteNewRun() { timing.TrySend(t.joined) }
 
-// Stop ends the tasks, and waits for them.
+// Stop cancels the tasks and waits for them to exit.
 func (t *Tasks) Stop() {
 	t.cancel()
 	t.done.Wait()

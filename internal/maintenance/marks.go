@@ -8,10 +8,11 @@ import (
 	"github.com/rheo-go/rheo/internal/search/marks"
 )
 
-// markStreams makes the marks that no append has made: those of events from transactions, from SQL, and from earlier releases. It receives
-// the streams from the trimmer, and so runs at its pace. It asks the store only about streams that have grown by an interval.
+// markStreams creates the time marks that appends did not create, namely those for events from transactions, from SQL
+// and from earlier releases. It runs at the trimmer's pace, because it reuses the stream descriptions that the trimmer
+// has read. It calls the store only for streams in which a partition has completed another marks.Interval.
 func markStreams(ctx context.Context, c *Config, described <-chan []Stream) {
-	marked := make(map[string]int64) // the number of intervals, by the name of the stream
+	marked := make(map[string]int64) // by stream name, how many complete intervals have been marked
 	failures := FailureLog{Logger: c.Logger, Message: "cannot save time marks, so queries by time read the whole log"}
 	for {
 		var infos []Stream

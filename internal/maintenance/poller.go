@@ -11,43 +11,48 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// poller looks for events of all groups whose consumers wait, with one call for all of them. Hints (notifications) make consumers fetch at once. Polling
-// finds the rest: a retry that is due, an expired lease of another process, or an event whose hint was lost or ignored.
+// poller polls for all of a client's idle groups with a single store call. Notifications normally make consumers fetch
+// immediately, and polling finds the remaining work: a retry that is due, another process's expired lease, or an event
+// whose notification was lost or ignored.
 //
-// With a stream for each tenant, even that one call would read thousands of rows each second. So while notifications work, the poller leaves
-// out quiet groups. Such a group has nothing unfinished, and its stream has had no hint lately. Only a new event or an operator can give them
-// work. Because a hint can be lost, each poll still includes some of them, in turns. For example, of 2,000 quiet groups it includes 34, and so
-// reaches each once a minute.
+// With a stream per tenant, even that single call would read thousands of rows per second. As long as notifications are
+// working, the poller therefore skips quiet groups. A group is quiet if it has no unfinished events and its stream has
+// had no recent notification, so that only a new event or an operator can give it work. Because a notification can be
+// lost, each poll still includes some quiet groups, in rotation. With 2,000 quiet groups, for example, a poll includes
+// 34 of them, which reaches every group once a minute.
 type poller struct {
 	config *Config
 	looks  timing.CallTime
 
-	hasHints bool // notifications worked at the last poll
+	hasHints bool // whether notifications were working at the last poll
 	streams  map[string]*polledStream
 	groups   map[store.GroupName]polledGroup
 }
 
-// polledStream says whether the groups of a stream may count as quiet.
+// polledStream tracks a stream's notifications. None of the stream's groups counts as quiet before activeUntil.
 type polledStream struct {
 	hints       <-chan struct{}
 	stopHints   func()
 	activeUntil time.Time
 }
 
-// polledGroup has the last answer of the store about a group.
+// polledGroup is the store's last answer to whether a group is quiet.
 type polledGroup struct {
 	askedAt time.Time
 	isQuiet bool
 }
 
 const (
-	// quietPerPoll is the least number of quiet groups in a poll. So nothing changes for a process that has no more groups than this.
+	// quietPerPoll is the minimum number of quiet groups to include in a poll. A process that has no more idle groups
+	// than this simply polls all of them every time.
 	quietPerPoll = 10
-	// quietRound is the longest time between two polls of a quiet group.
+	// quietRound is the longest that a quiet group goes without being polled.
 	quietRound = time.Minute
-	// activeTime is how long the groups of a stream are polled after a hint. A consumer may leave the hint to another process, which can fail.
+	// activeTime is how long we keep polling a stream's groups after a notification. Our consumer may have left the
+	// event to another process, which could then fail.
 	activeTime = 5 * time.Second
-	// unhintedTime is the same after work has come without a hint, for example from a process that sends no notifications.
+	// unhintedTime is how long we keep polling a stream's groups after finding work that no notification announced, for
+	// example from a process that sends no notifications.
 	unhintedTime = 10 * time.Minute
 )
 
@@ -62,7 +67,8 @@ func pollIdleGroups(ctx context.Context, c *Config) {
 			return
 		case <-tick.C:
 		}
-		tick.Reset(consumer.PollInterval(c.Store)) // it may depend on whether the store gets notifications
+		// The interval may depend on whether the store's notifications are currently working.
+		tick.Reset(consumer.PollInterval(c.Store))
 		p.poll(ctx)
 	}
 }
@@ -96,7 +102,7 @@ func (p *poller) findDue(ctx context.Context, groups []store.GroupName) ([]store
 	return p.config.Store.FindDue(ctx, groups)
 }
 
-// findQuiet brings up to date which of the groups are quiet.
+// findQuiet asks the store which groups are quiet, and updates p.groups.
 func (p *poller) findQuiet(ctx context.Context, groups []store.GroupName) error {
 	p.watchStreams(p.config.listRunningStreams())
 	asked := p.chooseGroups(groups)
@@ -117,8 +123,9 @@ func (p *poller) findQuiet(ctx context.Context, groups []store.GroupName) error 
 	return nil
 }
 
-// chooseGroups returns the groups of which the store should say whether they are quiet. It forgets all groups that do not wait, or whose
-// stream is active.
+// chooseGroups returns the groups to pass to FindQuiet: those that may have become quiet, plus the quiet groups that
+// have gone longest without a check. It also drops from p.groups every group that is no longer idle or whose stream is
+// active.
 func (p *poller) chooseGroups(groups []store.GroupName) (asked []store.GroupName) {
 	if !p.hasHints {
 		groups = nil
@@ -145,7 +152,8 @@ func (p *poller) chooseGroups(groups []store.GroupName) (asked []store.GroupName
 	return append(asked, quiet[:min(n, len(quiet))]...)
 }
 
-// watchStreams notes which of the streams have had a hint, and stops watching all others. The names are sorted.
+// watchStreams watches exactly the named streams, and extends the active period of each stream that has had a
+// notification. The names must be sorted.
 func (p *poller) watchStreams(names []string) {
 	maps.DeleteFunc(p.streams, func(name string, s *polledStream) bool {
 		_, isRunning := slices.BinarySearch(names, name)

@@ -19,7 +19,7 @@ func (c *Config) listRunningStreams() []string {
 	return slices.Compact(names)
 }
 
-// GroupsOf returns the groups of the runs, each once.
+// GroupsOf returns the runs' groups, without duplicates.
 func GroupsOf(runs []*consumer.Run) []store.GroupName {
 	groups := make(map[store.GroupName]bool, len(runs))
 	for _, r := range runs {

@@ -9,16 +9,18 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// How long a process waits before it looks for due events again. It never waits beyond the time of the next event that it knows,
-// except for MinDueWait. Package rheo paces recurring events by the exported ones, too.
+// These constants control how long a process waits before it checks for due scheduled events again. If it knows when
+// the next event is due, it waits only until then, but at least MinDueWait. Package rheo also uses the exported
+// constants to pace recurring events.
 const (
-	MinDueWait  = 100 * time.Millisecond // so that events that are due one after the other share a commit
-	busyDueWait = 250 * time.Millisecond // for a while after events were due, because others may schedule more at short notice
+	MinDueWait  = 100 * time.Millisecond // lets events that are due in quick succession share a commit
+	busyDueWait = 250 * time.Millisecond // applies for busyDueTime after events were due, as more may follow soon
 	IdleDueWait = time.Second
 	busyDueTime = 5 * time.Second
 )
 
-// appendDueEvents appends the due events of all streams whose groups run here. While none is due, that costs one call a second.
+// appendDueEvents appends the due scheduled events of every stream that has a run in this process. While nothing is
+// due, this costs one store call per second.
 func appendDueEvents(ctx context.Context, c *Config) {
 	failures := FailureLog{Logger: c.Logger, Message: "cannot append scheduled events; trying again every second"}
 	var lastDue time.Time
@@ -43,7 +45,8 @@ func appendDueEvents(ctx context.Context, c *Config) {
 	}
 }
 
-// appendDueOnce gives each stream with due events one turn. It returns the time until the next round.
+// appendDueOnce appends one batch for each stream that has due events, and returns how long to wait before the next
+// round.
 func appendDueOnce(ctx context.Context, c *Config) (wait time.Duration, wasDue bool, failure error) {
 	names := c.listRunningStreams()
 	limited, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
@@ -63,7 +66,7 @@ func appendDueOnce(ctx context.Context, c *Config) (wait time.Duration, wasDue b
 		cancel()
 		wasDue = true
 		switch {
-		case errors.Is(err, errkind.ErrNotFound): // its consumers end
+		case errors.Is(err, errkind.ErrNotFound): // the stream was deleted, so its consumers are about to stop
 		case err != nil:
 			failure = err
 		case more && appended > 0:

@@ -10,16 +10,17 @@ import (
 	"github.com/rheo-go/rheo/internal/timeline"
 )
 
-// This task decides when the timeline of a group gets a sample, from which tools show its trend. Package timeline has
-// the format, and the client saves it. No delivery depends on it, and an idle group should cost no write.
+// This task decides when to add a sample to a group's timeline, from which tools show the group's trend. Package
+// timeline defines the format, and the client does the saving. Delivery never depends on timelines, and an idle group
+// should cost no writes.
 
-// TimelineFailure is the message for the log.
+// TimelineFailure is the message that is logged when a timeline cannot be saved.
 const TimelineFailure = "cannot save the timeline of a group, so tools may lack its trend and its last drain"
 
-// recordTimelines has a sample saved each minute, for the groups that may have news.
+// recordTimelines saves a sample once a minute for each group that may have something new to record.
 func recordTimelines(ctx context.Context, c *Config) {
 	failures := FailureLog{Logger: c.Logger, Message: TimelineFailure}
-	// The first sample comes early, so that a process that keeps crashing leaves some.
+	// Take the first sample early, so that even a process in a crash loop records something.
 	timer := time.NewTimer(heartbeat.Interval + time.Second)
 	defer timer.Stop()
 	var last timeline.Set
@@ -38,9 +39,10 @@ func recordTimelines(ctx context.Context, c *Config) {
 	}
 }
 
-// needsSample reports whether a group may have news. Last is its timeline of a minute ago, or nil.
+// needsSample reports whether a group may have something new to record. The argument last is the group's timeline from
+// a minute ago, or nil.
 func needsSample(r *consumer.Run, last *timeline.Timeline) bool {
-	if r.IsDrain() { // a short one writes only at its end
+	if r.IsDrain() { // a short drain writes its timeline only when it ends
 		return time.Since(r.Activity.StartedAt) >= 2*timeline.Interval
 	}
 	report := r.ReportActivity()

@@ -13,63 +13,70 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// trimmer removes old events from the streams whose groups run in this process. It works in rounds. One call describes the streams that
-// are due, and each that can have old events gets a turn of at most a second. It follows four rules.
+// trimmer removes old events (those past the retention limits) from the streams that have a run in this process. It
+// works in rounds. Each round polls the streams that are due with a single call, and then gives each stream that may
+// have old events a turn of about a second at most. The design has four goals.
 //
-// It keeps up. While old events are left, a stream has a turn in each round. If they do not become fewer quickly enough, the next turn rests
-// less and takes larger steps. For example, a stream that gets 20,000 events a second soon has steps of 5,000 without a rest, while a limit
-// that was just lowered is reached with a fifth of the time.
+// The trimmer keeps up. A stream gets a turn in every round for as long as it has old events. If that backlog is not
+// shrinking fast enough, the next turn takes larger steps and sleeps less between them. For example, a stream that
+// receives 20,000 events per second soon gets steps of 5,000 events with no sleep, whereas after a limit has merely
+// been lowered, the trimmer works only a fifth of the time.
 //
-// Many small streams do not hold up a busy one. All streams that are not busy share one second of each round, and wait in a queue for it.
+// Many small streams do not delay a busy stream. The streams that are not busy share one second per round, and queue
+// for it.
 //
-// One process does the work. Each process knows where a stream should begin after its own last turn. If it begins later, another
-// process is removing events, and this one stays away. If that has ended for 15 seconds, the first process that notices takes over. This
-// needs nothing in the store, and no agreement: if two work at once, what one has removed is gone for the other.
+// Normally only one process trims a stream. Each process knows where the stream should start after its own last turn.
+// If the stream starts later than that, another process must be trimming it, so this process backs off. Once the other
+// process has trimmed nothing for 15 seconds, the first process to notice takes over. This needs no state in the store
+// and no coordination, because it is harmless for two processes to trim at once.
 //
-// Idle streams cost next to nothing. One call a minute describes them all, and a search follows only if an event can have become old.
+// Idle streams cost almost nothing. One call per minute polls all of them, and the trimmer searches a stream only if an
+// event may have become old.
 type trimmer struct {
 	config   *Config
-	origin   time.Time                 // of the intervals; see planLook
+	origin   time.Time                 // the time that all polls are aligned to; see planLook
 	streams  map[string]*trimmedStream // by name
 	failures FailureLog
-	// lookFailures is apart from failures, because a look that works says nothing about the next turn.
+	// lookFailures is separate from failures, because a successful poll does not mean that trimming works again.
 	lookFailures FailureLog
-	// described receives the streams that the trimmer has asked about. markStreams gets no others.
+	// described passes each round's stream descriptions to markStreams, which reads none of its own.
 	described chan<- []Stream
 
 	mu      sync.Mutex
 	backlog map[string]int64 // see [Tasks.TrimBacklog]
 }
 
-// trimmedStream has the trimmer's state of one stream.
+// trimmedStream is the trimmer's state for one stream.
 type trimmedStream struct {
 	id      string
 	limits  store.Retention
-	ends    streamEnds // as they should be after the last turn
-	effort  int        // an index of trimPaces
-	removed int64      // by the last turn
-	left    int64      // old events that the last turn has not reached
+	ends    streamEnds // as last polled, adjusted for what our own turn removed
+	effort  int        // an index into trimPaces
+	removed int64      // events that the last turn removed
+	left    int64      // old events that the last turn left behind
 
-	lookAt    time.Time // when to ask the store about it again
-	queuedAt  time.Time // since when it waits for a turn; zero if it needs none
-	changedAt time.Time // when it has last grown or lost events
-	busyAt    time.Time // when a turn has last found a whole step of old events
-	otherAt   time.Time // when the trimmer has last seen that another process removes events
-	// restsUntil is when the first event will be old. Until then, only a change of the stream can make a search worthwhile.
+	lookAt    time.Time // when to poll the stream next
+	queuedAt  time.Time // when it began waiting for a turn, or zero if it needs no turn
+	changedAt time.Time // when it last grew, or we last removed events from it
+	busyAt    time.Time // when a turn last found at least a full step of old events
+	otherAt   time.Time // when we last noticed another process trimming it
+	// restsUntil is when the stream's first event will become old. Until then, searching for old events is pointless
+	// unless the stream changes.
 	restsUntil time.Time
-	// listAt is when a turn may next list open events, after one has listed many in vain; see listTimePerEvent.
+	// listAt is the earliest time at which a turn may list open events again; see listTimePerEvent.
 	listAt time.Time
 	kept   keptCheck
 }
 
 func (s *trimmedStream) hasLimits() bool { return s.limits.MaxAge > 0 || s.limits.MaxEvents > 0 }
 
-// isBusy stays true for a while, because one turn can find little by chance, for example while a consumer is behind.
+// isBusy reports whether the stream recently had many old events. It stays true for a while, because a single turn may
+// happen to find few, for example while a consumer is lagging.
 func (s *trimmedStream) isBusy() bool { return time.Since(s.busyAt) < trimInterval }
 
 func (s *trimmedStream) isTrimmedByOther() bool { return time.Since(s.otherAt) < takeOverTime }
 
-// chooseInterval returns the time between two looks at the stream.
+// chooseInterval returns how often to poll the stream.
 func (s *trimmedStream) chooseInterval() time.Duration {
 	switch {
 	case !s.hasLimits():
@@ -83,11 +90,12 @@ func (s *trimmedStream) chooseInterval() time.Duration {
 	}
 }
 
-// streamEnds sums up where the partitions of a stream begin and end.
+// streamEnds sums the first and last sequence numbers of a stream's partitions, which is enough to detect trims and
+// appends.
 type streamEnds struct {
 	first int64
 	last  int64
-	empty int // partitions
+	empty int // the number of empty partitions
 }
 
 func sumEnds(info *Stream) (ends streamEnds) {
@@ -101,7 +109,7 @@ func sumEnds(info *Stream) (ends streamEnds) {
 	return ends
 }
 
-// The times between two looks at a stream.
+// The intervals at which the trimmer polls a stream.
 const (
 	busyTrimInterval = time.Second
 	trimInterval     = 10 * time.Second
@@ -110,19 +118,20 @@ const (
 
 const (
 	maxTrimTime    = time.Second
-	takeOverTime   = 15 * time.Second // longer than trimInterval, so that the process at work can go on
-	maxTrimRest    = time.Hour        // a trim also removes the copies of events that no group needs any more
-	queuedPerRound = 50               // so that a long queue is not described again in each round
+	takeOverTime   = 15 * time.Second // longer than trimInterval, so that the process that is trimming keeps the job
+	maxTrimRest    = time.Hour        // even a stream without old events needs trims, to drop unneeded retained copies
+	queuedPerRound = 50               // avoids polling a long queue of streams again in every round
 )
 
-// A backlog that stays in the log would be listed again in each turn, by each process. So a process lists at most about 100 open
-// events a second in vain. TestTrimmerListsABacklogSeldom needs that.
+// To plan a trim past unfinished (open) events, a turn has to list them. If they form a backlog that stays in the log,
+// every process would list them again in every turn. After a fruitless listing, a process therefore waits long enough
+// to average at most about 100 listed events per second (TestTrimmerListsABacklogSeldom).
 const (
 	listTimePerEvent = 10 * time.Millisecond
 	maxListDelay     = 5 * time.Minute
 )
 
-// trimPaces go from the least effort to the most.
+// trimPaces is ordered from the gentlest pace to the most aggressive.
 var trimPaces = []retention.Pace{{Step: retention.Step, Rest: 4}, {Step: 2000, Rest: 1}, {Step: 5000}, {Step: store.MaxBatch}}
 
 func newTrimmer(c *Config, described chan<- []Stream) *trimmer {
@@ -145,7 +154,8 @@ func (t *trimmer) run(ctx context.Context) {
 	}
 }
 
-// findNextRound also leaves no stream waiting for long that has only just got a consumer.
+// findNextRound returns when the next stream is due for a poll. It never waits longer than trimInterval, so that a
+// stream that has just gained a consumer is picked up soon.
 func (t *trimmer) findNextRound() time.Time {
 	next := t.planLook(trimInterval)
 	for _, s := range t.streams {
@@ -156,12 +166,13 @@ func (t *trimmer) findNextRound() time.Time {
 	return next
 }
 
-// planLook returns the next time at which a whole number of intervals has passed since the origin. So streams with the same interval share a call.
+// planLook returns the next time that is a whole number of intervals after t.origin. Aligning polls this way lets
+// streams with the same interval share one store call.
 func (t *trimmer) planLook(interval time.Duration) time.Time {
 	return t.origin.Add(time.Since(t.origin).Truncate(interval) + interval)
 }
 
-// describeDueStreams begins a round.
+// describeDueStreams starts a round by polling the streams that are due.
 func (t *trimmer) describeDueStreams(ctx context.Context) (infos []Stream) {
 	t.followConsumers()
 	names := t.listDueStreams()
@@ -178,21 +189,21 @@ func (t *trimmer) describeDueStreams(ctx context.Context) (infos []Stream) {
 	}
 	select {
 	case t.described <- infos:
-	default: // the receiver is still busy with an earlier round
+	default: // markStreams is still busy with an earlier round
 	}
 	isDescribed := make(map[string]bool, len(infos))
 	for i := range infos {
 		isDescribed[infos[i].Name] = true
 	}
 	for _, name := range names {
-		if !isDescribed[name] { // it was deleted
+		if !isDescribed[name] { // the stream was deleted
 			t.streams[name] = &trimmedStream{lookAt: t.planLook(idleTrimInterval)}
 		}
 	}
-	return slices.Clone(infos) // the round sorts them
+	return slices.Clone(infos) // giveTurns sorts the slice, which markStreams may be reading
 }
 
-// followConsumers adds the streams that have got a consumer here, and forgets those that no longer have one.
+// followConsumers updates t.streams to contain exactly the streams that have a run in this process.
 func (t *trimmer) followConsumers() {
 	running := make(map[string]*trimmedStream)
 	for _, name := range t.config.listRunningStreams() {
@@ -224,7 +235,7 @@ func (t *trimmer) compareQueued(a, b string) int {
 	return t.streams[a].queuedAt.Compare(t.streams[b].queuedAt)
 }
 
-// postponeAll gives a store that fails a rest.
+// postponeAll delays all polls, to give a failing store a break.
 func (t *trimmer) postponeAll() {
 	next := t.planLook(trimInterval)
 	for _, s := range t.streams {
@@ -232,13 +243,14 @@ func (t *trimmer) postponeAll() {
 	}
 }
 
-// lookAtStream plans the next look at the stream, and puts it into the queue if it needs a turn.
+// lookAtStream processes the result of a poll. It schedules the stream's next poll, and queues the stream if it needs a
+// turn.
 func (t *trimmer) lookAtStream(s *trimmedStream, info *Stream) {
 	now := time.Now()
 	ends := sumEnds(info)
 	if s.id != info.ID || s.limits != info.Limits {
 		*s = trimmedStream{id: info.ID, limits: info.Limits, kept: keptCheck{countedAt: now}}
-		s.ends = streamEnds{first: ends.first, last: -1} // it counts as growing, even if it is still empty
+		s.ends = streamEnds{first: ends.first, last: -1} // treat a new stream as growing, even if it is empty
 	}
 	before := s.ends
 	s.ends = ends
@@ -256,22 +268,26 @@ func (t *trimmer) lookAtStream(s *trimmedStream, info *Stream) {
 	hasNewFirst := ends.empty < before.empty
 	mayHaveOld := hasTooMany || hasNewFirst || !now.Before(s.restsUntil)
 	if (mayHaveOld || s.kept.isDue()) && s.queuedAt.IsZero() {
-		s.queuedAt = now.Add(rand.N(time.Second)) // processes that start together then begin with different streams
+		// The jitter makes processes that started together begin with different streams.
+		s.queuedAt = now.Add(rand.N(time.Second))
 	}
 }
 
-// noteOtherProcess leaves the stream to another process that has removed events.
+// noteOtherProcess backs off from a stream that another process is trimming.
 func (t *trimmer) noteOtherProcess(s *trimmedStream) {
-	if s.removed > 0 { // Both have worked at once, and both step back. They must not come back at the same moment.
+	// If we removed events too, both processes were trimming at once, and both are now backing off. Shift our schedule
+	// by a random amount, so that they do not resume at the same moment.
+	if s.removed > 0 {
 		t.origin = time.Now().Add(-rand.N(trimInterval))
 	}
 	*s = trimmedStream{id: s.id, limits: s.limits, ends: s.ends, kept: s.kept, otherAt: time.Now()}
 }
 
-// giveTurns gives a turn to each busy stream, and to as many others as fit into the time of one turn.
+// giveTurns gives a turn to every busy stream in the queue, and to as many other queued streams as fit into
+// maxTrimTime.
 func (t *trimmer) giveTurns(ctx context.Context, infos []Stream) {
 	slices.SortFunc(infos, func(a, b Stream) int { return t.compareQueued(a.Name, b.Name) })
-	var used time.Duration // by streams that are not busy
+	var used time.Duration // time spent on streams that are not busy
 	for i := range infos {
 		s := t.streams[infos[i].Name]
 		switch {
@@ -288,7 +304,7 @@ func (t *trimmer) giveTurns(ctx context.Context, infos []Stream) {
 	}
 }
 
-// takeTurn removes old events, and plans the next look.
+// takeTurn removes a stream's old events for up to about maxTrimTime, and schedules its next poll.
 func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) {
 	pace := trimPaces[s.effort]
 	pace.MaxTime = maxTrimTime
@@ -305,7 +321,7 @@ func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) 
 	s.queuedAt = time.Time{}
 	s.restsUntil = time.Time{}
 	if err != nil && done.Removed == 0 {
-		s.effort = 0 // perhaps the step was too large
+		s.effort = 0 // the step may have been too large
 		s.left = max(s.left, done.Left)
 		s.lookAt = t.planLook(trimInterval)
 		return
@@ -319,7 +335,7 @@ func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) 
 	}
 }
 
-// noteTurn also chooses the effort of the next turn.
+// noteTurn records the result of a turn, and chooses the pace of the next turn.
 func (s *trimmedStream) noteTurn(done retention.Result) {
 	now := time.Now()
 	if done.Removed > 0 {
@@ -357,7 +373,7 @@ func (t *trimmer) noteBacklogs(infos []Stream) {
 	})
 }
 
-// TrimBacklog returns, by stream, how many old events the trimmer's last turn has not reached.
+// TrimBacklog returns, for each stream, how many old events the trimmer's last turn left behind.
 func (t *Tasks) TrimBacklog() map[string]int64 {
 	t.trimmer.mu.Lock()
 	defer t.trimmer.mu.Unlock()

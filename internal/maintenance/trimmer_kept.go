@@ -8,16 +8,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A trim keeps a copy of each removed event that a group has not finished. A check removes the finished copies.
+// When a trim removes an event that a group has not finished, the store retains a copy (a "kept" event). Checking the
+// copies removes those that have since been finished.
 
-// keptCheck decides when the trimmer has all copies of a stream checked. Each trim checks only 1,000, and a paused customer can have
-// a million. A check of all is due when the trimmer has doubled their number, so finished copies never fill the store. It is also due after a
-// minute for each 1,000 copies, and at least once an hour, so they also leave an idle stream.
+// keptCheck decides when to check all of a stream's retained copies. An ordinary trim checks only 1,000 of them, but a
+// paused customer can account for a million.
+//
+// A full check is due when this process has doubled the number of copies, so that finished copies never fill the store.
+// To clean up idle streams too, a check is also due after one minute per 1,000 copies, and at least once an hour.
 type keptCheck struct {
-	counted   int64 // copies at countedAt
+	counted   int64 // the number of copies at countedAt
 	countedAt time.Time
-	added     int64 // by this process since then
-	callsLeft int64 // of the check under way
+	added     int64 // copies that this process has added since then
+	callsLeft int64 // store calls remaining in the current check
 }
 
 func (k *keptCheck) noteCopies(n int64) { k.added += n }
@@ -32,7 +35,7 @@ func (k *keptCheck) isDue() bool {
 	return k.isUnderWay() || k.added >= max(k.counted, store.KeptPerTrim) || time.Since(k.countedAt) >= interval
 }
 
-// checkSome begins or continues a check, for the time of one turn.
+// checkSome starts or continues a full check, and works on it for up to maxTrimTime.
 func (k *keptCheck) checkSome(ctx context.Context, log Log) error {
 	began := time.Now()
 	if k.callsLeft == 0 {
