@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// ReadBuild returns the commit of this program, or else the version of its main module. It is empty if Go knows neither.
+// ReadBuild returns the commit that this program was built from, or else the version of its main module. It returns ""
+// if the build information has neither.
 var ReadBuild = sync.OnceValue(func() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

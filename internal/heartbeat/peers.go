@@ -11,17 +11,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// peerCacheTime is how long all groups of a client share one read of the heartbeats.
+// peerCacheTime is how long all of a client's groups reuse one read of the heartbeats.
 const peerCacheTime = 5 * time.Second
 
-// peerCache has the number of other processes in each group that the client runs.
+// peerCache caches the number of other processes in each group that the client runs.
 type peerCache struct {
 	mu     sync.Mutex
 	counts map[store.GroupName]int
 	readAt time.Time
 }
 
-// CountPeers returns how many other processes run a group. The answer may be some seconds old, and it is 0 if the
+// CountPeers returns how many other processes run a group. The result may be a few seconds out of date, and is 0 if the
 // heartbeats cannot be read.
 func (w *Writer) CountPeers(ctx context.Context, group store.GroupName) int {
 	cache := &w.peers
@@ -29,7 +29,7 @@ func (w *Writer) CountPeers(ctx context.Context, group store.GroupName) int {
 	isFresh := time.Since(cache.readAt) < peerCacheTime
 	count := cache.counts[group]
 	if !isFresh {
-		cache.readAt = time.Now() // other callers use the old counts during the read
+		cache.readAt = time.Now() // other callers use the old counts while we read new ones
 	}
 	cache.mu.Unlock()
 	if isFresh {
@@ -53,7 +53,7 @@ func (w *Writer) readPeers(ctx context.Context) map[store.GroupName]int {
 	names := slices.Collect(maps.Keys(w.listRunning()))
 	counts := make(map[store.GroupName]int, len(names))
 	for i, group := range Describe(names, heartbeats, now) {
-		counts[names[i]] = max(len(group.Processes)-1, 0) // one of them is this process
+		counts[names[i]] = max(len(group.Processes)-1, 0) // don't count this process
 	}
 	return counts
 }

@@ -10,32 +10,32 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file turns the records of all processes into the processes of each group, for rheo.GroupInfo. It does no I/O. A
-// record names its groups by digests, and its times are relative to its save (record.go). It may come from another
-// release, so any field can be missing.
+// This file works out from the heartbeat records which processes run each group, for rheo.GroupInfo. It does no I/O. A
+// record identifies its groups by digests, and its times are relative to when it was saved (see record.go). Any field
+// may be missing, because the record may come from another release.
 
-// clockError allows for a store that estimates the time of its database.
+// clockError is the tolerance needed for stores that only estimate their database's time.
 const clockError = 500 * time.Millisecond
 
-// Process is a process that runs a group.
+// Process describes a process that runs a group.
 type Process struct {
 	Name, Version, Build string
 	Work
 	StartedAt, SeenAt time.Time
-	Activity          *activity.Report // nil if it is not known
+	Activity          *activity.Report // nil if unknown
 }
 
 // Group is what the records say about one group.
 type Group struct {
-	// Processes has those that run the group now, sorted by name.
+	// Processes lists the processes that currently run the group, sorted by name.
 	Processes []Process
-	// SeenAt is the last time at which a process is known to have run the group. It is zero if no record has the group.
+	// SeenAt is the last time that any process is known to have run the group, or zero if no record mentions the group.
 	SeenAt time.Time
 
-	keptAliveAt time.Time // no process with a record has called KeepAlive for the group since
+	keptAliveAt time.Time // the latest KeepAlive for the group that the records can account for
 }
 
-// IsKeptAliveByOther reports whether a call of KeepAlive at this time has come from a process without a record.
+// IsKeptAliveByOther reports whether a KeepAlive at the given time must have come from a process that saves no record.
 func (g *Group) IsKeptAliveByOther(at time.Time) bool { return at.After(g.keptAliveAt.Add(clockError)) }
 
 // Describe returns what the records say about each of the groups. It ignores records that it cannot decode.
@@ -67,7 +67,8 @@ func Describe(groups []store.GroupName, heartbeats []store.Heartbeat, now time.T
 func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 	seenAt := savedAt.Add(-time.Duration(u.StoppedAgo) * time.Second)
 	keptAliveAt := savedAt.Add(time.Duration(r.KeepAlive) * time.Millisecond)
-	if u.IsStopped && keptAliveAt.After(seenAt) { // that call was for other groups
+	// A KeepAlive after the process stopped running this group was for its other groups.
+	if u.IsStopped && keptAliveAt.After(seenAt) {
 		keptAliveAt = seenAt
 	}
 	if seenAt.After(g.SeenAt) {

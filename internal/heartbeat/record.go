@@ -1,11 +1,11 @@
-// Package heartbeat lets every process see which processes consume a group, also idle ones.
+// Package heartbeat lets any process see which processes consume a group, including those that are idle.
 //
-// A process saves one record every 15 seconds, however many groups it runs, and at once when a consumer starts or stops. A process whose
-// record is 45 seconds old counts as gone.
+// Each process saves a single record for all of its groups every 15 seconds, and immediately when a consumer starts or
+// stops. A process counts as gone once its record is 45 seconds old.
 //
-// Earlier releases save no record. They only call KeepAlive once a minute, which sets a time in each group. This release makes that call,
-// too, because retention relies on it. So each record says when its process has last made the call. If the time in a group is later than all
-// of these, a process of an earlier release runs the group.
+// Earlier releases save no records. They only call KeepAlive once a minute, which updates a timestamp in each group.
+// This release calls KeepAlive too, because retention relies on it, and each record says when its process last did so.
+// If a group's timestamp is later than all of those times, a process of an earlier release must be running the group.
 package heartbeat
 
 import (
@@ -25,35 +25,37 @@ import (
 )
 
 const (
-	// Interval is the time between two saves of a process.
+	// Interval is how often a process saves its record.
 	Interval = 15 * time.Second
-	// KeepAliveInterval is the time between two calls of KeepAlive for a group. It must be a multiple of Interval.
+	// KeepAliveInterval is how often a process calls KeepAlive for a group. It must be a multiple of Interval.
 	KeepAliveInterval = time.Minute
-	// longestSilence is the age from which a record no longer shows that its process runs.
+	// longestSilence is the age at which a record's process counts as gone.
 	longestSilence = 3 * Interval
 )
 
-// record is the value of a [store.Heartbeat]. Its times count from the save, so the clock of the process does not matter.
-// Other releases read it, so its JSON names and digestOf must not change.
+// record is the value of a [store.Heartbeat]. Its times are relative to the save, so the process's clock does not have
+// to be accurate. Other releases read these records, so neither the JSON names nor digestOf may change.
 type record struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
-	// KeepAlive is when the last call of KeepAlive has ended, in milliseconds. It is positive if a call follows the save.
+	// KeepAlive is when the last KeepAlive call ended, in milliseconds after the save. It is positive if a call is
+	// about to follow the save, and otherwise negative or zero.
 	KeepAlive int64   `json:"keep_alive"`
 	Entries   []entry `json:"groups"`
 
 	Build string `json:"build,omitempty"`
-	// Uptime is the age of the client in milliseconds, and at least 1. A release without Activity leaves it out.
+	// Uptime is the client's age in milliseconds, and is at least 1. Releases that do not report Activity omit it.
 	Uptime int64 `json:"uptime,omitempty"`
-	// Activity has the groups at work, by their digest. The others are idle, unless IsPartial is true.
+	// Activity describes the busy groups, keyed by digest. The other groups are idle, unless IsPartial is true, which
+	// means that some busy groups did not fit.
 	Activity  map[string]activity.Stored `json:"activity,omitempty"`
 	IsPartial bool                       `json:"partial,omitempty"`
 }
 
-// entry has the groups that a process runs in the same way.
+// entry lists the groups that have the same usage, so that the usage is stored only once.
 type entry struct {
 	usage
-	// Digests has the digest of each group, without a separator.
+	// Digests is the concatenation of the groups' digests.
 	Digests string `json:"digests"`
 }
 
@@ -69,19 +71,21 @@ type Work struct {
 type usage struct {
 	Work
 	IsStopped bool `json:"stopped,omitempty"`
-	// StoppedAgo is the number of whole seconds since the stop.
+	// StoppedAgo is how many whole seconds ago the process stopped running the group.
 	StoppedAgo int64 `json:"stopped_ago,omitempty"`
 }
 
 const digestSize = 8
 
-// digestOf returns a short name for a group, so that a record has room for thousands of groups, however long their names are.
+// digestOf returns a short identifier for a group, so that a record has room for thousands of groups, however long
+// their names are.
 func digestOf(g store.GroupName) string {
 	sum := sha256.Sum256([]byte(g.Stream + "\x00" + g.Group))
 	return base64.RawStdEncoding.EncodeToString(sum[:])[:digestSize]
 }
 
-// addActivity fills the room that the entries leave, first with the groups whose last progress is longest ago.
+// addActivity adds as many activity reports as fit into the record's remaining space, starting with the groups that
+// have gone longest without progress.
 func (r *record) addActivity(reports map[store.GroupName]*activity.Report, now time.Time) {
 	r.IsPartial = len(reports) > 0
 	room := store.MaxHeartbeatBytes - len(r.encode()) - len(`,"activity":{}`)
@@ -91,7 +95,7 @@ func (r *record) addActivity(reports map[store.GroupName]*activity.Report, now t
 	r.Activity = make(map[string]activity.Stored)
 	for _, g := range groups {
 		stored := reports[g].Encode(now)
-		encoded, _ := json.Marshal(stored) // it has only numbers
+		encoded, _ := json.Marshal(stored) // cannot fail: only numbers
 		room -= digestSize + len(`"":,`) + len(encoded)
 		if room < 0 {
 			return
@@ -101,12 +105,12 @@ func (r *record) addActivity(reports map[store.GroupName]*activity.Report, now t
 	r.IsPartial = false
 }
 
-// encode returns the record as JSON. If that is too long, it leaves out the last groups.
+// encode returns the record as JSON, dropping groups from the end if it would otherwise be too long.
 func (r *record) encode() string {
 	for {
 		encoded, err := json.Marshal(r)
 		if err != nil {
-			panic(err) // the record has only texts and numbers
+			panic(err) // cannot happen: only strings and numbers
 		}
 		excess := len(encoded) - store.MaxHeartbeatBytes
 		if excess <= 0 {
@@ -122,7 +126,7 @@ func (r *record) encode() string {
 	}
 }
 
-// readVersion returns the version of Rheo in this program.
+// readVersion returns the version of Rheo that this program was built with.
 var readVersion = sync.OnceValue(func() string {
 	const module = "github.com/rheo-go/rheo"
 	info, ok := debug.ReadBuildInfo()

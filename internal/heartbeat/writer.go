@@ -14,26 +14,26 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// keepAliveTime is how long after a save the call of KeepAlive that follows it is expected to end.
+// keepAliveTime is how soon after a save we expect the KeepAlive call that follows it to have finished.
 const keepAliveTime = 5 * time.Second
 
 // Writer saves the record of one client. It is safe for concurrent use.
 type Writer struct {
-	// These are optional, and set before the first save. ReportActivity returns the groups at work.
+	// Build and ReportActivity are optional, and must be set before the first save. ReportActivity returns a report for
+	// each busy group.
 	Build          string
 	ReportActivity func() map[store.GroupName]*activity.Report
 
-	startedAt time.Time
-	keeper    store.HeartbeatKeeper
-	id        int64
-	name      string
-	// listRunning returns the groups that the client runs now.
+	startedAt   time.Time
+	keeper      store.HeartbeatKeeper
+	id          int64
+	name        string
 	listRunning func() map[store.GroupName]Work
 	peers       peerCache
 
-	turn        chan struct{} // has a value while a call uses the following fields
+	turn        chan struct{} // a cancellable mutex that guards the fields below
 	running     map[store.GroupName]Work
-	isSaved     bool // the store has the groups in running
+	isSaved     bool // whether the stored record reflects running
 	stoppedAt   map[store.GroupName]time.Time
 	keptAliveAt time.Time
 }
@@ -51,7 +51,8 @@ func (w *Writer) Save(ctx context.Context) error {
 	return w.inTurn(ctx, func() error { return w.save(ctx, w.listRunning()) })
 }
 
-// SaveChanges saves the record unless it has the groups that run now. So consumers that stop together share a save.
+// SaveChanges saves the record only if the running groups have changed since the last successful save. This lets
+// consumers that stop together share one save.
 func (w *Writer) SaveChanges(ctx context.Context) error {
 	return w.inTurn(ctx, func() error {
 		running := w.listRunning()
@@ -62,8 +63,8 @@ func (w *Writer) SaveChanges(ctx context.Context) error {
 	})
 }
 
-// SaveBefore saves the record, and then calls keepAlive, also if the save has failed. In this order, no reader takes the call for that of an
-// earlier release. It returns the error of the save.
+// SaveBefore saves the record and then calls keepAlive, even if the save failed. Saving first stops readers from
+// attributing the KeepAlive to an earlier release. SaveBefore returns the save's error.
 func (w *Writer) SaveBefore(ctx context.Context, keepAlive func()) error {
 	return w.inTurn(ctx, func() error {
 		w.keptAliveAt = time.Now().Add(keepAliveTime)
@@ -99,7 +100,8 @@ func (w *Writer) save(ctx context.Context, running map[store.GroupName]Work) err
 	return err
 }
 
-// newRecord has the groups that run, and then those that have stopped, the latest first.
+// newRecord lists the running groups first, followed by the stopped groups from the most recently stopped. The order
+// decides which groups encode drops if the record is too long.
 func (w *Writer) newRecord(now time.Time) *record {
 	digests := make(map[usage][]string)
 	for g, work := range w.running {
