@@ -15,27 +15,28 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Timelines are records of a [store.LimitKeeper] that belong to no group, like heartbeats. Among a group's own records,
-// earlier releases would take one for the state of a key. And this way, one call serves many groups.
+// Like heartbeats, timelines are stored as [store.LimitKeeper] records that belong to no group. If a timeline were
+// among its group's own records, earlier releases would mistake it for a key's rate limit state. Storing timelines
+// together also lets one call serve many groups.
 
 const (
-	// retention is how long a timeline outlasts its last write. It is enough for a monthly drain.
+	// retention is how long a timeline is kept after its last write. It is long enough for a drain that runs monthly.
 	retention = 40 * 24 * time.Hour
-	// readsPerCall and writesPerCall keep a call at a few megabytes.
+	// readsPerCall and writesPerCall limit a store call to a few megabytes.
 	readsPerCall  = 2000
 	writesPerCall = 200
 )
 
-// recordID is stored, so it must never change.
+// recordID returns the ID of a group's timeline record. IDs are stored, so the result must never change.
 func recordID(g store.GroupName) int64 {
 	sum := sha256.Sum256([]byte(g.Stream + "\x00" + g.Group))
 	return int64(binary.BigEndian.Uint64(sum[:]) >> 1)
 }
 
-// Set has the timelines of some groups.
+// Set maps groups to their timelines.
 type Set map[store.GroupName]*Timeline
 
-// Read returns a timeline for each group, and the time of the store. One that is missing or damaged is empty.
+// Read returns each group's timeline, and the store's current time. A missing or corrupt timeline is returned as empty.
 func Read(ctx context.Context, keeper store.LimitKeeper, groups []store.GroupName) (set Set, now time.Time, err error) {
 	set = make(Set, len(groups))
 	byID := make(map[int64]*Timeline, len(groups))
@@ -60,7 +61,8 @@ func Read(ctx context.Context, keeper store.LimitKeeper, groups []store.GroupNam
 	return set, now, nil
 }
 
-// Find returns the timeline of a group, or nil if it was not read. It empties that of an earlier group with the name.
+// Find returns a group's timeline, or nil if it is not in the set. If the timeline belongs to an earlier group with the
+// same name, Find clears it first.
 func (s Set) Find(g store.GroupName, groupID string) *Timeline {
 	t := s[g]
 	if t != nil && t.GroupID != groupID {
@@ -69,13 +71,13 @@ func (s Set) Find(g store.GroupName, groupID string) *Timeline {
 	return t
 }
 
-// Write stores each timeline unless another process was faster. For each new one, it removes some that have expired,
-// so that those of deleted groups cannot pile up.
+// Write stores each timeline, unless another process has changed it since it was read. Whenever it creates new
+// timelines, it also removes some expired ones, so that the timelines of deleted groups cannot pile up.
 func (s Set) Write(ctx context.Context, keeper store.LimitKeeper, now time.Time) error {
 	var swaps []store.LimitSwap
 	added := 0
 	for g, t := range s {
-		value, _ := json.Marshal(t) // it has only numbers and texts
+		value, _ := json.Marshal(t) // cannot fail: only numbers, strings and booleans
 		record := store.LimitRecord{
 			ID: recordID(g), Version: 1 + rand.Int64N(math.MaxInt64), Expires: now.Add(retention).UnixMicro(), Value: string(value),
 		}

@@ -1,8 +1,9 @@
-// Package timeline keeps the last hour of each group in the store, and its last drains. So a command has a trend at
-// once, and a process that has just started does not hide that nothing was finished before.
+// Package timeline records each group's last hour and its most recent drains in the store. This lets a command show a
+// trend immediately, and stops a freshly started process from hiding the fact that the group was already making no
+// progress.
 //
-// The consumers of a busy group add one sample a minute: the first process that finds the last sample old enough
-// writes the next one, with a compare-and-swap. All times are in milliseconds since 1970, by the store's clock.
+// A busy group's consumers add one sample per minute. The first process to find that the last sample is old enough
+// writes the next one, by compare-and-swap. All times are Unix milliseconds on the store's clock.
 package timeline
 
 import (
@@ -13,35 +14,36 @@ import (
 )
 
 const (
-	// Interval is the least time between two samples.
+	// Interval is the minimum time between samples.
 	Interval = time.Minute
-	// keptSamples cover an hour of a busy group, and keptDrains a week of a nightly job with its weekend.
+	// keptSamples covers an hour for a busy group, and keptDrains covers a full week for a nightly job.
 	keptSamples = 61
 	keptDrains  = 8
 )
 
-// Timeline is the stored value. Processes of several releases share it, so a field must keep its meaning.
+// Timeline is the stored value. Processes of different releases share it, so no field may change its meaning.
 type Timeline struct {
-	// GroupID tells the group from an earlier one with its name.
+	// GroupID distinguishes the group from an earlier group with the same name.
 	GroupID string   `json:"group"`
 	Samples []Sample `json:"samples,omitempty"`
 	Drains  []Drain  `json:"drains,omitempty"`
-	// LastRun is the last sample of a consumer that is no drain.
+	// LastRun is the time of the last sample taken by a continuously running consumer, as opposed to a drain.
 	LastRun      int64 `json:"run,omitempty"`
 	LastCall     int64 `json:"call,omitempty"`
 	LastProgress int64 `json:"progress,omitempty"`
-	// A release that does not know these two drops them when it adds a sample.
+	// Releases that do not know LastRejection and LastRetry drop them when they add a sample.
 	LastRejection int64 `json:"rejection,omitempty"`
 	LastRetry     int64 `json:"retry,omitempty"`
-	// FirstWait is the wait that ends first, of those since the last progress. LongestWait is the longest recent one.
+	// FirstWait is the wait that ends first, among the waits since the last progress. LongestWait is the longest recent
+	// wait.
 	FirstWait   Wait `json:"first_wait,omitzero"`
 	LongestWait Wait `json:"longest_wait,omitzero"`
-	LastWait    Wait `json:"last_wait,omitzero"` // began when a handler last released an event
+	LastWait    Wait `json:"last_wait,omitzero"` // the wait that began when a handler last released an event
 
-	version int64 // of the record that it was read from
+	version int64 // the version of the record that the timeline was read from
 }
 
-// Sample is a stored rheo.Sample.
+// Sample is the stored form of a rheo.Sample.
 type Sample struct {
 	At          int64 `json:"t"`
 	Appended    int64 `json:"a,omitempty"`
@@ -52,7 +54,7 @@ type Sample struct {
 	IsPaused    bool  `json:"p,omitempty"`
 }
 
-// Drain is a stored rheo.DrainRun.
+// Drain is the stored form of a rheo.DrainRun.
 type Drain struct {
 	Began      int64 `json:"began"`
 	Ended      int64 `json:"ended"`
@@ -63,7 +65,7 @@ type Drain struct {
 	WasRunning bool  `json:"running,omitempty"`
 }
 
-// Wait is a delay that a handler has asked for.
+// Wait is a delay that a handler requested.
 type Wait struct {
 	Began int64 `json:"began"`
 	Ends  int64 `json:"ends"`
@@ -72,10 +74,10 @@ type Wait struct {
 // Length returns how long the wait lasts.
 func (w Wait) Length() time.Duration { return time.Duration(w.Ends-w.Began) * time.Millisecond }
 
-// clockError is by how many milliseconds two heartbeats can differ about the time of one call.
+// clockError is how many milliseconds two heartbeats may disagree about the time of the same handler call.
 const clockError = 1000
 
-// LastSample returns the zero value if there is none.
+// LastSample returns the most recent sample, or the zero value if there are no samples.
 func (t *Timeline) LastSample() Sample {
 	if len(t.Samples) == 0 {
 		return Sample{}
@@ -83,7 +85,8 @@ func (t *Timeline) LastSample() Sample {
 	return t.Samples[len(t.Samples)-1]
 }
 
-// IsDue reports whether it is time for a sample. That is also so if the store's clock has gone back.
+// IsDue reports whether it is time for another sample. It is also true if the store's clock has gone back by at least
+// an Interval.
 func (t *Timeline) IsDue(now time.Time) bool {
 	return now.Sub(time.UnixMilli(t.LastSample().At)).Abs() >= Interval
 }
@@ -95,8 +98,8 @@ func (t *Timeline) HasNews(s Sample, r *activity.Report) bool {
 	return hasCalls || s.Appended != last.Appended || s.Unfinished != last.Unfinished
 }
 
-// AddSample forgets the oldest sample if there are enough, and all that lies after s. If the clock has gone back, it
-// also forgets the times of runs, calls and waits.
+// AddSample appends s, dropping the oldest sample if the timeline is full, as well as any samples that are not older
+// than s. If the clock has gone back, it also forgets the times of runs, calls and waits.
 func (t *Timeline) AddSample(s Sample) {
 	if t.LastSample().At > s.At+clockError {
 		*t = Timeline{GroupID: t.GroupID, Samples: t.Samples, Drains: t.Drains, version: t.version}
@@ -105,7 +108,8 @@ func (t *Timeline) AddSample(s Sample) {
 	t.Samples = keepLast(append(t.Samples, s), keptSamples)
 }
 
-// AddDrain adds a run, or brings it up to date. Runs that begin within half a minute, as in parallel jobs, are one.
+// AddDrain adds a drain, or updates it if it is already recorded. Drains that start within half a minute of each other,
+// as parallel jobs do, are merged.
 func (t *Timeline) AddDrain(d Drain) {
 	i := slices.IndexFunc(t.Drains, func(old Drain) bool { return d.Began-old.Began < Interval.Milliseconds()/2 })
 	if i < 0 {
@@ -118,7 +122,7 @@ func (t *Timeline) AddDrain(d Drain) {
 	t.Drains[i] = d
 }
 
-// HasDrainNear reports whether a run has begun and ended less than a minute before d has ended.
+// HasDrainNear reports whether a recorded drain started within the minute before d ended.
 func (t *Timeline) HasDrainNear(d Drain) bool {
 	return slices.ContainsFunc(t.Drains, func(old Drain) bool {
 		return old.Began <= d.Ended && d.Ended-old.Began < Interval.Milliseconds()
@@ -127,7 +131,7 @@ func (t *Timeline) HasDrainNear(d Drain) bool {
 
 func keepLast[T any](list []T, n int) []T { return list[max(0, len(list)-n):] }
 
-// AddActivity adds what the handlers of all processes report.
+// AddActivity merges in the combined handler activity of all processes.
 func (t *Timeline) AddActivity(r *activity.Report) {
 	t.LastCall = max(t.LastCall, r.LastCall().UnixMilli())
 	t.LastProgress = max(t.LastProgress, r.LastProgress.UnixMilli())
@@ -144,9 +148,12 @@ func (t *Timeline) AddActivity(r *activity.Report) {
 	}
 }
 
-// chooseFirstWait returns FirstWait after another release. A wait that outlasts the last progress counts from then on,
-// because a success of a call that was still running says nothing about the events that wait. That does not apply if
-// it has ended long before this release: its event was not released again.
+// chooseFirstWait returns the new FirstWait after a handler has released an event with the wait latest.
+//
+// Progress normally discards the waits that began before it. However, a wait that was still running at the last
+// progress is kept, and counts from that time, because the success of a call that was already in flight says nothing
+// about the waiting events. Such a wait is discarded after all if it ended long before latest began, since its event
+// was evidently not released again.
 func (t *Timeline) chooseFirstWait(latest Wait) Wait {
 	first := latest
 	for _, w := range []Wait{t.LastWait, t.FirstWait} {
@@ -159,7 +166,7 @@ func (t *Timeline) chooseFirstWait(latest Wait) Wait {
 	return first
 }
 
-// WaitsAgain reports whether a wait has ended, and handlers have asked for another one without any progress.
+// WaitsAgain reports whether a wait has ended and handlers have requested another, with no progress in between.
 func (t *Timeline) WaitsAgain() bool {
 	return t.FirstWait.Began > t.LastProgress && t.LastWait.Began >= t.FirstWait.Ends-clockError
 }
