@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Leases and retries are compared with the time, and the clocks of twenty machines differ. So all processes use the
-// clock of the database. To ask it before each call would cost a round trip, so DatabaseClock asks every 10 seconds,
-// and counts on from there.
+// Lease expiry and retry delays depend on the current time, and the clocks of different machines disagree, so all
+// processes use the database's clock. Reading it before every call would cost a round trip, so DatabaseClock reads it
+// every 10 seconds and extrapolates in between.
 
 // Clock provides the current time. Every store accepts one in its options, so that the conformance suite can
 // advance time.
@@ -31,24 +31,26 @@ func (systemClock) Now() time.Time { return time.Now() }
 // the time is somewhere between 12:00:00 and 12:00:09. A sample therefore adjusts the estimate only if it lies
 // outside that interval, and then by as little as possible.
 type DatabaseClock struct {
-	// Override replaces the clock of the database, for the conformance suite. Optional.
+	// Override replaces the database's clock, for the conformance suite. Optional.
 	Override Clock
 
 	mu        sync.Mutex
-	database  time.Time // the time of the database at the moment here
-	here      time.Time // with its monotonic reading; zero until the first answer
-	trustedAt time.Time // when the clock was last known to be right
+	database  time.Time // the database's estimated time when the local clock read here
+	here      time.Time // the local time of the last sample, with its monotonic reading; zero before the first
+	trustedAt time.Time // when a sample last confirmed the estimate
 }
 
 const (
-	// maxSampleAge is how long the clock relies on one answer. It limits how far the two clocks can drift apart, and how long
-	// the clock follows the old server after a failover.
+	// maxSampleAge is how long the clock relies on one sample. It limits how far the two clocks can drift apart, and
+	// how long we keep following the old server after a failover.
 	maxSampleAge = 10 * time.Second
-	// maxSampleDelay is the longest that an answer may take to show that the clock is right. The clock is wrong by no more than that.
+	// maxSampleDelay is the slowest round trip that still confirms the estimate, and so bounds the error of a confirmed
+	// estimate.
 	maxSampleDelay = 250 * time.Millisecond
 )
 
-// NowParameter returns the time for a statement, in microseconds since 1970. It is nil if the database must use its own clock.
+// NowParameter returns the current time to pass to a statement, in Unix microseconds. It returns nil if the database
+// should use its own clock.
 func (c *DatabaseClock) NowParameter() *int64 {
 	if c.Override == nil {
 		return nil
@@ -114,5 +116,5 @@ func (c *DatabaseClock) Now(ctx context.Context, ask func(context.Context) error
 	return c.timeAt(time.Now()).Truncate(time.Microsecond), nil
 }
 
-// timeAt returns the time of the database at a moment of this process.
+// timeAt converts a local time to the database's time.
 func (c *DatabaseClock) timeAt(moment time.Time) time.Time { return c.database.Add(moment.Sub(c.here)) }

@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A database needs about as long to commit 100 events as to commit one. If 100 goroutines each append one event, the
-// first goes at once, and the other 99 share the next commit. Nobody waits for a timer, so a single caller loses
-// nothing.
+// A database takes about as long to commit 100 events as to commit one. If 100 goroutines each append an event, the
+// first append runs immediately, and the other 99 share the next commit. There is no batching timer, so a lone caller
+// is never delayed.
 
 // Combiner implements group commit: it batches concurrent appends so that they share a round trip and a flush to
 // disk. When the combiner is idle, an append runs immediately on the caller's goroutine. Appends that arrive in the
@@ -25,7 +25,7 @@ import (
 // before use. A Combiner is safe for concurrent use.
 type Combiner[C any] struct {
 	Life *Lifetime
-	// Run appends the events of all calls and sets their results. Its error applies to all calls.
+	// Run appends the events of all the calls and sets their results. An error applies to all of the calls.
 	Run func(ctx context.Context, calls []C) error
 
 	mu      sync.Mutex
@@ -45,7 +45,7 @@ type combinedCall[C any] struct {
 	ctx  context.Context //nolint:containedctx // the context of the call that waits
 	call C
 	size Size
-	done chan struct{} // closed when err is set
+	done chan struct{} // closed once err is set
 	err  error
 }
 
@@ -66,7 +66,7 @@ func (c *Combiner[C]) Do(ctx context.Context, call C, size Size) (finished bool,
 	return true, err
 }
 
-// runWaiting starts a goroutine for the calls that have arrived meanwhile, if there are any.
+// runWaiting starts a goroutine for any calls that arrived while the first call was running.
 func (c *Combiner[C]) runWaiting() {
 	c.mu.Lock()
 	c.busy = len(c.waiting) > 0
@@ -78,12 +78,14 @@ func (c *Combiner[C]) runWaiting() {
 	c.Life.Go(func() {
 		for calls := c.takeWaiting(); len(calls) > 0; calls = c.takeWaiting() {
 			c.runTogether(calls)
-			runtime.Gosched() // a caller that just got its answer may have more, which can then join the next run
+			// Yield, so that callers that have just been answered can add their next append to the next batch.
+			runtime.Gosched()
 		}
 	})
 }
 
-// takeWaiting takes the calls for the next run. If there are none, the next caller runs on its own goroutine again.
+// takeWaiting removes the next batch from the queue. If the queue is empty, it marks the combiner as idle, so that the
+// next append runs on its caller's goroutine.
 func (c *Combiner[C]) takeWaiting() []*combinedCall[C] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -126,12 +128,13 @@ func (c *Combiner[C]) runTogether(calls []*combinedCall[C]) {
 	}
 }
 
-// isRefusal reports whether an error means that nothing was stored, and that the cause may lie in one of the calls.
+// isRefusal reports whether an error means that nothing was stored, and that a single call in the batch may be to
+// blame.
 func isRefusal(err error) bool {
 	return errors.Is(err, rheo.ErrRefused) || errors.Is(err, rheo.ErrInvalid) || errors.Is(err, rheo.ErrConflict)
 }
 
-// untilAllLeave returns a context that ends when the contexts of all callers have.
+// untilAllLeave returns a context that is cancelled once all of the callers' contexts have been cancelled.
 func untilAllLeave[C any](calls []*combinedCall[C]) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(calls[0].ctx))
 	var left atomic.Int64
@@ -152,7 +155,8 @@ func untilAllLeave[C any](calls []*combinedCall[C]) (ctx context.Context, stop f
 	}
 }
 
-// wait returns when the call is done, or soon after its context has ended.
+// wait blocks until the call is done or its context is cancelled. A call that is still queued is withdrawn, whereas a
+// call that is already running has an unknown outcome.
 func (c *Combiner[C]) wait(call *combinedCall[C]) (finished bool, err error) {
 	select {
 	case <-call.done:
@@ -160,7 +164,7 @@ func (c *Combiner[C]) wait(call *combinedCall[C]) (finished bool, err error) {
 	case <-call.ctx.Done():
 	}
 	select {
-	case <-call.done: // at the same moment
+	case <-call.done: // prefer the result if both are ready
 		return true, call.err
 	default:
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// Programs call EnsureStream and EnsureGroup at each start, often with only a few fields set. This file decides what
-// the settings are afterwards, for all stores. For example, a group has MaxAttempts 5 and MaxPerKey 2, and the call has
-// only MaxAttempts 10. The result has MaxAttempts 10 and MaxPerKey 2.
+// Programs call EnsureStream and EnsureGroup on every start, often with only a few fields set. This file computes the
+// resulting settings for all stores. For example, if a group has MaxAttempts 5 and MaxPerKey 2, and the call sets only
+// MaxAttempts 10, the result has MaxAttempts 10 and MaxPerKey 2.
 //
-// Package settings may then widen the filter. It also passes each stored group to MergeGroupConfig as a new one, to
-// fill in defaults. So a new error there can make stored groups unreadable.
+// Package settings may widen the filter afterwards. It also fills in defaults by passing every stored group to
+// MergeGroupConfig as if it were new, so a new error in that function can make stored groups unreadable.
 
 // MergeStreamConfig computes a stream's configuration for EnsureStream. Pass nil as existing for a new stream. Zero
 // fields in wanted keep their existing values, and nothing changes if wanted sets a Revision that is not higher
@@ -45,10 +45,11 @@ func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (r
 	return merged, nil
 }
 
-// isApplied reports whether the settings of the wanted revision, or of a later one, were applied before.
+// isApplied reports whether the wanted revision, or a later one, has already been applied.
 func isApplied(existing, wanted int) bool { return wanted > 0 && wanted <= existing }
 
-// mergeLimit returns the new value of a limit. A negative one means that there is no limit, which is stored as 0.
+// mergeLimit returns a limit's new value. Zero keeps the existing limit, and a negative value removes it. "No limit" is
+// stored as 0.
 func mergeLimit[T ~int | ~int64](existing, wanted T) T {
 	if wanted == 0 {
 		return existing
@@ -56,7 +57,7 @@ func mergeLimit[T ~int | ~int64](existing, wanted T) T {
 	return max(0, wanted)
 }
 
-// mergeRate is mergeLimit for a rate.
+// mergeRate is like mergeLimit, for a rate.
 func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 	switch {
 	case wanted.Events == 0:
@@ -72,7 +73,8 @@ func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 // than the existing one. Start is ignored for an existing group. It returns [rheo.ErrConflict] if wanted would
 // change the ordering.
 func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo.GroupConfig, error) {
-	// mayApplyFilter of package rheo must be true whenever this replaces the filter of a group, so change both.
+	// Keep this in step with mayApplyFilter in package rheo, which must return true whenever this function replaces a
+	// group's filter.
 	merged := rheo.GroupConfig{
 		Start: wanted.Start, Ordering: cmp.Or(wanted.Ordering, rheo.OrderingNone),
 		MaxAttempts: changes.DefaultMaxAttempts, MinRetryDelay: changes.DefaultMinRetryDelay, MaxRetryDelay: changes.DefaultMaxRetryDelay,
@@ -104,8 +106,9 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	return merged, nil
 }
 
-// isOtherFilter reports whether wanted is set and selects other events. It is no change if each start lists the same types in another
-// order, or if the database has written a number in another way.
+// isOtherFilter reports whether wanted is set and may select different events. It compares meanings rather than values,
+// because a program may list the same types in a different order on each start, and the database may have reformatted a
+// number.
 func isOtherFilter(existing, wanted *rheo.Filter) bool {
 	if reflect.ValueOf(*wanted).IsZero() {
 		return false
@@ -115,7 +118,7 @@ func isOtherFilter(existing, wanted *rheo.Filter) bool {
 	return existingErr != nil || wantedErr != nil || !match.Same(a, b)
 }
 
-// WithOrdering returns the configuration of a group after SetOrdering.
+// WithOrdering returns a group's configuration after SetOrdering.
 func WithOrdering(c rheo.GroupConfig, ordering rheo.Ordering) rheo.GroupConfig {
 	c.Ordering = ordering
 	if ordering != rheo.OrderingNone {
@@ -124,7 +127,7 @@ func WithOrdering(c rheo.GroupConfig, ordering rheo.Ordering) rheo.GroupConfig {
 	return c
 }
 
-// keepSetting returns an error if wanted is set and differs from what the stream has.
+// keepSetting returns an error if wanted would change a stream setting that is fixed at creation.
 func keepSetting[T comparable](setting string, existing, wanted T) error {
 	var unset T
 	if wanted == unset || wanted == existing {

@@ -11,19 +11,20 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A task in the background has no caller to whom it could return an error. If a listener cannot log in, for example,
-// consumers only become slower, and nobody learns why. So such a task notes each result in a FailureLog.
+// A background task has no caller to return its errors to. If a listener cannot log in, for example, consumers just
+// become slower and nobody learns why. Such tasks therefore record every result in a FailureLog.
 
-// FailureLog warns when a task has failed five times in a row, and then every ten minutes. It also logs when the task works again. It is safe
-// for concurrent use.
+// FailureLog logs a warning when a task has failed five times in a row, and every ten minutes after that. It also logs
+// when the task recovers. It is safe for concurrent use.
 type FailureLog struct {
 	Logger *slog.Logger // nil means slog.Default
-	// Task is the subject of the message, such as "the listener". Effect says what happens without the task.
+	// Task is the subject of the message, such as "the listener". Effect describes what happens while the task is
+	// failing.
 	Task, Effect string
 
 	mu       sync.Mutex
-	failures int       // in a row
-	loggedAt time.Time // zero unless a warning was logged for these failures
+	failures int       // consecutive failures
+	loggedAt time.Time // when the last warning was logged; zero if none has been since the last success
 }
 
 // Note records the result of one attempt and returns err. It ignores [rheo.ErrUnsupported], and any error after ctx

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file translates between a fetch as Rheo asks for it and a claim as a ledger understands it. A store with its own
-// procedure does this:
+// This file translates a fetch request into claims on the partitions' ledgers, and the results into deliveries. A store
+// that implements Fetch itself uses it like this:
 //
 //	f := NewFetch(request, group, now)
 //	for _, p := range f.Order(count) { // until f.Done()
@@ -23,8 +23,8 @@ import (
 //		deliveries = f.Deliveries(deliveries, p, claimed.Spans, load)
 //	}
 //
-// Most stores leave that to package delivery. Stores without a ledger use parts of the plan, too, with a Group that has
-// only Partitions, and with the zero time.
+// Most stores leave that loop to package delivery. Stores without a ledger also use parts of Fetch, and pass the zero
+// time and a Group in which only Partitions is set.
 
 // Fetch is the plan for a fetch. Apply it to one partition after another until Done returns true.
 type Fetch struct {
@@ -32,7 +32,7 @@ type Fetch struct {
 	group   Group
 	claim   uint64
 	now     time.Time
-	missing int // how many more events the request asks for
+	missing int // how many more events the request wants
 	report  store.FetchReport
 }
 
@@ -68,7 +68,7 @@ func (f *Fetch) Claim() uint64 { return f.claim }
 // Now returns the time of the fetch.
 func (f *Fetch) Now() time.Time { return f.now }
 
-// SetNow sets the time of the fetch, for a store that learns it only with the leases.
+// SetNow sets the time of the fetch, for a store that learns the time only when it receives the leases.
 func (f *Fetch) SetNow(now time.Time) { f.now = now.Truncate(time.Microsecond) }
 
 // Expires returns when the leases of this fetch expire.
@@ -104,14 +104,16 @@ type PartitionLog struct {
 	Skim int64
 }
 
-// Apply claims events on the ledger of a partition. If the ledger has changed, write it together with the dead letters, and then call Took.
+// Apply claims events in a partition's ledger. If the ledger changed, write it together with the new dead letters, and
+// then call Took.
 func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
 	claimed := l.Claim(f.newClaimRequest(log))
 	f.noteApplied(&claimed)
 	return claimed
 }
 
-// noteApplied adds to the report what counts even if the claim has not changed the ledger.
+// noteApplied updates the parts of the report that matter even if the claim left the ledger unchanged, in which case
+// Took may never be called.
 func (f *Fetch) noteApplied(claimed *ledger.Claimed) {
 	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits
 }
@@ -206,7 +208,8 @@ func (f *Fetch) Deliveries(
 	return dst
 }
 
-// leaseIDs returns the IDs of all leases as one string, and where each ends: one allocation in place of one for each.
+// leaseIDs returns all the lease IDs concatenated into one string, along with the offset at which each ID ends. This
+// avoids an allocation per lease.
 func (f *Fetch) leaseIDs(partition int, spans []ledger.Span, n int) (ids string, ends []int) {
 	const typicalLength = claimDigits + 12
 	buf := make([]byte, 0, n*typicalLength)
@@ -221,7 +224,8 @@ func (f *Fetch) leaseIDs(partition int, spans []ledger.Span, n int) (ids string,
 	return string(buf), ends
 }
 
-// init lets package delivery mark the claim of a fetch, which is no part of the contract for stores.
+// init installs the hooks through which package delivery sets bits in a fetch's fencing token. They are hooks rather
+// than methods so that they stay out of the public API.
 func init() {
 	storehook.TagClaim = func(plan any, tag uint16) {
 		f := plan.(*Fetch)

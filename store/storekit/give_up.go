@@ -7,5 +7,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// ErrGivenUp is the result of a renewal or an acknowledgement for an event that was given up in flight; see [store.GiveUpInFlight].
+// ErrGivenUp is the result of renewing or acknowledging an event that was given up while in flight; see
+// [store.GiveUpInFlight].
 var ErrGivenUp = fmt.Errorf("%w: %w", rheo.ErrStaleLease, store.ErrGivenUp)

@@ -7,12 +7,12 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file has the settings of a group in the form that fetches need, and computes the figures of GroupInfo from a
-// ledger. For example, a partition ends at 5000, the frontier is 4000 and the cursor 4500, and 101 events are open.
-// Then Lag is 1000, and Unfinished is 601: the 500 new events and the 101 open ones.
+// This file defines the group settings that fetches need, and computes GroupInfo's figures from a ledger. Suppose that
+// a partition ends at 5000, the frontier (the committed offset) is 4000, the cursor is 4500, and 101 events up to the
+// cursor are unfinished. Lag is then 1000, and Unfinished is 601: those 101 plus the 500 events after the cursor.
 //
-// The SQL views of the lag repeat these figures: count_ledger.sql of pgstore, and rheo_lag of mysqlstore.
-// TestLagViewHasTheCountsOfInfo compares them.
+// The SQL lag views duplicate these calculations, in pgstore's count_ledger.sql and mysqlstore's rheo_lag.
+// TestLagViewHasTheCountsOfInfo checks that they agree.
 
 // Group contains the group settings that this package's plans need.
 type Group struct {
@@ -22,7 +22,7 @@ type Group struct {
 	Ordered     bool // the events of each partition are handled in order
 	KeyOrdered  bool // the events of each key are handled in order
 	MaxPerKey   int  // the maximum number of leases per key; 0 means no limit
-	MaxRuns     int  // the largest number of runs in a ledger; 0 means ledger.DefaultMaxRuns
+	MaxRuns     int  // the maximum number of runs in a ledger; 0 means ledger.DefaultMaxRuns
 }
 
 // NewGroup returns the settings for a group whose stream has the given number of partitions.
@@ -49,7 +49,7 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 		maxRuns = ledger.DefaultMaxRuns
 	}
 	counts := l.Count(now.UnixMicro())
-	missed := max(0, first-1-l.Cursor()) // the next fetch will skip them
+	missed := max(0, first-1-l.Cursor()) // trimmed before the group read them; the next fetch skips them
 	frontier := l.Frontier()
 	if l.Len() == 0 && l.Rows().Count == 0 {
 		frontier += missed
@@ -73,15 +73,17 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 	return info
 }
 
-// splitWaiting fills the counts of a partition that add up to Unfinished. It knows no keys, so the client corrects an estimate by the
-// ordering of the group.
+// splitWaiting fills in the per-state counts that add up to Unfinished. It does not know the events' keys, so it marks
+// uncertain counts as Estimated, and the client corrects them according to the group's ordering.
 //
-// Of the waiting rows, the ledger knows only when the first one is due. If that time has just come, it may concern one event of a million.
-// If it is long past, consumers do not get to the rows, so all of them count as ready.
+// For the events that are parked in waiting rows, the ledger knows only when the earliest one is due. If that time has
+// only just passed, perhaps just one event in a million is due, so we count one. If it passed long ago, consumers are
+// not keeping up with the rows, so we count them all as ready.
 func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 	const (
 		overdue = 10 * time.Second
-		// Copies from waiting/position.go. A Due up to lastPosition is always due, and says since when in coarser units.
+		// These constants are copied from waiting/position.go. A Due of up to lastPosition is a position in line. Such
+		// a row is always due, and the value says since when, in units of 16 microseconds.
 		microsecondsPerPosition = 16
 		lastPosition            = 1 << 48
 	)
@@ -110,8 +112,8 @@ func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 	info.Estimated = info.Behind > 0 || dueRows > 0
 }
 
-// BlockedByRetries is the text of PartitionInfo.Blocked if a group gets no new events because too many of the earlier ones are
-// not finished.
+// BlockedByRetries is the value of PartitionInfo.Blocked when a group receives no new events because too many earlier
+// ones are unfinished.
 const BlockedByRetries = "too many events wait for a retry or are in flight; new ones follow when some of them are finished"
 
 // SumPartitions fills in a group's totals from its partitions.

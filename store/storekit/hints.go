@@ -6,15 +6,15 @@ import (
 	"github.com/rheo-go/rheo/internal/caches"
 )
 
-// A hint tells the consumers of this process that a stream may have new events, so that they need not wait for their
-// next poll. An append calls Wake, and each consumer waits on the channel of Watch. A hint carries no data and may be
-// lost: the consumer always asks the store.
+// A wake-up notification ("hint") tells this process's consumers that a stream may have new events, so that they need
+// not wait for their next poll. An append calls Wake, and each consumer waits on a channel from Watch. Notifications
+// carry no data and may be lost, which is safe because the consumer always gets its events from the store.
 
 // Hubs keeps one [Hub] per stream. A hub is dropped once nothing watches or references it, so deleted streams leak
 // no memory. The zero value is ready to use, and it is safe for concurrent use.
 type Hubs struct{ byStream caches.Weak[Hub] }
 
-// Stream returns the hub of a stream.
+// Stream returns a stream's hub.
 func (h *Hubs) Stream(name string) *Hub { return h.byStream.Get(name) }
 
 // WakeAll wakes the watchers of all streams. Call it when notifications may have been missed.

@@ -10,8 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A name does not identify a stream or a group. Somebody may delete "orders" and create it again, and then sequence 7
-// is another event. So each has an ID, and requests that rely on what they have read earlier carry it.
+// A name is not enough to identify a stream or group. If someone deletes "orders" and recreates it, sequence number 7
+// refers to a different event. Streams and groups therefore have IDs, and a request that relies on an earlier read
+// includes the ID that it expects.
 
 // Identity computes the ID for [rheo.StreamInfo] or [rheo.GroupInfo] from the creation time and the store's own
 // identifier, such as a primary key. It needs both because either can repeat: the key after a restore, and the time
@@ -20,7 +21,7 @@ import (
 // The result is stable across releases, because saved positions contain it.
 func Identity[K int64 | uint32 | string](createdAt time.Time, own K) string {
 	hash := fnv.New64a()
-	_, _ = fmt.Fprintf(hash, "%d %v", createdAt.UnixMicro(), own) // a hash takes everything
+	_, _ = fmt.Fprintf(hash, "%d %v", createdAt.UnixMicro(), own) // writing to a hash never fails
 	return strconv.FormatUint(hash.Sum64(), 36)
 }
 

@@ -12,19 +12,20 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// To keep the events of a key in order, a claim needs the key of each open event, and the ledger has only sequences.
-// KeyMemory remembers them between fetches. Before a claim, the store asks Missing which keys it lacks, reads those
-// from the log, and passes them to Learn.
+// To keep each key's events in order, a fetch needs the key of every unfinished event, but the ledger contains only
+// sequence numbers. KeyMemory caches the keys between fetches. Before claiming events, the store calls Missing to find
+// out which keys are not cached, reads them from the log, and passes them to Learn.
 
 // KeyMemory caches the keys of a group's pending events in one partition. A group ordered by key needs them on
 // every fetch, and the cache lets it read each key only once. The zero value is empty. It is not safe for
 // concurrent use.
 type KeyMemory struct {
-	keys map[int64]uint64 // sequence → hash of the key, or 0 if the event has none
-	last int64            // the highest sequence in keys
+	keys map[int64]uint64 // sequence number → hash of the key, or 0 if the event has no key
+	last int64            // the highest sequence number in keys
 }
 
-// find implements the field Of of [ledger.Keys]. If two keys have the same hash, their events wait for each other without need.
+// find implements [ledger.Keys].Of. A hash collision merely makes the two keys' events wait for each other
+// unnecessarily.
 func (m *KeyMemory) find(sequence int64) (key uint64, known bool) {
 	key, known = m.keys[sequence]
 	return key, known
@@ -107,9 +108,10 @@ func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []stor
 	return missing
 }
 
-// forgetNew forgets the events that the group has not had, because they may be erased before the next fetch.
+// forgetNew evicts the events after the cursor, because they may be erased before the next fetch, which would change
+// their keys.
 func (m *KeyMemory) forgetNew(cursor int64) {
-	if m.last-cursor > int64(len(m.keys)) { // the group has been moved back
+	if m.last-cursor > int64(len(m.keys)) { // the cursor moved far back, so scanning the map is cheaper
 		maps.DeleteFunc(m.keys, func(sequence int64, _ uint64) bool { return sequence > cursor })
 		m.last = cursor
 	}
@@ -119,7 +121,7 @@ func (m *KeyMemory) forgetNew(cursor int64) {
 }
 
 func (m *KeyMemory) forgetFinished(l *ledger.Ledger) {
-	kept := make(map[int64]uint64) // a map never shrinks
+	kept := make(map[int64]uint64) // copy, because deleting from a map does not free its memory
 	for sequence, key := range m.keys {
 		if sequence > l.Cursor() || l.IsOpen(sequence) {
 			kept[sequence] = key
@@ -183,7 +185,8 @@ func ReleaseBlocked(
 	report.Skipped += int64(len(releases.Settlements))
 	_, err := settle(ctx, releases)
 	if len(deliveries) > 0 {
-		return deliveries, nil // if the store has failed, the other events come again when their leases end
+		// Ignore a failed release, since those events are redelivered when their leases expire.
+		return deliveries, nil
 	}
 	return nil, err
 }

@@ -11,17 +11,17 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A lease travels to the consumer and back as a text. For event 4351 of partition 2, its ID is
-// "9f3c0a17d2e45b68-2-4351". The first part is the claim, which the ledger compares when the lease is renewed or
-// settled.
+// A lease is passed to the consumer and back as a string. The lease on event 4351 in partition 2 might have the ID
+// "9f3c0a17d2e45b68-2-4351". The first part is the claim (the fetch's fencing token), which the ledger checks when the
+// lease is renewed or settled.
 
-// The ID of a lease is the claim in 16 hexadecimal digits, the partition and the sequence, joined by dashes. The
-// receipt is the part after the claim. Fetch.Deliveries completes the ID, and pgstore builds such IDs itself, too.
+// claimDigits is the number of hexadecimal digits that the claim takes up in a lease ID. The rest of the ID after the
+// first dash is the lease's receipt. Fetch.Deliveries builds these IDs, and pgstore builds its own in the same format.
 const claimDigits = 16
 
-// newClaim returns a number that no other fetch has. It is random and not counted: a store that loses its last writes in a crash
-// would count to the same number again, and could not tell an old lease from a new one. Package delivery overwrites
-// some bits (init in fetch.go).
+// newClaim returns a unique fencing token for a fetch. The token is random because a counter would repeat if the store
+// lost its last writes in a crash, making old leases indistinguishable from new ones. Package delivery overwrites some
+// of the bits; see init in fetch.go.
 func newClaim() uint64 {
 	for {
 		if claim := rand.Uint64(); claim != 0 {
@@ -30,7 +30,7 @@ func newClaim() uint64 {
 	}
 }
 
-// leasePrefix returns what the IDs of a claim's leases in a partition have before their sequence.
+// leasePrefix appends the part of a lease ID that precedes the sequence number.
 func leasePrefix(b []byte, claim uint64, partition int) []byte {
 	const hex = "0123456789abcdef"
 	for shift := 60; shift >= 0; shift -= 4 {
@@ -39,12 +39,14 @@ func leasePrefix(b []byte, claim uint64, partition int) []byte {
 	return append(strconv.AppendInt(append(b, '-'), int64(partition), 10), '-')
 }
 
-// ParseLease returns the partition of a lease, and what the ledger needs to find it. If the lease cannot be valid, it returns [rheo.ErrStaleLease].
+// ParseLease returns a lease's partition, and the reference that identifies it in the ledger. It returns
+// [rheo.ErrStaleLease] if the lease cannot be valid.
 func ParseLease(l *store.Lease, partitions int) (partition int, ref ledger.Ref, err error) {
 	return new(leaseParser).parseLease(l, partitions)
 }
 
-// leaseParser reads the leases of one request. Most have the same claim as the one before. The zero value is ready.
+// leaseParser parses the leases of one request. It caches the last claim that it parsed, because consecutive leases
+// usually share a claim.
 type leaseParser struct {
 	digits string
 	claim  uint64
@@ -75,5 +77,5 @@ func (lp *leaseParser) parseLease(l *store.Lease, partitions int) (partition int
 	return partition, ledger.Ref{Sequence: sequence, Claim: lp.claim, Alone: l.Alone}, nil
 }
 
-// ErrLeaseLost is the result of a renew or settle for a lease that is no longer valid.
+// ErrLeaseLost is the result of renewing or settling a lease that is no longer valid.
 var ErrLeaseLost = fmt.Errorf("%w: the event was settled, delivered to another consumer after the lease had expired, or replayed", rheo.ErrStaleLease)

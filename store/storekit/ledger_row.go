@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is for stores that keep a ledger in a row or document: it decodes the value, and makes the version by which
-// a writer notices that another one was faster.
+// This file is for stores that keep each ledger in a row or document. It decodes the stored value, and generates the
+// versions for compare-and-swap.
 
 // DecodeLedger decodes the ledger stored in a database row. An empty value stands for a ledger on which everything
 // up to the cursor is finished.

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A fetch leases sequences first, and reads the events afterwards. An event may have been erased or removed in between.
-// No handler can do anything with it, and without an acknowledgement it would come again forever.
+// A fetch first leases sequence numbers and then reads the events, so an event may be erased or trimmed in between. No
+// handler can use such an event, but unless it is acknowledged, it is redelivered forever.
 
 // SkipMissing acknowledges the deliveries that have no payload, because their event was erased or is no longer in
 // the log, and returns the rest. Call it at the end of Fetch, passing the store's Settle method.
@@ -33,7 +33,8 @@ func SkipMissing(
 	report.Skipped += int64(len(acks.Settlements))
 	_, err := settle(ctx, acks)
 	if len(deliveries) > 0 {
-		return deliveries, nil // if the store has failed, the missing events come again when their leases end
+		// Ignore a failed acknowledgement, since the missing events are fetched again when their leases expire.
+		return deliveries, nil
 	}
 	return nil, err
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// An event gets its sequence under the lock of its partition, and your transaction must not hold that lock until it
-// commits. So AppendTx only stages its events: it writes them to the table rheo_pending. After the commit, a short
-// transaction of the store moves them into the log. The Mover decides when.
+// Assigning a sequence number requires the partition's lock, which the user's transaction must not hold until it
+// commits. AppendTx therefore only stages its events, by writing them to the rheo_pending table. After the commit, the
+// store moves them into the log in a short transaction of its own, called a step. The Mover decides when to run a step.
 //
-//	09:00:00.000  your transaction stages an event, and commits
-//	09:00:00.020  a step moves it, and all others that were committed meanwhile
-//	09:00:00.021  consumers get a hint, and fetch them
+//	09:00:00.000  the user's transaction stages an event and commits
+//	09:00:00.020  a step moves that event, and any others committed in the meantime
+//	09:00:00.021  consumers are notified and fetch the events
 
 // The maximum number of events and bytes that a [Mover] moves in one step. The last event may exceed the byte limit.
 const (
@@ -24,9 +24,9 @@ const (
 )
 
 const (
-	moveInterval    = 20 * time.Millisecond // between two steps in a busy stream
-	crowdedInterval = 50 * time.Millisecond // from the start of one step to the next, if they move many events
-	maxMoveInterval = time.Second           // then the polling of consumers takes over
+	moveInterval    = 20 * time.Millisecond // the pause between steps on a busy stream
+	crowdedInterval = 50 * time.Millisecond // the period of the steps while each moves many events
+	maxMoveInterval = time.Second           // beyond this backoff the mover exits, and consumers' polls take over
 	moveTimeout     = 3 * time.Second
 )
 
@@ -38,8 +38,8 @@ type Moved struct {
 	IsBusy bool  // nothing was moved, because another process holds the lock
 }
 
-// MoveStep moves the oldest staged events of a stream in one transaction, and wakes the watchers. If wait is false, it
-// must not wait for another process that moves events.
+// MoveStep moves a stream's oldest staged events in one transaction, and wakes the watchers. If wait is false, it must
+// not wait for another process that is moving events.
 type MoveStep func(ctx context.Context, wait bool) (Moved, error)
 
 // Mover assigns sequence numbers to a stream's staged events by moving them into its log. An event is staged from
@@ -53,7 +53,7 @@ type Mover struct {
 	life     *Lifetime
 	watchers *Hub
 	step     MoveStep
-	stepLock Mutex // calls wait here, and not on a connection of the pool
+	stepLock Mutex // makes concurrent calls wait here, instead of each tying up a pooled connection
 	hints    chan struct{}
 	pace     Pace
 
@@ -61,7 +61,7 @@ type Mover struct {
 	isRunning bool
 }
 
-// NewMover returns the mover of a stream.
+// NewMover returns a mover for one stream.
 func NewMover(life *Lifetime, watchers *Hub, step MoveStep) *Mover {
 	return &Mover{life: life, watchers: watchers, step: step, stepLock: NewMutex(), hints: make(chan struct{}, 1)}
 }
@@ -92,7 +92,8 @@ func (m *Mover) MoveForRead(ctx context.Context) (again bool, err error) {
 	isRunning := m.isRunning
 	m.mu.Unlock()
 	if !isRunning {
-		moved, err := m.tryStep(ctx) // an error ends the goroutine in silence, so this step shows it to the caller
+		// Run one step here so that the caller sees any error. The background goroutine would just exit silently.
+		moved, err := m.tryStep(ctx)
 		if err != nil {
 			return false, err
 		}
@@ -175,7 +176,8 @@ func (m *Mover) moveWhileEventsArrive(ctx context.Context) error {
 	return nil
 }
 
-// wait returns after the delay. Unless the stream is busy, a hint ends it early.
+// wait sleeps for the delay, and reports whether Hint was called. Unless the stream is busy, a call to Hint ends the
+// sleep early.
 func (m *Mover) wait(ctx context.Context, delay time.Duration, isBusy bool) (isHinted bool, err error) {
 	hints := m.hints
 	if isBusy {

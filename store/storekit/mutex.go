@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// A call that waits for a sync.Mutex cannot be cancelled. If the holder waits for a database that hangs, all callers
-// would miss their deadlines. This mutex is a channel, so that waiting can end with the context.
+// Waiting for a sync.Mutex cannot be cancelled, so if its holder were stuck on an unresponsive database, every other
+// caller would miss its deadline. This mutex is a channel, which lets a waiter give up when its context is cancelled.
 
 // Mutex is an in-process lock whose Lock method honours context cancellation, which makes it safe to hold during a
 // database call.
 type Mutex chan struct{}
 
-// NewMutex returns a mutex that is not locked.
+// NewMutex returns an unlocked mutex.
 func NewMutex() Mutex { return make(Mutex, 1) }
 
 // Lock acquires the mutex, or returns the context's error if ctx is cancelled first.
@@ -28,7 +28,7 @@ func (m Mutex) Lock(ctx context.Context) error {
 	}
 }
 
-// TryLock locks the mutex if it is free, and reports whether it was.
+// TryLock acquires the mutex if it is free, and reports whether it succeeded.
 func (m Mutex) TryLock() bool {
 	select {
 	case m <- struct{}{}:
@@ -38,5 +38,5 @@ func (m Mutex) TryLock() bool {
 	}
 }
 
-// Unlock frees the mutex.
+// Unlock releases the mutex.
 func (m Mutex) Unlock() { <-m }

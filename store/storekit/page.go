@@ -7,11 +7,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A page of a query ends at a number of events or at 8 MiB. For a query by time, a store may have to look at events in
-// another order than that of the result. Page then keeps the best ones so far: for the first 100 of a million events,
-// it never holds more than about 200.
+// A page of query results ends at the requested number of events, or at 8 MiB. For a query by time, a store may have to
+// scan events in a different order from the result's. Page then keeps only those that sort first so far, so that
+// finding the first 100 of a million events never needs more than about 200 in memory.
 
-// PageSize counts the events of a page, to tell when it has reached [store.MaxPageBytes]. The zero value is an empty page.
+// PageSize counts a page's events and bytes, to tell when it has reached [store.MaxPageBytes]. The zero value is an
+// empty page.
 type PageSize struct{ events, bytes int }
 
 // Add counts an event.
@@ -31,13 +32,13 @@ type Page struct {
 	events []rheo.Event
 	bytes  int
 	more   bool
-	last   *rheo.Event // if the page was cut, the last event that it kept
+	last   *rheo.Event // the last event on the page, once the page has been cut
 }
 
-// NewPage returns an empty page of the query.
+// NewPage returns an empty page for the query.
 func (q *QueryPlan) NewPage() *Page { return &Page{plan: q} }
 
-// Len returns the number of events that the page has now.
+// Len returns the number of events currently on the page.
 func (p *Page) Len() int { return len(p.events) }
 
 // Wants reports whether an event matches the conditions and may belong on the page.
@@ -59,7 +60,7 @@ func (p *Page) Add(e rheo.Event) {
 	p.bytes += EventBytes(&e)
 	slack := 1
 	if p.plan.Request.ByTime {
-		slack = 2 // so that it seldom sorts
+		slack = 2 // let the page grow to twice its limits, so that we rarely have to sort
 	}
 	if len(p.events) > slack*p.plan.Request.Limit || p.bytes >= slack*store.MaxPageBytes {
 		p.cut()
@@ -85,7 +86,7 @@ func (p *Page) Finish() (events []rheo.Event, more bool) {
 	return p.events, p.more
 }
 
-// cut removes the events for which there is no room.
+// cut drops the events that do not fit on the page.
 func (p *Page) cut() {
 	if p.plan.Request.ByTime {
 		slices.SortFunc(p.events, func(a, b rheo.Event) int { return p.plan.CompareByTime(&a, &b) })

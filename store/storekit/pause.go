@@ -7,10 +7,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// An operator can pause a group, with a reason and perhaps an end. While the pause is active, each fetch of the group
-// returns nothing, so consumers need not know of it.
+// An operator can pause a group, giving a reason and optionally an end time. While the pause is active, the group's
+// fetches return nothing, so consumers need not know about it.
 
-// The stores' SQL and Lua also read paused_until, and duplicate IsActive.
+// The stores' SQL and Lua also read paused_until, and duplicate the logic of IsActive.
 
 // Pause is the stored form of a group's pause; the zero value means that it is not paused. Store it somewhere that
 // every fetch already reads. An expired pause does not need to be removed.
@@ -21,7 +21,7 @@ type Pause struct {
 	Until int64 `json:"paused_until,omitempty"`
 }
 
-// NewPause returns the pause that the arguments of PauseGroup describe.
+// NewPause returns the pause described by the arguments of PauseGroup.
 func NewPause(reason string, until time.Time) Pause {
 	switch {
 	case reason == "":
@@ -35,7 +35,7 @@ func NewPause(reason string, until time.Time) Pause {
 // IsActive reports whether the group is paused now.
 func (p Pause) IsActive(now time.Time) bool { return now.UnixMicro() < p.Until }
 
-// AddTo adds the pause to the description of its group, if it is active.
+// AddTo adds the pause to a group's description, if it is active.
 func (p Pause) AddTo(info *rheo.GroupInfo, now time.Time) {
 	if !p.IsActive(now) {
 		return

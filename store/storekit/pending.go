@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// Group.Pending lists the events that a group has begun and not finished. A ledger has them as runs, so the run 21..23
-// becomes three entries of the list.
+// Group.Pending lists the events that a group has reached but not finished. A ledger stores them as runs (ranges of
+// events in the same state), which this file expands, so that the run 21..23 becomes three entries.
 
 // PendingEvents appends one partition's pending events to the page requested by r. Call it for each partition in
 // order until the page is full.
@@ -35,7 +35,7 @@ func PendingEvents(page []store.PendingEvent, r store.PendingRequest, partition 
 func pendingEvent(partition int, run *ledger.Run, now int64) store.PendingEvent {
 	e := store.PendingEvent{Partition: partition, Attempts: run.Attempt, LastError: run.Reason, GivenUp: run.IsGivenUp()}
 	if run.State == ledger.Leased {
-		e.Attempts-- // the last one is under way
+		e.Attempts-- // don't count the attempt in progress
 		if run.At > now {
 			e.Consumer = run.Consumer
 		}

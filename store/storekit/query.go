@@ -11,30 +11,30 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file answers a query for a store that has no query language: it walks through the partitions, and compares each
-// event with the conditions in Go. The store only provides a Source. Bounds on the sequence and lookups by ID keep it
-// from reading more than it must.
+// This file answers queries for stores that have no query language. The store provides only a Source, and Query scans
+// the partitions and tests each event in Go. Bounds on the sequence number and lookups by ID keep it from reading more
+// than necessary.
 
 // Source is the log of one stream, as [Query] reads it.
 type Source interface {
-	// Last returns the sequence of the partition's last event.
+	// Last returns the sequence number of the partition's last event.
 	Last(ctx context.Context, partition int) (int64, error)
 	// Walk yields the events with first <= sequence <= last in ascending or descending order, omitting any that are
 	// no longer in the log. The caller never passes a last beyond the result of Last. The source may reuse an
 	// event's memory for the next one. The iterator stops after an error.
 	Walk(ctx context.Context, partition int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error]
-	// Locate returns the sequence of the event with this ID, or 0 if the partition does not hold it. If the source has no index
-	// by ID, ok is false.
+	// Locate returns the sequence number of the event with this ID, or 0 if the partition has no such event. If the
+	// source has no index by ID, ok is false.
 	Locate(ctx context.Context, partition int, id string) (sequence int64, ok bool, err error)
 }
 
-// Query answers a query on a stream with this many partitions, by walking through the source.
+// Query answers a query by scanning the source, given the stream's partition count.
 func Query(ctx context.Context, source Source, r store.QueryRequest, partitions int) (events []rheo.Event, more bool, err error) {
 	plan := PlanQuery(r, partitions)
 	return plan.Walk(ctx, source)
 }
 
-// Walk answers the query by walking through the source.
+// Walk answers the query by scanning the source.
 func (q *QueryPlan) Walk(ctx context.Context, source Source) (events []rheo.Event, more bool, err error) {
 	run := query{QueryPlan: *q, source: source}
 	page := q.NewPage()
@@ -56,14 +56,13 @@ func (q *QueryPlan) Walk(ctx context.Context, source Source) (events []rheo.Even
 	return events, more, nil
 }
 
-// query is a query under way.
 type query struct {
 	QueryPlan
 	source Source
 }
 
-// yieldCandidates yields the events of a partition that can be in the result. If the query asks for IDs and the source has an
-// index, these are only the events with these IDs.
+// yieldCandidates yields a partition's events that may match the query. If the query names IDs and the source has an
+// index by ID, it reads only those events.
 func (q *query) yieldCandidates(ctx context.Context, partition int) iter.Seq2[*rheo.Event, error] {
 	return func(yield func(*rheo.Event, error) bool) {
 		end, err := q.source.Last(ctx, partition)
@@ -92,7 +91,8 @@ func (q *query) yieldCandidates(ctx context.Context, partition int) iter.Seq2[*r
 	}
 }
 
-// yieldEvents reports whether the caller wants more. It looks at ctx now and then, because a source in memory never does.
+// yieldEvents yields the events in a range, and reports whether the caller wants more. It checks ctx periodically,
+// because an in-memory source never does.
 func (q *query) yieldEvents(ctx context.Context, partition int, first, last int64, yield func(*rheo.Event, error) bool) bool {
 	const interval = 1024
 	seen := 0
@@ -102,7 +102,7 @@ func (q *query) yieldEvents(ctx context.Context, partition int, first, last int6
 			err = ctx.Err()
 		}
 		if err == nil && e.Payload == nil {
-			continue // it was erased
+			continue // the event was erased
 		}
 		if !yield(e, err) || err != nil {
 			return false
@@ -111,8 +111,8 @@ func (q *query) yieldEvents(ctx context.Context, partition int, first, last int6
 	return true
 }
 
-// locateIDs returns the sequences of the IDs that the query asks for, in the order of the result. If it asks for none, or if the
-// source has no index, indexed is false.
+// locateIDs returns the sequence numbers of the IDs that the query names, in result order. If the query names no IDs or
+// the source has no index, indexed is false.
 func (q *query) locateIDs(ctx context.Context, partition int) (sequences []int64, indexed bool, err error) {
 	for _, p := range q.Where {
 		if p.Field != "id" || p.Op != "=" && p.Op != "in" {

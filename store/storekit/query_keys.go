@@ -8,15 +8,15 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A stream with IndexKeys has an index from key to sequences. This file uses it for a query such as key = "order-7": it
-// wraps the store's Source, so that walking through a partition yields only the events of that key. The rest of the
-// query works as usual.
+// A stream with IndexKeys has an index from keys to sequence numbers. This file uses that index for queries such as key
+// = "order-7", by wrapping the store's Source so that scanning a partition yields only that key's events. The rest of
+// the query works as usual.
 
 // Keys returns the keys to look up in a stream's IndexKeys index; every matching event has one of them. It returns
 // nil if the index cannot help, because the query names no keys, names more than 100, or includes events without a
 // key.
 func (q *QueryPlan) Keys() []string {
-	const most = 100 // each page of a result looks up all keys
+	const most = 100 // because every page of the result looks up all the keys
 	for _, p := range q.Where {
 		if p.Field != "key" || p.Op != "=" && p.Op != "in" || len(p.Values) > most {
 			continue
@@ -34,8 +34,8 @@ func (q *QueryPlan) Keys() []string {
 	return nil
 }
 
-// KeyLookup asks for the events of some keys with First <= sequence <= Last. It needs only the first Limit events of each key, or the last
-// ones if Descending is true.
+// KeyLookup asks for the events with the given keys and First <= sequence <= Last. Only each key's first Limit events
+// are needed, or its last Limit events if Descending is true.
 type KeyLookup struct {
 	Keys        []string
 	First, Last int64
@@ -46,13 +46,14 @@ type KeyLookup struct {
 // KeySource is a [Source] with an index by key.
 type KeySource interface {
 	Source
-	// LocateKeys returns the sequences that the lookup asks for, in any order.
+	// LocateKeys returns the sequence numbers that the lookup asks for, in any order.
 	LocateKeys(ctx context.Context, partition int, lookup KeyLookup) ([]int64, error)
-	// ReadEach returns the events with these sequences, in the same order. It leaves out events that the log no longer has.
+	// ReadEach returns the events with these sequence numbers, in the same order. It omits events that are no longer in
+	// the log.
 	ReadEach(ctx context.Context, partition int, sequences []int64) ([]rheo.Event, error)
 }
 
-// OnlyKeys returns a source whose Walk reads only the events of the keys. Use it with [QueryPlan.Keys].
+// OnlyKeys returns a source whose Walk reads only the events with the given keys. Use it with [QueryPlan.Keys].
 func OnlyKeys(source KeySource, keys []string) Source { return onlyKeys{source, keys} }
 
 type onlyKeys struct {
@@ -80,7 +81,7 @@ func (s onlyKeys) Walk(ctx context.Context, partition int, first, last int64, de
 	}
 }
 
-// readPage returns the next events of a lookup, and moves the lookup past them.
+// readPage returns a lookup's next events, and advances the lookup past them.
 func (s onlyKeys) readPage(ctx context.Context, partition int, lookup *KeyLookup) (events []rheo.Event, more bool, err error) {
 	sequences, err := s.LocateKeys(ctx, partition, *lookup)
 	if err != nil || len(sequences) == 0 {

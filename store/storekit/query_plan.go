@@ -13,20 +13,20 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A query arrives as a flat list of conditions. PlanQuery takes out those that tell a store where to read. For example,
+// A query arrives as a flat list of conditions. PlanQuery extracts those that tell a store where to read. For example,
 //
 //	partition = 2, sequence > 100, sequence <= 500, type = "placed"
 //
-// becomes Partitions [2], After 100 and Until 500, and only the type is left in Where.
+// becomes Partitions [2], After 100 and Until 500, leaving only the condition on the type in Where.
 
 // QueryPlan separates a query's bounds from its other conditions, because most stores can use the bounds to read less.
 type QueryPlan struct {
 	Request store.QueryRequest
 	// Partitions lists the partitions that may contain matches, in result order.
 	Partitions []int
-	// After and Until limit the sequence: After < sequence <= Until.
+	// After and Until bound the sequence number: After < sequence <= Until.
 	After, Until int64
-	// Since and Before limit the timestamp: Since <= timestamp < Before. A zero time does not limit it.
+	// Since and Before bound the timestamp: Since <= timestamp < Before. A zero time means no bound.
 	Since, Before time.Time
 	// Where contains the conditions that the bounds do not cover.
 	Where []store.Predicate
@@ -34,7 +34,7 @@ type QueryPlan struct {
 	Within map[int]store.Range
 }
 
-// PlanQuery returns the plan for a query on a stream with this many partitions.
+// PlanQuery returns the plan for a query, given the stream's partition count.
 func PlanQuery(r store.QueryRequest, partitions int) QueryPlan {
 	plan := QueryPlan{Request: r, Until: math.MaxInt64}
 	var onPartition []store.Predicate
@@ -72,7 +72,7 @@ func PlanSearch(r store.QueryRequest, partitions int, within map[int]store.Range
 	return plan
 }
 
-// isBeforePage reports whether the pages before this one have all events of the partition.
+// isBeforePage reports whether earlier pages have already covered the whole partition.
 func (q *QueryPlan) isBeforePage(partition int) bool {
 	r := &q.Request
 	if r.ByTime || r.AfterSequence == 0 {
@@ -84,7 +84,7 @@ func (q *QueryPlan) isBeforePage(partition int) bool {
 	return partition < r.AfterPartition
 }
 
-// limitSequence reports whether the bounds express the condition.
+// limitSequence tries to fold a condition into After and Until, and reports whether it succeeded.
 func (q *QueryPlan) limitSequence(p *store.Predicate) bool {
 	if p.Op == "exists" {
 		return true
@@ -97,7 +97,7 @@ func (q *QueryPlan) limitSequence(p *store.Predicate) bool {
 	if err != nil {
 		return false
 	}
-	n = min(max(n, 0), math.MaxInt64-1) // no sequence lies beyond
+	n = min(max(n, 0), math.MaxInt64-1) // avoids overflow below; all sequence numbers lie within this range
 	switch p.Op {
 	case "=":
 		q.After = max(q.After, n-1)
@@ -116,18 +116,19 @@ func (q *QueryPlan) limitSequence(p *store.Predicate) bool {
 	return true
 }
 
-// limitTimestamp reports whether the bounds express the condition. Stored timestamps are whole microseconds.
+// limitTimestamp tries to fold a condition into Since and Before, and reports whether it succeeded. It rounds to whole
+// microseconds, the precision of stored timestamps.
 func (q *QueryPlan) limitTimestamp(p *store.Predicate) bool {
 	if len(p.Values) != 1 {
 		return false
 	}
 	t := p.Values[0].(time.Time)
-	if t.Year() < 1 || t.IsZero() { // a zero bound would not limit anything
+	if t.Year() < 1 || t.IsZero() { // a zero time would mean "no bound"
 		return false
 	}
 	floor := t.Truncate(time.Microsecond)
-	next := floor.Add(time.Microsecond) // the first that lies after t
-	first := floor                      // the first that does not lie before t
+	next := floor.Add(time.Microsecond) // the first whole microsecond after t
+	first := floor                      // the first whole microsecond at or after t
 	if floor.Before(t) {
 		first = next
 	}
@@ -149,7 +150,6 @@ func (q *QueryPlan) limitTimestamp(p *store.Predicate) bool {
 	return true
 }
 
-// laterOf returns the later of two times, of which a may be zero.
 func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
@@ -157,7 +157,7 @@ func laterOf(a, b time.Time) time.Time {
 	return b
 }
 
-// earlierOf returns the earlier of two times, of which a may be zero.
+// earlierOf returns the earlier of two upper bounds. A zero a means no bound.
 func earlierOf(a, b time.Time) time.Time {
 	if !a.IsZero() && a.Before(b) {
 		return a
@@ -204,8 +204,8 @@ func (q *QueryPlan) CompareByTime(a, b *rheo.Event) int {
 	return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))
 }
 
-// Match reports whether an event meets all conditions of the query.
+// Match reports whether an event satisfies all of the query's conditions.
 func (q *QueryPlan) Match(e *rheo.Event) bool { return Match(q.Request.Where, e) }
 
-// Match reports whether an event meets all predicates.
+// Match reports whether an event satisfies all predicates.
 func Match(where []store.Predicate, e *rheo.Event) bool { return match.All(where, (*match.Event)(e)) }

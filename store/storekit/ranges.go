@@ -15,7 +15,7 @@ func countSequences(ranges []store.Range) (n int64) {
 	return n
 }
 
-// LedgerRanges returns the ranges in the type that a ledger needs.
+// LedgerRanges converts ranges to package ledger's type.
 func LedgerRanges(ranges []store.Range) []ledger.Range {
 	converted := make([]ledger.Range, len(ranges))
 	for i, r := range ranges {

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A store listens for notifications on a connection of its own, which breaks with each restart of the database. The
-// delays before it connects again are random, so that twenty processes do not all come back at the same moment.
+// A store listens for notifications on a dedicated connection, which breaks whenever the database restarts. The
+// reconnection delays have jitter, so that the processes do not all reconnect at the same moment.
 
 // Reconnect calls listen repeatedly until ctx is cancelled or listen returns [rheo.ErrUnsupported]. The listen
 // function should connect, and block until the connection is lost. After an error, Reconnect backs off from 50ms up

@@ -8,9 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A renewal has leases of any partitions, and each partition has its own ledger. The plan sorts the leases by
-// partition, and collects the results in the order of the request. It can be applied again if a write has lost against
-// another process.
+// A renewal request may contain leases from several partitions, each of which has its own ledger. The plan groups the
+// leases by partition, and collects the results in request order. It can be applied again after losing a
+// compare-and-swap to another process.
 
 // Renew is the plan for a renewal. Apply it to each of its Partitions.
 type Renew struct {
@@ -19,10 +19,10 @@ type Renew struct {
 	parts   []renewPart
 }
 
-// renewPart has the leases of one partition.
+// renewPart contains the leases from one partition.
 type renewPart struct {
 	partition int
-	items     []int // the index of each lease in the request
+	items     []int // each lease's index in the request
 	refs      []ledger.Ref
 }
 
@@ -56,7 +56,7 @@ func (n *Renew) findPart(partition int) *renewPart {
 	return &n.parts[len(n.parts)-1]
 }
 
-// Partitions returns the partitions to apply the plan to, ascending.
+// Partitions returns the partitions to apply the plan to, in ascending order.
 func (n *Renew) Partitions() []int {
 	partitions := make([]int, len(n.parts))
 	for i := range n.parts {
@@ -66,7 +66,7 @@ func (n *Renew) Partitions() []int {
 	return partitions
 }
 
-// Apply renews leases on the ledger of a partition. Write the ledger if it has changed.
+// Apply renews the leases in a partition's ledger. Write the ledger if it changed.
 func (n *Renew) Apply(partition int, l *ledger.Ledger) (changed bool) {
 	part := n.findPart(partition)
 	for i, held := range l.Renew(part.refs, n.expires.UnixMicro()) {
@@ -83,5 +83,5 @@ func (n *Renew) Apply(partition int, l *ledger.Ledger) (changed bool) {
 	return changed
 }
 
-// Results returns the result for each lease of the request.
+// Results returns the result for each lease in the request.
 func (n *Renew) Results() []error { return n.results }

@@ -13,11 +13,11 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file applies repairs to a ledger, and says what the store must do to its dead letters. For
-// example, a redrive of 7..9 makes these events open again, and returns 7..9 in Removed, so that the store deletes
-// their dead letters in the same step.
+// This file applies a repair, such as a replay or redrive, to a ledger, and tells the store what to do with its dead
+// letters. For example, redriving 7..9 makes those events unfinished again and returns 7..9 in Removed, so that the
+// store deletes their dead letters in the same atomic step.
 
-// Repaired says what a repair changes in one partition, besides the ledger.
+// Repaired describes what a repair changes in one partition, apart from the ledger.
 type Repaired struct {
 	Count   int64         // the number of events changed
 	Removed []store.Range // the dead letters to remove
@@ -52,7 +52,8 @@ func Repair(l *ledger.Ledger, action store.RepairAction, ranges []store.Range, l
 	return Repaired{}, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, action)
 }
 
-// reopenEvents makes events available again. It leaves out events that the group has never had, or that do not exist.
+// reopenEvents makes events available for redelivery. It skips events that do not exist or that the group has not
+// reached yet.
 func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired, error) {
 	last = min(last, l.Cursor())
 	var selected []store.Range
@@ -70,7 +71,7 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 	return Repaired{Count: countSequences(selected), Removed: selected}, err
 }
 
-// ConcernsDeadLetters reports whether an action changes only events that are dead letters.
+// ConcernsDeadLetters reports whether an action applies only to dead letters.
 func ConcernsDeadLetters(a store.RepairAction) bool { return a == store.Redrive || a == store.Discard }
 
 // RepairPartitions returns the partitions affected by a request in ascending order, given the stream's partition count.
@@ -85,7 +86,7 @@ func RepairPartitions(r store.RepairRequest, partitions int) []int {
 	return all
 }
 
-// RepairRanges returns what a request selects in a partition.
+// RepairRanges returns the ranges that a request selects in a partition.
 func RepairRanges(r store.RepairRequest, partition int) []store.Range {
 	if r.Ranges != nil {
 		return r.Ranges[partition]

@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Scheduled events wait beside the log, sorted by their time and version. This file has what the stores share to sort
-// them and to read them in pages. For a database that sorts only texts, a place is both in one string: 18 digits of
-// microseconds, and then the version. Redis and MongoDB store places, so their form must not change.
+// Scheduled events wait outside the log, sorted by time and version. This file contains the code that stores share for
+// sorting and paging through them. For databases that can sort only strings, a sort key ("place") combines the two: 18
+// digits of microseconds, followed by the version. Redis and MongoDB store these keys, so their format must not change.
 
 // CompareScheduled orders scheduled events as [rheo.Scheduler] returns them.
 func CompareScheduled(a, b *rheo.ScheduledEvent) int {
@@ -26,7 +26,7 @@ type ScheduledPage struct {
 	bytes   int
 }
 
-// Add adds the next event, unless it is due too late. It reports whether the page has room for more.
+// Add adds the next event, unless it is due after the request's Until. It reports whether the page has room for more.
 func (p *ScheduledPage) Add(e rheo.ScheduledEvent) bool {
 	if e.At.After(p.Request.Until) {
 		return false
@@ -55,8 +55,8 @@ func EventsOf(scheduled []rheo.ScheduledEvent) []rheo.Event {
 	return events
 }
 
-// placeDigits is the length of the time in a place: microseconds since 1970, up to the year 10000. scheduled.lua of
-// redisstore has it as TIME_DIGITS.
+// placeDigits is the length of the time in a sort key, which is enough for Unix microseconds up to the year 10000. It
+// must equal TIME_DIGITS in redisstore's scheduled.lua.
 const placeDigits = 18
 
 // ScheduledPlace returns a sort key that orders events like [CompareScheduled]: by time, and then by version.

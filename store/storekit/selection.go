@@ -8,9 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A group with a filter gets only some events. The store compares new events with the filter before it locks the
-// ledger, and passes the result as a selection, such as "of 101..200, only 105 and 150..152". The claim leases these
-// four, and moves the cursor past the other 96 without a lease.
+// A group with a filter receives only some events. The store tests new events against the filter before it locks the
+// ledger, and passes the result to the claim as a selection, such as "of 101..200, only 105 and 150..152". The claim
+// then leases those four events, and moves the cursor past the other 96 without leasing them.
 
 // FilterOf returns the filter to use for a fetch, given the group's currently stored filter. The stored filter
 // takes precedence, because the caller's copy may be outdated and would skip events that the group wants.
@@ -35,10 +35,11 @@ func NewSelection(after, through int64, sequences []int64) *ledger.Selection {
 	return s
 }
 
-// SelectEvents compares new events with the filter of the group, until it has as many as the fetch may claim. Walk yields the events with
-// first <= sequence <= last, in order. If the group has no filter, SelectEvents returns nil.
+// SelectEvents tests new events against the group's filter, until it has found as many as the fetch may claim. The walk
+// function must yield the events with first <= sequence <= last, in order. If the group has no filter, SelectEvents
+// returns nil.
 //
-// Deprecated: Embed the engine of package delivery, which applies the filter.
+// Deprecated: Embed a delivery.Engine, which applies the filter.
 func (f *Fetch) SelectEvents(
 	cursor, last int64, walk func(first, last int64) iter.Seq2[*rheo.Event, error],
 ) (*ledger.Selection, error) {
@@ -49,7 +50,8 @@ func (f *Fetch) SelectEvents(
 	return Select(f.request.Where, cursor, through, f.countWantedNew(), walk(cursor+1, through))
 }
 
-// Select compares the events with after < sequence <= through with a filter, until it has as many as wanted.
+// Select tests the events with after < sequence <= through against a filter, and stops once it has found the wanted
+// number of matches.
 func Select(where []store.Predicate, after, through int64, wanted int, events iter.Seq2[*rheo.Event, error]) (*ledger.Selection, error) {
 	var selected []int64
 	for e, err := range events {

@@ -11,19 +11,19 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Some settings of a database break Rheo's promises without any error, for example a Redis that evicts keys when its
-// memory is full. A new installation is refused, because the setting is easy to change then. One that has streams only
-// gets a warning, because an upgrade of Rheo must not stop a service.
+// Some database settings silently break Rheo's guarantees, as when Redis evicts keys because its memory is full. For a
+// new installation we return an error, because the setting is easy to change at that point. An installation that
+// already has streams gets only a warning, because upgrading Rheo must not stop a running service.
 
 // BadSetting is a database setting that can break Rheo's guarantees.
 type BadSetting struct {
-	// Text names the setting, what it does, and the remedy.
+	// Text names the setting, its effect and the remedy.
 	Text string
 	// IsTolerated means that even a new installation gets only a warning.
 	IsTolerated bool
 }
 
-// Texts returns the text of each setting.
+// Texts returns each setting's text.
 func Texts(settings []BadSetting) (texts []string) {
 	for _, s := range settings {
 		texts = append(texts, s.Text)
@@ -33,7 +33,7 @@ func Texts(settings []BadSetting) (texts []string) {
 
 // SettingsCheck checks a database's settings once. Run it before a store creates its schema or a stream.
 type SettingsCheck struct {
-	// Find returns the bad settings, and HasStreams whether the installation is in use.
+	// Find returns the bad settings, and HasStreams reports whether the installation is in use.
 	Find       func(context.Context) ([]BadSetting, error)
 	HasStreams func(context.Context) (bool, error)
 	// Logger receives the warnings. Default: [slog.Default].

@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A request to settle has leases of any partitions, and each partition has its own ledger. The plan sorts the
-// settlements by partition, and collects the results in the order of the request. It can be applied again if a write
-// has lost against another process.
+// A settlement request may contain leases from several partitions, each of which has its own ledger. The plan groups
+// the settlements by partition, and collects the results in request order. It can be applied again after losing a
+// compare-and-swap to another process.
 
 // Settle is the plan for a settlement request. Apply it to each of its Partitions.
 type Settle struct {
@@ -20,10 +20,10 @@ type Settle struct {
 	parts   []settlePart
 }
 
-// settlePart has the settlements of one partition.
+// settlePart contains the settlements for one partition.
 type settlePart struct {
 	partition int
-	items     []int // the index of each settlement in the request
+	items     []int // each settlement's index in the request
 	batch     []ledger.Settlement
 }
 
@@ -45,7 +45,8 @@ func NewSettle(r store.SettleRequest, g Group, now time.Time) *Settle {
 	return s
 }
 
-// findPart returns the part of a partition. A new part gets room for those of the remaining settlements that belong to it.
+// findPart returns a partition's part, creating it if necessary. A new part is preallocated for the settlements in rest
+// that belong to the partition.
 func (s *Settle) findPart(partition int, rest []store.Settlement) *settlePart {
 	for i := range s.parts {
 		if s.parts[i].partition == partition {
@@ -84,7 +85,7 @@ func ledgerSettlement(s *store.Settlement, ref ledger.Ref, now time.Time) ledger
 	return out
 }
 
-// Partitions returns the partitions to apply the plan to, ascending.
+// Partitions returns the partitions to apply the plan to, in ascending order.
 func (s *Settle) Partitions() []int {
 	partitions := make([]int, len(s.parts))
 	for i := range s.parts {
@@ -146,7 +147,7 @@ func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead [
 // ErrEarlierOpen is the result of a settlement when the event named by [store.Settlement].After is unfinished.
 var ErrEarlierOpen = fmt.Errorf("%w: %w; both will be delivered again", rheo.ErrStaleLease, store.ErrEarlierOpen)
 
-// Results returns the result for each settlement of the request.
+// Results returns the result for each settlement in the request.
 func (s *Settle) Results() []error { return s.results }
 
 // MakesAvailable reports whether the settlements make any events available again, in which case consumers should be

@@ -8,9 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A fetch has a limit in bytes, but leases events before it has read them. So it guesses their size from the last
-// fetch: with a limit of 8 MiB and events of 1 MiB, it leases 8, even if it may take 500. If the guess was too low, it
-// gives the rest back.
+// A fetch has a byte limit, but has to lease events before it reads them, so it estimates their size from the previous
+// fetch. With a limit of 8 MiB and events of 1 MiB, it leases 8 events even if the request allows 500. If the estimate
+// was too low, it releases the excess.
 
 // EventBytes is duplicated by sizeOf in package rheo, and by the stores that limit a fetch in SQL or Lua; see
 // docs/design/rules.md.
@@ -18,7 +18,7 @@ import (
 // EventBytes returns an event's size as counted towards [store.FetchRequest].MaxBytes and [store.MaxPageBytes].
 func EventBytes(e *rheo.Event) int {
 	n := len(e.Payload) + len(e.Key)
-	if len(e.Metadata) == 0 { // the usual case, and much faster than the loop
+	if len(e.Metadata) == 0 { // a fast path for the usual case
 		return n
 	}
 	for name, value := range e.Metadata {
@@ -72,8 +72,9 @@ func (s *EventSizes) CutAtLimit(
 	releases := store.SettleRequest{Stream: r.Stream, Group: r.Group}
 	for _, d := range deliveries[n:] {
 		releases.Settlements = append(releases.Settlements, store.Settlement{Lease: d.Lease, Outcome: store.Release})
-		d.Event = rheo.Event{} // it shares its array with the others
+		// Free the payload, which would otherwise stay alive because all the deliveries share one array.
+		d.Event = rheo.Event{}
 	}
-	_, _ = settle(ctx, releases) // if that fails, the events come again when their leases end
+	_, _ = settle(ctx, releases) // if this fails, the events are redelivered when their leases expire
 	return deliveries[:n]
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Callers act on the kind of an error: they give up after ErrRefused, try again after ErrUnavailable, and repeat the
-// same call after ErrAmbiguous. This file has the rule by which stores sort the errors of their databases into these
-// kinds, and helps them get rid of connections to a former primary.
+// Callers act on an error's kind: they give up after ErrRefused, retry after ErrUnavailable, and repeat the identical
+// call after ErrAmbiguous. This file defines how stores classify their databases' errors into those kinds, and helps
+// them drop connections to a former primary after a failover.
 
 // UnknownError returns the error for a server error code that the store does not recognize.
 //
@@ -38,10 +38,10 @@ func BusyError(database string, cause error) error {
 // which retrying cannot fix.
 func BlamesCall(sqlState string) bool {
 	return slices.Contains([]string{
-		"0A", "54", // a feature or a limit
-		"21", "22", "23", "27", "44", // the data, or a constraint
-		"09", "2F", "38", "39", "45", "P0", // a trigger or a function
-		"28", "2B", "3D", "3F", "42", // the account, or the schema
+		"0A", "54", // an unsupported feature or an exceeded limit
+		"21", "22", "23", "27", "44", // invalid data or a violated constraint
+		"09", "2F", "38", "39", "45", "P0", // an error in a trigger or function
+		"28", "2B", "3D", "3F", "42", // a problem with the account or the schema
 	}, sqlState[:min(2, len(sqlState))])
 }
 

@@ -2,7 +2,8 @@ package storekit
 
 import "github.com/rheo-go/rheo/store/waiting"
 
-// describeTurns returns what package waiting needs of [store.FetchRequest].Turns, or nil if keys take no turns in this fetch.
+// describeTurns converts [store.FetchRequest].Turns for package waiting. It returns nil if this fetch does not serve
+// keys round-robin.
 func (f *Fetch) describeTurns() *waiting.Turns {
 	if !f.takesTurns() {
 		return nil
@@ -19,7 +20,8 @@ func (f *Fetch) takesTurns() bool {
 	return f.request.Turns != nil && !f.request.Alone && !f.group.Ordered
 }
 
-// countLeasable returns how many more events the fetch may lease.
+// countLeasable returns how many more events the fetch may lease. If Turns.PerKey is 0, the fetch may only park events
+// in waiting rows.
 func (f *Fetch) countLeasable() int {
 	if f.request.Turns != nil && f.request.Turns.PerKey == 0 {
 		return 0
@@ -27,7 +29,7 @@ func (f *Fetch) countLeasable() int {
 	return f.missing
 }
 
-// countWantedNew returns how many new events of a partition the fetch still has a use for.
+// countWantedNew returns how many more new events the fetch can use from a partition.
 func (f *Fetch) countWantedNew() int {
 	if f.takesTurns() {
 		return f.request.CountWantedNew()

@@ -7,9 +7,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// During a deploy, old processes run on a schema that a new one has migrated. That is safe if the migration has only
-// added things. For example, with the rows 1, 2, 3 and -3, Latest is 3 and Required is 2: a program that knows two
-// migrations may go on, and one that knows only the first is refused.
+// During a deploy, old processes keep running on a schema that a new process has migrated, which is safe if the
+// migration is purely additive. For example, if the migrations table has the rows 1, 2, 3 and -3, then Latest is 3 and
+// Required is 2. A program that knows two migrations may continue, but a program that knows only the first is refused.
 
 // SchemaVersion summarizes a database's migrations table.
 //
@@ -42,7 +42,8 @@ func LostVersionsError(table string, known int) error {
 		rheo.ErrRefused, table, strings.Join(rows, ", "))
 }
 
-// NewerVersionError returns the error for intact data that only a newer version of Rheo can use. The cause says which data.
+// NewerVersionError returns the error for intact data that only a newer version of Rheo can use. The cause says which
+// data.
 func NewerVersionError(cause error) error {
 	return fmt.Errorf("%w: a newer version wrote this: %w; upgrade Rheo and update the program", rheo.ErrRefused, cause)
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// Each function of this file is the counterpart of one that knows only a ledger, for a store that also keeps waiting
-// events in rows; see package waiting.
+// These functions are for stores that park waiting events in rows outside the ledger; see package waiting. Each is the
+// counterpart of a function that handles only the ledger.
 
-// NeedsRows reports whether a store with waiting rows must call [Fetch.ApplyWithRows] in place of [Fetch.Apply].
+// NeedsRows reports whether a store with waiting rows must call [Fetch.ApplyWithRows] instead of [Fetch.Apply].
 func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
 	return f.takesTurns() || waiting.IsNeeded(l, f.group.Ordered, f.group.NeedsKeys())
 }
@@ -40,7 +40,9 @@ func RepairWithRows(
 	w, rest, readErr := waiting.Edit(ctx, l, source, LedgerRanges(ranges), func(part []ledger.Range) {
 		done = storeRanges(part)
 		if action == store.Replay {
-			l.Finish(part) // so that Edit does not park them again; Repair reopens them below, as few runs
+			// Finish the events so that Edit does not park them again. The call to Repair below reopens them, as a few
+			// compact runs.
+			l.Finish(part)
 		} else {
 			repaired, err = Repair(l, action, done, last)
 		}
