@@ -25,7 +25,8 @@ import (
 	"strings"
 )
 
-// KeepUnknown returns value as JSON, together with all fields of the stored document that the type T does not know, at any depth.
+// KeepUnknown encodes value as JSON, preserving every field of the stored document, at any depth, that the type T does
+// not know.
 func KeepUnknown[T any](document string, value T) (string, error) {
 	encoded, err := json.Marshal(value)
 	if err != nil || document == "" {
@@ -46,13 +47,13 @@ func KeepUnknown[T any](document string, value T) (string, error) {
 		return "", err
 	}
 	if reflect.DeepEqual(stored, known) {
-		return string(encoded), nil // with the fields in the order of the struct
+		return string(encoded), nil // nothing is unknown, so keep the struct's field order
 	}
 	encoded, err = json.Marshal(addUnknown(stored, known, next))
 	return string(encoded), err
 }
 
-// parseTree returns JSON as maps, slices and scalars. Numbers keep every digit.
+// parseTree decodes JSON into maps, slices and scalars, without rounding numbers.
 func parseTree(text string) (tree any, err error) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
@@ -60,7 +61,8 @@ func parseTree(text string) (tree any, err error) {
 	return tree, err
 }
 
-// addUnknown adds to next what stored has and known lacks. Known is stored after it has passed through a struct.
+// addUnknown copies into next the fields that stored has but known lacks. The argument known is stored after a round
+// trip through the struct, so these are the fields that this release does not know.
 func addUnknown(stored, known, next any) any {
 	switch stored := stored.(type) {
 	case map[string]any:
@@ -68,7 +70,8 @@ func addUnknown(stored, known, next any) any {
 	case []any:
 		knownList, _ := known.([]any)
 		nextList, _ := next.([]any)
-		for i, element := range nextList { // an element that stays in the list keeps its fields, wherever it moves
+		// Match list elements by content, so that an unchanged element keeps its unknown fields even if it has moved.
+		for i, element := range nextList {
 			at := slices.IndexFunc(knownList, func(other any) bool { return isSameObject(element, other) })
 			if at >= 0 && at < len(stored) {
 				nextList[i] = stored[at]
@@ -106,5 +109,6 @@ func addUnknownFields(stored map[string]any, known, next any) any {
 	return fields
 }
 
-// orEmptyObject returns the document of a stream or a group that an early release has stored without one.
+// orEmptyObject substitutes "{}" for an empty document, since early releases stored some streams and groups without
+// one.
 func orEmptyObject(document string) []byte { return []byte(cmp.Or(document, "{}")) }

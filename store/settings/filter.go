@@ -9,12 +9,12 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// A program gets a second version of an event type, so its filter has one more name. If nobody raised the revision, the
-// stored filter would skip every event of the new type. A wider filter loses nothing, so it is applied at an equal
-// revision, too. The old processes of the deploy do not narrow it again.
+// Suppose that a program starts handling a second version of an event type, so its filter gains another name. If nobody
+// remembered to raise the revision, the stored filter would skip every event of the new type. Since a wider filter
+// loses nothing, it is applied even at the same revision, and the old processes in the deploy do not narrow it again.
 //
-// But an operator may have narrowed the filter on purpose, and a restart must not undo that. So a filter that a call
-// without a revision has set is pinned, until a higher revision sets a filter.
+// However, an operator may have narrowed the filter on purpose, and a restart must not undo that. A filter that was set
+// by a call without a revision is therefore pinned, until a call with a higher revision sets a filter.
 
 // FilterOrigin records what kind of call set a group's filter.
 type FilterOrigin struct {
@@ -26,7 +26,7 @@ type FilterOrigin struct {
 
 func hasFilter(c *rheo.GroupConfig) bool { return !reflect.ValueOf(c.Filter).IsZero() }
 
-// mayWiden reports whether the filter of wanted applies although its revision is the stored one.
+// mayWiden reports whether wanted's filter should be applied even though its revision equals the stored revision.
 func (g Group) mayWiden(wanted *rheo.GroupConfig) bool {
 	if wanted.Revision == 0 || wanted.Revision != g.Revision || !hasFilter(wanted) || g.isPinned() {
 		return false
@@ -36,7 +36,8 @@ func (g Group) mayWiden(wanted *rheo.GroupConfig) bool {
 	return storedErr == nil && wantedErr == nil && match.Covers(wider, stored) && !match.Covers(stored, wider)
 }
 
-// isPinned also looks at the last change, because earlier releases set filters without recording their origin.
+// isPinned reports whether the filter is pinned. If the last change set the filter, it infers the answer from that
+// change, because earlier releases set filters without updating FilterOrigin.
 func (g Group) isPinned() bool {
 	if !g.hasLastChanged("Filter") {
 		return g.FilterOrigin.IsPinned
@@ -44,13 +45,13 @@ func (g Group) isPinned() bool {
 	return !g.hasLastChanged("Revision") && !g.LastChange.Time.Equal(g.FilterOrigin.WidenedAt)
 }
 
-// hasLastChanged reports whether the last change includes a setting.
+// hasLastChanged reports whether the most recent change affected the named setting.
 func (g Group) hasLastChanged(name string) bool {
 	last := g.LastChange
 	return last != nil && slices.ContainsFunc(last.Settings, func(s rheo.SettingChange) bool { return s.Name == name })
 }
 
-// originAfter returns the origin of the filter after a call that has asked for wanted, and has changed the configuration to next.
+// originAfter returns the filter's origin after a call that asked for wanted and resulted in the configuration next.
 func (g Group) originAfter(next, wanted *rheo.GroupConfig, change *rheo.ConfigChange) FilterOrigin {
 	switch {
 	case next.Revision > g.Revision && hasFilter(wanted):

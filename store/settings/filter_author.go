@@ -13,11 +13,11 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// A filter that an operator has set is meant for all processes. One that a program has set is meant only for that
-// version of the program. So the document records the role of the client that has set the filter.
+// A filter that an operator sets is meant for all processes, whereas a filter that a program sets is meant only for
+// that version of the program. The document therefore records the role of the client that set the filter.
 //
-// A process that does not know this record keeps it when it replaces the filter. So the record has a digest of its
-// filter, and does not count for another one.
+// An earlier release that replaces the filter leaves this record unchanged. To detect that, the record includes a
+// digest of the filter, and is ignored if the digest no longer matches.
 
 type filterAuthor struct {
 	Role   string `json:"role"` // changes.Program or changes.Operator
@@ -31,19 +31,21 @@ func newFilterAuthor(role string, filter *rheo.Filter) filterAuthor {
 	return filterAuthor{Role: role, Digest: digestFilter(filter)}
 }
 
-// filterRole returns who has set the filter, or "" if that is not known.
+// filterRole returns the role of the client that set the filter, or "" if it is unknown.
 func (g Group) filterRole() string {
 	if g.filterAuthor.Role != "" && g.filterAuthor.Digest == digestFilter(&g.Filter) {
 		return g.filterAuthor.Role
 	}
-	if g.hasLastChanged("Filter") && !g.isPinned() { // that call had a revision, which the command line never passes
+	// A change that left the filter unpinned had a revision, and the command-line tool never passes one.
+	if g.hasLastChanged("Filter") && !g.isPinned() {
 		return changes.Program
 	}
 	return ""
 }
 
-// roleAfter returns who has set the filter after a caller has asked for wanted, and changed the configuration to next.
-// An operator or a higher revision can take over the stored filter by naming it. A program that restarts does not.
+// roleAfter returns the role to record for the filter after a call that asked for wanted and resulted in the
+// configuration next. Even if the filter is unchanged, an operator or a call with a higher revision takes it over by
+// specifying the same filter. A program that merely restarts does not.
 func (g Group) roleAfter(next, wanted *rheo.GroupConfig, caller string) string {
 	isChanged := !reflect.DeepEqual(next.Filter, g.Filter)
 	mayTakeOver := caller == changes.Operator || next.Revision > g.Revision
@@ -59,9 +61,10 @@ func isSameFilter(a, b *rheo.Filter) bool {
 	return firstErr == nil && secondErr == nil && match.Same(first, second)
 }
 
-// digestFilter is stored, so its result must never change. It does not depend on how a database writes a number.
+// digestFilter hashes a filter in a way that does not depend on how a database formats numbers. Digests are stored, so
+// the result must never change.
 func digestFilter(filter *rheo.Filter) string {
-	where, _ := filter.Predicates() // the client has checked it
+	where, _ := filter.Predicates() // the client has already validated the filter
 	hash := fnv.New64a()
 	for _, p := range where {
 		fmt.Fprintf(hash, "\n%s %q %s", p.Field, p.Path, p.Op)

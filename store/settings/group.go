@@ -13,9 +13,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has the document of a group. Each call that changes it is a GroupEdit: a function from the stored document
-// to the next one. A store runs it under a lock, or again after it has lost a race, and needs to know none of the
-// fields.
+// This file defines a group's settings document. Every call that changes the document is expressed as a GroupEdit, a
+// function from the stored document to the new one. A store runs the edit under a lock, or reruns it after losing a
+// compare-and-swap, and does not need to know any of the fields.
 
 // Group is a group's settings document, together with the decoded fields that this release knows. A store may keep
 // the pause elsewhere.
@@ -33,10 +33,10 @@ type Group struct {
 	document     string
 }
 
-// groupFields is a Group without its methods for JSON.
+// groupFields is Group without its JSON methods, which avoids infinite recursion.
 type groupFields Group
 
-// groupDocument also has the fields that no store needs.
+// groupDocument is the stored form of a Group. It adds the fields that are unexported because no store needs them.
 type groupDocument struct {
 	groupFields
 	FilterAuthor filterAuthor `json:"filter_author,omitzero"`
@@ -56,7 +56,8 @@ func DecodeGroup(document string) (Group, error) {
 	return g, err
 }
 
-// NewGroup returns the settings of a group that EnsureGroup creates. If the store then finds that the group exists, it applies [EnsureGroup].
+// NewGroup returns the settings for a group that EnsureGroup is about to create. If the store then finds that the group
+// already exists, it must apply [EnsureGroup] instead.
 func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	config, err := storekit.MergeGroupConfig(nil, wanted)
 	if err != nil {
@@ -65,7 +66,8 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
 	origin := FilterOrigin{IsPinned: wanted.Revision == 0 && hasFilter(&wanted)}
 	g := Group{GroupConfig: config, FilterOrigin: origin, History: newHistory(ctx)}
-	if hasFilter(&wanted) || wanted.Revision > 0 { // otherwise the first filter of any program applies
+	// Without a filter or a revision there is no author to record, because any program may still set the first filter.
+	if hasFilter(&wanted) || wanted.Revision > 0 {
 		g.filterAuthor = newFilterAuthor(changes.FindRole(ctx), &config.Filter)
 	}
 	return g.encode()
@@ -78,7 +80,7 @@ type GroupEdit func(stored Group) (Group, error)
 // EnsureGroup returns the edit that [rheo.Store.EnsureGroup] applies to an existing group.
 func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 	return func(g Group) (Group, error) {
-		if rewrite := changes.FindRewrite(ctx); rewrite != nil { // only tests set it, to act as another release
+		if rewrite := changes.FindRewrite(ctx); rewrite != nil { // set only by tests that imitate another release
 			return DecodeGroup(rewrite(g.document))
 		}
 		config, err := storekit.MergeGroupConfig(&g.GroupConfig, wanted)
@@ -111,7 +113,8 @@ func PauseGroup(reason string, until time.Time) GroupEdit {
 	}
 }
 
-// withConfig returns the settings with the configuration that results from a call that has asked for wanted.
+// withConfig returns the settings with the new configuration config, and records the change. The argument wanted is
+// what the caller asked for.
 func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *rheo.GroupConfig) (Group, error) {
 	trace := changes.FindTrace[rheo.GroupConfig](ctx)
 	trace.Report(changes.Result[rheo.GroupConfig]{Before: g.GroupConfig, After: config})
@@ -131,7 +134,8 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 	return g.encode()
 }
 
-// encode writes the fields into the document. It reads them back, so that the result shares no list of a filter with the caller.
+// encode writes the fields into the document. It then decodes the document again, so that the result's filter shares no
+// slices with the caller's.
 func (g Group) encode() (Group, error) {
 	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.filterAuthor})
 	if err != nil {
@@ -146,7 +150,7 @@ func (g Group) Document() string { return g.document }
 // Describe adds the settings, pause and holds to info. Its names, CreatedAt and Idle must already be set, using the
 // same clock as now.
 func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
-	const longestSilence = 2 * time.Minute // consumers report each minute
+	const longestSilence = 2 * time.Minute // consumers call KeepAlive once a minute
 	info.Config = g.GroupConfig
 	info.LastChange = cloneChange(g.LastChange)
 	info.FilterSetBy = g.filterRole()
@@ -159,11 +163,12 @@ func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	for i := range g.Holds {
 		g.Holds[i].addTo(info, now)
 	}
-	hasReported := now.Add(-info.Idle).After(info.CreatedAt) // until the first report, Idle counts from the creation
+	// Until a consumer first calls KeepAlive, Idle is measured from the group's creation.
+	hasReported := now.Add(-info.Idle).After(info.CreatedAt)
 	info.HasConsumers = hasReported && info.Idle < longestSilence
 }
 
-// MarshalJSON returns the document, so that a store can keep it in a record of its own.
+// MarshalJSON returns the document, so that a store can embed it in its own records.
 func (g Group) MarshalJSON() ([]byte, error) { return orEmptyObject(g.document), nil }
 
 // UnmarshalJSON is like [DecodeGroup].

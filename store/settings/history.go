@@ -10,7 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The document of a group has its [store.History], so that a trace can tell a handled event from one that the group has only passed.
+// A group's document contains its [store.History], which lets an event trace distinguish events that were handled from
+// those that were skipped or discarded.
 
 // WithStart returns a context that makes [NewGroup] record the sequence numbers after which the group starts. The
 // client already does this, so a store needs it only for calls forwarded from another process.
@@ -18,7 +19,8 @@ func WithStart(ctx context.Context, after []int64) context.Context {
 	return changes.WithStart(ctx, after)
 }
 
-// newHistory returns the history of a group that is being created. Only a client says where that begins.
+// newHistory returns the history for a new group. The history counts as complete only if the client has passed the
+// group's start position in ctx.
 func newHistory(ctx context.Context) store.History {
 	start, isKnown := changes.FindStart(ctx)
 	if !slices.ContainsFunc(start, func(sequence int64) bool { return sequence > 0 }) {
@@ -72,7 +74,7 @@ func widenSpan(spans map[int]store.Span, partition int, span store.Span) map[int
 	return spans
 }
 
-// cutSpan removes what follows a sequence.
+// cutSpan shortens a partition's span so that it ends no later than last, and deletes the span if nothing is left.
 func cutSpan(spans map[int]store.Span, partition int, last int64) {
 	span, ok := spans[partition]
 	if !ok || span.First > last {

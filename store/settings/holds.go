@@ -9,10 +9,12 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 )
 
-// Each process says in the document of a group what its circuit breaker holds back (its holds), so that all others can
-// show it. Some stores read the document with each fetch, so it names few holds, and counts the others.
+// Each process records its open circuit breakers ("holds") in the group's document, so that any other process can
+// display them. Because some stores read the document on every fetch, it lists only a few holds and just counts the
+// rest.
 
-// maxNamedHolds is how many holds the document names. Beyond that, each process still gets one.
+// maxNamedHolds is how many holds the document lists. Even when that limit has been reached, each process may list one
+// hold.
 const maxNamedHolds = 20
 
 // ProcessHolds lists one process's open circuit breakers.
@@ -21,11 +23,11 @@ type ProcessHolds struct {
 	// Until is when the holds expire, in Unix microseconds on the store's clock.
 	Until int64        `json:"until"`
 	Holds []StoredHold `json:"holds"`
-	// More is the number of holds that the list leaves out.
+	// More is the number of holds omitted from the list.
 	More int `json:"more,omitempty"`
 }
 
-// StoredHold has the fields of a [rheo.Hold] that differ between the holds of a process.
+// StoredHold contains the fields of a [rheo.Hold] that differ among one process's holds.
 type StoredHold struct {
 	Kind   rheo.HoldKind `json:"kind"`
 	Key    string        `json:"key,omitempty"`
@@ -75,7 +77,7 @@ func newProcessHolds(consumer string, holds []rheo.Hold, room int, until time.Ti
 
 func (p *ProcessHolds) hasExpired(now time.Time) bool { return p.Until <= now.UnixMicro() }
 
-// addTo adds the holds to the description of their group, unless they have expired.
+// addTo adds the holds to a group's description, unless they have expired.
 func (p *ProcessHolds) addTo(info *rheo.GroupInfo, now time.Time) {
 	if p.hasExpired(now) || len(p.Holds) == 0 {
 		return

@@ -8,11 +8,12 @@ import (
 	"github.com/rheo-go/rheo/internal/changes"
 )
 
-// A document keeps its last change, such as "MaxAttempts from 25 to 3, by billing-7 at 09:00", for people who wonder
-// why a group behaves differently. isPinned and filterRole also rely on its time, and on the names "Filter" and
-// "Revision" in it.
+// A document records its last change, such as "MaxAttempts from 25 to 3, by billing-7 at 09:00", for people who wonder
+// why a group is behaving differently. The record is not only for display: isPinned and filterRole rely on its time,
+// and on the setting names "Filter" and "Revision".
 
-// describeChange returns the record of a change. Without a trace, the call does not come from a client and has no author, so the result is nil.
+// describeChange returns the record of a change. It returns nil if there is no trace, because such a call did not come
+// from a client and has no author.
 func describeChange[C any](trace *changes.Trace[C], before, after C) *rheo.ConfigChange {
 	if trace == nil {
 		return nil
@@ -24,7 +25,8 @@ func describeChange[C any](trace *changes.Trace[C], before, after C) *rheo.Confi
 	return change
 }
 
-// shorten cuts a long value, such as a filter with many keys, because some stores read the whole document with each fetch.
+// shorten truncates a long value, such as a filter with many keys, because some stores read the whole document on every
+// fetch.
 func shorten(value string) string {
 	const most = 200
 	if letters := []rune(value); len(letters) > most {
@@ -33,7 +35,7 @@ func shorten(value string) string {
 	return value
 }
 
-// cloneChange returns a copy that the caller of a store owns.
+// cloneChange returns a copy that the store's caller may modify.
 func cloneChange(change *rheo.ConfigChange) *rheo.ConfigChange {
 	if change == nil || len(change.Settings) == 0 {
 		return nil

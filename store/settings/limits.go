@@ -10,7 +10,7 @@ import (
 // limits themselves are in a [store.LimitKeeper]'s records, because there may be a great many.
 type Announced struct {
 	WaitsUntil int64 `json:"waits_until,omitempty"`
-	Pause      int64 `json:"key_pause,omitempty,string"` // encoded as a string, because some JSON parsers round large numbers
+	Pause      int64 `json:"key_pause,omitempty,string"` // a string, because some JSON parsers round large numbers
 }
 
 // AnnounceLimits returns the edit for [store.LimitKeeper.AnnounceLimits]. It is not recorded as a configuration change.
@@ -55,7 +55,7 @@ func (g Group) AddAnnounced(encoded string) string {
 	}{g.Announced}
 	encoded, err := KeepUnknown(encoded, field)
 	if err != nil {
-		panic(err) // Rheo has encoded the text
+		panic(err) // cannot happen: Rheo produced this JSON itself
 	}
 	return encoded
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has the document of a stream. It works like that of a group, but only EnsureStream changes it.
+// This file defines a stream's settings document. It works like a group's document, except that only EnsureStream
+// changes it.
 
 // Stream is a stream's settings document, together with the decoded fields that this release knows.
 type Stream struct {
@@ -20,10 +21,10 @@ type Stream struct {
 	document string
 }
 
-// streamFields is a Stream without its methods for JSON.
+// streamFields is Stream without its JSON methods, which avoids infinite recursion.
 type streamFields Stream
 
-// DecodeStream reads the document of a stream.
+// DecodeStream parses a stream's document.
 func DecodeStream(document string) (Stream, error) {
 	s := Stream{document: document}
 	if err := json.Unmarshal(orEmptyObject(document), (*streamFields)(&s)); err != nil {
@@ -32,7 +33,8 @@ func DecodeStream(document string) (Stream, error) {
 	return s, nil
 }
 
-// NewStream returns the settings of a stream that EnsureStream creates. If the store then finds that the stream exists, it calls [Stream.Ensure].
+// NewStream returns the settings for a stream that EnsureStream is about to create. If the store then finds that the
+// stream already exists, it must call [Stream.Ensure] instead.
 func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
 	config, err := storekit.MergeStreamConfig(nil, wanted)
 	if err != nil {
@@ -44,7 +46,7 @@ func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
 
 // Ensure returns the settings after EnsureStream. If nothing changes, the result has an identical document.
 func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
-	if rewrite := changes.FindRewrite(ctx); rewrite != nil { // only tests set it, to act as another release
+	if rewrite := changes.FindRewrite(ctx); rewrite != nil { // set only by tests that imitate another release
 		return DecodeStream(rewrite(s.document))
 	}
 	config, err := storekit.MergeStreamConfig(&s.StreamConfig, wanted)
@@ -61,7 +63,6 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 	return s.encode()
 }
 
-// encode writes the fields into the document.
 func (s Stream) encode() (Stream, error) {
 	document, err := KeepUnknown(s.document, streamFields(s))
 	if err != nil {
@@ -74,13 +75,13 @@ func (s Stream) encode() (Stream, error) {
 // Document returns the JSON that the store keeps.
 func (s Stream) Document() string { return s.document }
 
-// Describe adds the settings to the description of their stream.
+// Describe adds the settings to a stream's description.
 func (s Stream) Describe(info *rheo.StreamInfo) {
 	info.Config = s.StreamConfig
 	info.LastChange = cloneChange(s.LastChange)
 }
 
-// MarshalJSON returns the document, so that a store can keep it in a record of its own.
+// MarshalJSON returns the document, so that a store can embed it in its own records.
 func (s Stream) MarshalJSON() ([]byte, error) { return orEmptyObject(s.document), nil }
 
 // UnmarshalJSON is like [DecodeStream].
