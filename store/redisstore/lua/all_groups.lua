@@ -1,12 +1,14 @@
--- Finds all groups of a partition, for the scripts that remove events from the log: trim.lua and erase.lua. They must look at every group.
+-- Finds all the groups of a partition for trim.lua and erase.lua, which must consider every group before they remove
+-- events from the log.
 --
--- A script must get all its Redis keys from the caller, but another process may have just created a group. So read_groups compares the caller's list
--- with the Redis consumer groups of the log. If the caller has left some out, the script must change nothing and return their names. trim.go then
--- runs it again with their keys, too.
+-- A script must receive all its Redis keys from the caller, but the caller may not know about a group that was just
+-- created. read_groups therefore compares the caller's list with the log's Redis consumer groups. If any are missing
+-- from the list, the script must change nothing and return their names, so that trim.go can retry with their keys.
 -- Includes: group_keys.lua
 
--- read_groups returns the groups whose keys begin at KEYS[first_key] and whose names at ARGV[first_name], and the names that the caller has left out.
--- A group has the further field has_pending_list, which is false if its Redis consumer group does not exist.
+-- read_groups returns the groups whose keys start at KEYS[first_key] and whose names start at ARGV[first_name],
+-- followed by the names that the caller left out. A group's has_pending_list is false if its Redis consumer group is
+-- missing.
 local function read_groups(log, first_key, first_name)
   local groups, by_name = {}, {}
   for i = first_name, #ARGV do
@@ -18,7 +20,7 @@ local function read_groups(log, first_key, first_name)
   local left_out = {}
   if call('EXISTS', log) == 1 then
     for _, info in ipairs(call('XINFO', 'GROUPS', log)) do
-      local name = info[2] -- the reply begins with "name" and its value
+      local name = info[2] -- the reply starts with the pair "name", <name>
       if by_name[name] then
         by_name[name].has_pending_list = true
       else

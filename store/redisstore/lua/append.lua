@@ -1,53 +1,62 @@
--- Appends a batch of events to the log of a partition, which is a Redis stream: all new ones in a row, or none. The append is idempotent: an event
--- whose ID the partition already has is reported as a duplicate, and not added again. With an expected sequence, it is also a compare-and-swap.
+-- Atomically appends a batch of events to a partition's log. The append is idempotent: an event whose ID is already in
+-- the partition is reported as a duplicate instead of being added. With an expected sequence, it is also a
+-- compare-and-swap.
 --
--- KEYS: metadata, log, the two hashes of IDs, late batches, what is left of erased events, their IDs, the optional index by event key
--- ARGV: the clock of a test or ''; idempotency window in ms; the expectation; 1 if the timestamps never decrease; 1 if the IDs are ascending UUIDv7s;
---       the ID of the stream; and then the events, all with different IDs. The expectation is '', or 'find' to only look up the IDs, or the expected
---       last sequence, a zero byte and an optional key. With a key, only later events with that key are a conflict
--- Returns the last sequence before the append, and then one of:
---   duplicates      a list with the place (index in the batch), sequence and entry of each event that the partition already has
---   duplicates, 1   nothing was appended, because a duplicate differs from the stored event in its bytes. Rheo must then compare them as JSON
---   false           nothing was appended, because the expectation has failed
+-- KEYS: metadata, log, the two ID hashes, late batches, tombstones, erased IDs, the optional key index
+-- ARGV: test clock or ''; idempotency window in ms; expectation; 1 if the timestamps never decrease; 1 if the IDs are
+--       ascending UUIDv7s; stream ID; then the events, whose IDs must be distinct
+-- Expectation: '' for none, 'find' to only look up the IDs, or the expected last sequence followed by a zero byte and
+--       an optional key. With a key, only later events that have this key cause a conflict.
+-- Returns the last sequence before the append, followed by one of:
+--   duplicates      the batch index, sequence and log entry of each event that was already in the partition
+--   duplicates, 1   nothing was appended, because a duplicate's bytes differ; the caller must compare them as JSON
+--   false           nothing was appended, because the expectation failed
 --
--- Most of the script finds duplicates without an index entry for each ID, which saves memory. A UUIDv7 begins with the time at which it was made, so
--- most IDs are higher than all before them. Rheo keeps an ID in one of three places:
--- - An ID above all before it is only in the log. All other entries have the highest ID up to there in the field mi. So the highest ID
---   never decreases from entry to entry, and a binary search finds it (find_ids.lua).
--- - A batch of several ascending IDs below the highest is late, for example because another producer overtook it. It is one member of a sorted set, if no
---   other late ID lies between its first and its last.
--- - All other IDs are in a hash. There are two hashes. After each idempotency window the older one is emptied and gets the new IDs.
--- For example, of the batches {10, 50}, {20, 30} and {25}, the first is only in the log, the second is late, and 25 goes into a hash.
+-- Most of the script detects duplicates without spending memory on an index entry per ID. A UUIDv7 starts with its
+-- creation time, so most IDs are higher than all earlier ones. Each ID is tracked in one of three ways:
+--   - An ID that is higher than all earlier ones is stored only in the log. All other entries carry the highest ID so
+--     far in the field mi, so that a binary search on this running maximum finds the ID (find_ids.lua).
+--   - Several ascending IDs below the maximum form a "late batch", for example when another producer overtook this one.
+--     The batch takes a single member of a sorted set, provided that its ID range overlaps no other late batch.
+--   - All other IDs go into one of two hashes. After each idempotency window, the older hash is emptied and reused.
 --
--- The function run, at the end, has the phases. Each gets the state "batch"; see new_batch. The fields of an entry are stored (entries.lua), so they must
--- not change. Redis does not undo a script that fails, so make all checks before the first write.
--- append_scheduled.lua runs this file as a function: it adds two KEYS at the end, and reads the length of the reply.
+-- For example, of the batches {10, 50}, {20, 30} and {25}, the first is only in the log, the second is a late batch,
+-- and 25 goes into a hash.
+--
+-- Start reading at the function run. Redis doesn't roll back a failed script, so all checks must precede the first
+-- write. append_scheduled.lua runs this file as a function, passing two extra KEYS and inspecting the length of the
+-- reply.
 -- Includes: find_ids.lua, key_index.lua
 
 local meta, log, late, erased, erased_ids, by_key = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7], KEYS[8]
-local argv = ARGV      -- a local name is faster in the loops
-local OPTIONS = 6      -- arguments before the events
-local MAX_AHEAD = 1000 -- ms; an ID from further in the future must not become the highest, or all others would be late for long
+local argv = ARGV      -- a local is faster than a global in the loops
+local OPTIONS = 6      -- the number of arguments before the events
+-- An ID that is more than this many ms in the future must not become the maximum, because all normal IDs would then
+-- need an index entry for a long time.
+local MAX_AHEAD = 1000
 
--- How the IDs of a batch are kept.
-local ALL_HIGHEST = 1 -- each is above all before it, so none is a duplicate
-local ALL_LATE = 2    -- they are one late batch, and none is a duplicate
+-- How a batch's IDs are tracked.
+local ALL_HIGHEST = 1 -- each ID is higher than all earlier ones, so there are no duplicates
+local ALL_LATE = 2    -- the IDs form one late batch, and there are no duplicates
 local ONE_BY_ONE = 3
 
--- choose_hashes says which of the two hashes gets new IDs. The one with the number "generation", 0 or 1, gets them for one window from "since".
+-- choose_hashes decides which of the two ID hashes receives new IDs. The hash numbered "generation" (0 or 1) receives
+-- them for one idempotency window, starting at the time "since".
 local function choose_hashes(generation, since, now, window)
-  local swaps = now >= since + window -- the hashes change their roles with this append
+  local swaps = now >= since + window -- this append rotates the hashes
   local newer = swaps and 1 - generation or generation
   return {
     generation = newer,
     newer = KEYS[3 + newer],
     older = KEYS[4 - newer],
     swaps = swaps,
-    older_counts = not swaps or now < since + 2 * window, -- each ID counts for a window, so after two none of them does
+    -- IDs only matter for one window, so after two windows without a rotation, both hashes are obsolete.
+    older_counts = not swaps or now < since + 2 * window,
   }
 end
 
--- new_batch returns the request and the metadata of the partition, or nil and an error reply. prelude.lua explains the stored fields.
+-- new_batch returns the state that all phases share, built from the request and the partition's metadata (see
+-- prelude.lua for its fields). On failure it returns nil and an error reply.
 local function new_batch()
   local test_time, window, expectation, times_ascend, ids_ascend, stream_id = unpack(argv, 1, OPTIONS)
   local high, latest, top, stray, generation, since, first, id = unpack(
@@ -62,25 +71,25 @@ local function new_batch()
   local now = current_time(test_time)
   local begins_before_log_ends = times_ascend == '1' and latest and is_before(timestamp_of(argv[OPTIONS + 1]), latest)
   return {
-    -- These stay as they are.
+    -- Read-only fields.
     count = #argv - OPTIONS,
     now = now,
     window = tonumber(window),
-    expectation = expectation, -- or 'find', to only look for the IDs, as schedule.go does
+    expectation = expectation, -- 'find' only looks up the IDs, for schedule.go
     ids_ascend = ids_ascend == '1',
     times_ascend = times_ascend == '1' and not begins_before_log_ends,
-    first = tonumber(first or 1), -- the first and last sequence of the partition, before the append
+    first = tonumber(first or 1), -- the partition's first and last sequence before the append
     last_before = tonumber(high),
     hashes = choose_hashes(tonumber(generation), tonumber(since), now, tonumber(window)),
     find_id = new_finder(log, tonumber(high)),
-    -- These change.
-    last = tonumber(high),       -- the last sequence
+    -- Fields that the phases update.
+    last = tonumber(high),
     latest = latest,             -- the latest timestamp, or false
-    top_in_log = top or '',      -- the highest ID that is only in the log
-    top_in_hashes = stray or '', -- the highest in the hashes
-    ids = {},                    -- a cache by place in the batch; see id_at
-    duplicates = {},             -- sequences of the events that the partition already has, by place
-    hashed = {},                 -- IDs and sequences for the newer hash
+    top_in_log = top or '',      -- the highest ID that is stored only in the log
+    top_in_hashes = stray or '', -- an upper bound for the UUIDv7s in the hashes
+    ids = {},                    -- batch index → ID, cached by id_at
+    duplicates = {},             -- batch index → sequence of the stored event with the same ID
+    hashed = {},                 -- pairs of ID and sequence to add to the newer hash
   }
 end
 
@@ -89,7 +98,7 @@ local function id_at(batch, i)
   return batch.ids[i]
 end
 
--- find_in_hash adds to batch.duplicates what a hash of IDs has.
+-- find_in_hash looks up the batch's IDs in one ID hash, and records the hits in batch.duplicates.
 local function find_in_hash(batch, key)
   for first = 1, batch.count, PAGE do
     local last = min(batch.count, first + PAGE - 1)
@@ -97,25 +106,27 @@ local function find_in_hash(batch, key)
       id_at(batch, i)
     end
     for i, sequence in ipairs(call('HMGET', key, unpack(batch.ids, first, last))) do
-      if sequence and tonumber(sequence) >= batch.first then -- the ID of an event that was removed can be used again
+      if sequence and tonumber(sequence) >= batch.first then -- a trimmed event's ID may be reused
         batch.duplicates[first + i - 1] = tonumber(sequence)
       end
     end
   end
 end
 
--- is_late_batch returns whether the sorted set can keep the ascending IDs of the batch. Then all its events are new.
+-- is_late_batch reports whether a batch of ascending IDs can be tracked as one late batch, which also proves that it
+-- contains no duplicates.
 local function is_late_batch(batch)
   local lowest, highest = id_at(batch, 1), id_at(batch, batch.count)
   if batch.count == 1 or next(batch.duplicates) or highest > batch.top_in_log then
     return false
-  elseif lowest <= batch.top_in_hashes then -- it may be in a hash
+  elseif lowest <= batch.top_in_hashes then -- a hash may contain one of the IDs
     return false
-  elseif uuid_time(lowest) < batch.now - batch.window then -- the set drops IDs that are two windows old, which would be too early for this one
+  -- Late batches are dropped once their IDs are two windows old, which would be less than a window from now.
+  elseif uuid_time(lowest) < batch.now - batch.window then
     return false
   end
   local _, next_id = batch.find_id(lowest)
-  if not next_id or next_id <= highest then -- the log has an ID in the range of the batch, which may be a duplicate
+  if not next_id or next_id <= highest then -- the log has an ID in the batch's range: a possible duplicate
     return false
   end
   local first_id = next_late_batch(late, lowest)
@@ -127,7 +138,7 @@ local function is_all_highest(batch)
   return lowest > batch.top_in_log and lowest > batch.top_in_hashes and uuid_time(id_at(batch, batch.count)) <= batch.now + MAX_AHEAD
 end
 
--- find_duplicates fills batch.duplicates, and returns how the IDs of the batch are kept.
+-- find_duplicates fills batch.duplicates and returns how to track the batch's IDs.
 local function find_duplicates(batch)
   if batch.ids_ascend and is_all_highest(batch) then
     return ALL_HIGHEST
@@ -138,7 +149,7 @@ local function find_duplicates(batch)
   if batch.ids_ascend and is_late_batch(batch) then
     return ALL_LATE
   end
-  if not batch.hashes.swaps then -- with a swap, this hash has only IDs that are older than the window
+  if not batch.hashes.swaps then -- a hash that is about to be emptied has only IDs older than the window
     find_in_hash(batch, batch.hashes.newer)
   end
   if batch.hashes.older_counts and call('EXISTS', batch.hashes.older) == 1 then
@@ -157,7 +168,7 @@ local function find_duplicates(batch)
   return ONE_BY_ONE
 end
 
--- entry_of returns the entry of an event that the partition has or had.
+-- entry_of returns an event's log entry. For an erased event, it builds an entry from the tombstone.
 local function entry_of(sequence)
   local entry = call('XRANGE', log, sequence, sequence)[1]
   if not entry then
@@ -167,7 +178,6 @@ local function entry_of(sequence)
   return entry or false
 end
 
--- describe_duplicates returns the second part of the reply.
 local function describe_duplicates(batch)
   local duplicates = {}
   if not next(batch.duplicates) then
@@ -181,10 +191,11 @@ local function describe_duplicates(batch)
   return duplicates
 end
 
--- is_same_content returns whether two events have the same ID, key, type and payload, byte by byte. An erased event has no payload left,
--- and counts as the same.
+-- is_same_content reports whether two events have byte-identical IDs, keys, types and payloads. An erased event has no
+-- payload left to compare, so it always matches.
 local function is_same_content(stored, event)
-  local pattern = '^-?%d+(%z[^%z]*%z[^%z]*%z[^%z]*)%z[^%z]*(%z.*)$' -- timestamp, (ID, key, type), metadata, (payload); see entries.lua
+  -- The pattern matches timestamp, (ID, key, type), metadata, (payload). See entries.lua.
+  local pattern = '^-?%d+(%z[^%z]*%z[^%z]*%z[^%z]*)%z[^%z]*(%z.*)$'
   local names, payload = string.match(stored or '', pattern)
   local other_names, other_payload = string.match(event, pattern)
   local is_erased = payload == '\0'
@@ -201,9 +212,10 @@ local function has_other_content(duplicates)
   return false
 end
 
--- is_as_expected returns whether the partition ends with the expected sequence, or none of its later events has the key that counts.
+-- is_as_expected reports whether the partition ends at the expected sequence. If the expectation names a key, later
+-- events are allowed as long as they have other keys.
 local function is_as_expected(batch)
-  local STEP = 100 -- entries in one read
+  local STEP = 100 -- entries per read
   local expected, key = string.match(batch.expectation, '^(-?%d+)%z(.*)$')
   local seen = tonumber(expected)
   if key == '' or seen >= batch.last_before then
@@ -222,7 +234,8 @@ local function is_as_expected(batch)
   return true
 end
 
--- keep_id chooses where the ID of the event batch.last is kept. It returns the highest ID up to there if the entry needs it as a field.
+-- keep_id decides how to track the ID of the event at batch.last. It returns the value for the entry's mi field (the
+-- highest ID so far), or nil if the entry doesn't need the field.
 local function keep_id(batch, id)
   local time = uuid_time(id)
   if time and id > batch.top_in_log and time <= batch.now + MAX_AHEAD then
@@ -234,14 +247,15 @@ local function keep_id(batch, id)
   end
   batch.hashed[#batch.hashed + 1] = id
   batch.hashed[#batch.hashed + 1] = batch.last
-  -- A UUIDv7 needs the field even if batch.top_in_log is '', because its entry would otherwise claim that it is the highest.
+  -- A UUIDv7 needs the field even if its value is empty, because an entry without mi claims that its own ID is the
+  -- maximum.
   return (time or batch.top_in_log ~= '') and batch.top_in_log or nil
 end
 
--- append_event appends an event together with the fields that its entry needs: e is the event, mx the latest timestamp so far, and mi the highest ID.
+-- append_event adds one log entry, with the running maximums mx and mi where they are needed (see entries.lua).
 local function append_event(batch, i, id_keeping)
   local event = argv[OPTIONS + i]
-  local later -- the latest timestamp, if it is not the event's own
+  local later -- the latest timestamp so far, if this event is older
   if not batch.times_ascend then
     local time = timestamp_of(event)
     if batch.latest and is_before(time, batch.latest) then
@@ -264,9 +278,9 @@ local function append_event(batch, i, id_keeping)
 end
 
 local function append_events(batch, id_keeping)
-  local last_place = batch.count -- of the last event that is appended
-  if id_keeping == ALL_HIGHEST and batch.times_ascend then -- the usual case, in which no entry needs a further field
-    -- BenchmarkStore/append/batch=100 needs this loop.
+  local last_place = batch.count -- the batch index of the last event appended
+  if id_keeping == ALL_HIGHEST and batch.times_ascend then -- the common case: no entry needs mx or mi
+    -- This fast path matters to BenchmarkStore/append/batch=100.
     local base = batch.last_before
     for i = 1, batch.count do
       call('XADD', log, base + i, 'e', argv[OPTIONS + i])
@@ -311,12 +325,12 @@ local function save_hashed(batch)
     call('HSET', hashes.newer, unpack(batch.hashed, first, min(#batch.hashed, first + 2 * PAGE - 1)))
   end
   if is_new then
-    call('PEXPIRE', hashes.newer, 2 * batch.window) -- then its last ID has left the window
+    call('PEXPIRE', hashes.newer, 2 * batch.window) -- by then, all its IDs are older than the window
   end
   call('HSET', meta, 'stray', batch.top_in_hashes)
 end
 
--- save_late_batch also drops the late batches whose IDs are two windows old.
+-- save_late_batch records the batch, and drops late batches whose IDs are two windows old.
 local function save_late_batch(batch)
   call('ZADD', late, 0, encode_late_batch(id_at(batch, 1), id_at(batch, batch.count), batch.last_before + 1, batch.count))
   call('ZREMRANGEBYLEX', late, '-', '(' .. uuid_prefix(max(0, batch.now - 2 * batch.window)))
@@ -333,7 +347,7 @@ local function run()
     return {batch.last_before, duplicates}
   elseif has_other_content(duplicates) then
     return {batch.last_before, duplicates, 1}
-  elseif #duplicates == batch.count then -- before the expectation, so that repeating a successful append is no conflict
+  elseif #duplicates == batch.count then -- checked first, so that retrying a successful append isn't a conflict
     return {batch.last_before, duplicates}
   elseif batch.expectation ~= '' and not is_as_expected(batch) then
     return {batch.last_before, false}

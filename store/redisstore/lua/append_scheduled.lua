@@ -1,20 +1,21 @@
--- Moves scheduled events that are due into the log of a partition: all of them, or none. Appending and removing them is one atomic step, so an event
--- is appended once, even if several processes try. The caller passes the version of each event as it has read it. A replaced event has another one.
+-- Moves due scheduled events into a partition's log. Appending and unscheduling them is one atomic step, so each event
+-- is appended once even if several processes try. The caller passes the version that it read of each event, which
+-- reveals whether the event has been replaced since.
 --
--- KEYS: those of append.lua, and the hash and the sorted set of the scheduled events (scheduled.lua)
--- ARGV: number of events; for each, its field in the hash and its version; and the arguments of append.lua
--- Returns what append.lua returns. If some events are gone or have another version, it changes nothing, and returns GONE and their indexes in the batch.
+-- KEYS: as for append.lua, then the hash and the sorted set of scheduled events (scheduled.lua)
+-- ARGV: the number of events; each event's hash field and version; then the arguments of append.lua
+-- Returns append.lua's reply. If any event was removed or replaced, the script changes nothing and returns GONE with
+-- the batch indexes of those events.
 --
--- scheduled.lua has find_scheduled, member_of and remove_scheduled. The () makes the whole script append.lua the
--- function append. If its reply changes, is_in_log must, too.
+-- The parentheses below include all of append.lua as the function append. If its reply changes, update is_in_log.
 -- Includes: scheduled.lua, append.lua()
 
 local GONE = -1
 local hash, by_time = KEYS[#KEYS - 1], KEYS[#KEYS]
 local count = tonumber(ARGV[1])
 
--- is_in_log returns whether append has added the events or found them in the log. A third value in its reply means that a duplicate differs.
--- The caller passes no expected sequence, so append never replies that an expectation has failed.
+-- is_in_log reports whether append added the events or found them already in the log. A third value in the reply means
+-- that a duplicate has different content. An expectation can't fail here, because the caller passes none.
 local function is_in_log(reply)
   return not reply.err and #reply == 2
 end

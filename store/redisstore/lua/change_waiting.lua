@@ -1,18 +1,18 @@
--- Changes the unfinished events of a group in some ranges of one partition, on request. The actions are:
+-- Applies a repair action to a group's unfinished events, in the given ranges of one partition:
 --
---   wake               makes held events due now: those that a circuit breaker has deferred
---   retry_now          does the same, and also ends the backoff of events that have failed
---   give_up            makes dead letters of events that wait, and leaves leased events alone
---   give_up_in_flight  also makes dead letters of expired leases, and changes valid leases so that they cannot be acknowledged (given_up.lua)
+--   wake               makes events that a circuit breaker deferred ("held" events) due now
+--   retry_now          does the same, and also ends the backoff of failed events
+--   give_up            dead-letters waiting events, but leaves leased events alone
+--   give_up_in_flight  also dead-letters expired leases, and makes valid leases unacknowledgeable (given_up.lua)
 --
--- KEYS: metadata, log, and the keys of the group (group_keys.lua)
--- ARGV: group; time in tests; the action; and the first and last sequence of each range, in order
--- Returns how many events it has changed, the sequence at which to continue, and NEVER (no upper limit). One call looks at about MAX_SCANNED
--- events, so that it does not block the server. repair.go clips its ranges to those two bounds, and calls again until no range is left.
+-- KEYS: metadata, log, the group's keys (group_keys.lua)
+-- ARGV: group; test clock; action; the first and last sequence of each range, in ascending order
+-- Returns the number of events changed, the sequence to continue from, and NEVER as the upper bound. To avoid blocking
+-- the server, a call examines only about MAX_SCANNED events. repair.go clips its ranges to the returned bounds and
+-- calls again until nothing is left.
 --
--- Each event that leaves the pending list must also leave the lanes, and the hashes of reasons (last errors) and
--- strikes. The delivery count of a leased row is token * ATTEMPTS + attempt. The token is the fencing token that an
--- acknowledgement must show.
+-- An event that leaves the pending list must also be removed from the lanes (lanes.lua) and from the hashes of last
+-- errors and strikes.
 -- Includes: given_up.lua, end_waits.lua
 
 local group, meta = read_group(ARGV[1])
@@ -20,7 +20,7 @@ local now, action = current_time(ARGV[2]), ARGV[3]
 local gives_up = action == 'give_up' or action == 'give_up_in_flight'
 local FIRST_RANGE = 4
 
-local high = tonumber(call('HGET', meta, 'high')) -- the partition's last sequence
+local high = tonumber(call('HGET', meta, 'high'))
 if not high then
   return missing_key('LOSTMETA', meta)
 end
@@ -28,18 +28,20 @@ local stored_position, stored_cursor, ranks = unpack(call('HMGET', group.state, 
 if not stored_position then
   return missing_key('LOSTGROUP', group.state)
 end
-local position = tonumber(stored_position) -- fetches read the events after it from the log, as new ones
-local cursor = tonumber(stored_cursor)     -- the highest sequence that the group has had; above the position after a replay
-local lanes = lanes_of(ranks, group.lane_keys) -- nil unless the group has that index; ranks says how it is sorted
+local position = tonumber(stored_position) -- fetches treat the events after this sequence as new
+local cursor = tonumber(stored_cursor)     -- the highest sequence reached; above position after a replay
+local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
 
--- make_replayed_pending is for a replay that has moved the position back. The events after the position then wait, too, but have no row.
+-- After a replay has moved the position back, the replayed events are unfinished but not in the pending list.
+-- make_replayed_pending adds them, up to last, so that give_up can find them.
 local function make_replayed_pending(last)
   reopen_events(group, list_range(position + 1, last))
   set_position(group.log, group.name, last)
-  call('HSET', group.state, 'position', last, 'waits', AT_ONCE) -- "waits" is when a fetch next looks for due events
+  -- Resetting "waits" makes the next fetch scan for due events.
+  call('HSET', group.state, 'position', last, 'waits', AT_ONCE)
 end
 
--- make_due carries out wake and retry_now for some rows, and returns how many it has changed.
+-- make_due applies wake or retry_now to the rows, and returns how many it changed.
 local function make_due(rows)
   return end_waits(group, lanes, now, describe_waiting(group, lanes, rows), function(event, is_held)
     local is_in_backoff = event.failures > 0 and is_delayed(event, now)
@@ -47,21 +49,23 @@ local function make_due(rows)
   end)
 end
 
--- mark_given_up gives a valid lease another token, and returns whether it was not given up before. The event stays leased, because the next event
--- of its key must not begin while the handler still runs. If the lease expires, GIVEN_UP_STRIKES makes the event a dead letter.
+-- mark_given_up replaces the token of a valid lease, and returns false if the event had already been given up. The
+-- event stays leased, because the next event with its key must not start while the handler is running. If the lease
+-- expires, GIVEN_UP_STRIKES gets the event dead-lettered.
 local function mark_given_up(row, expires)
   local sequence = sequence_of(row[ID])
   if count_strikes(call('HGET', group.strikes, sequence)) == GIVEN_UP_STRIKES then
     return false
   end
   call('HSET', group.strikes, sequence, GIVEN_UP_STRIKES)
-  call('HDEL', group.batches, format_integer(token_of(row))) -- settle.lua acknowledges the leases in this hash without checking their rows
+  -- Drop the fetch's batch, or settle.lua would acknowledge this lease without checking its token.
+  call('HDEL', group.batches, format_integer(token_of(row)))
   local count = given_up_token(token_of(row)) * ATTEMPTS + attempt_of(row)
   set_pending(group.log, group.name, row[OWNER], {sequence}, expires, count)
   return true
 end
 
--- make_dead_letters takes tables with sequence, attempts and an optional reason, which replaces the event's last error.
+-- make_dead_letters takes a list of {sequence, attempts, reason}. The reason defaults to the event's last error.
 local function make_dead_letters(letters)
   local sequences = {}
   for i, letter in ipairs(letters) do
@@ -77,7 +81,7 @@ local function make_dead_letters(letters)
   forget_failures(group, sequences)
 end
 
--- give_up carries out give_up and give_up_in_flight for some rows, and returns how many it has changed.
+-- give_up applies give_up or give_up_in_flight to the rows, and returns how many it changed.
 local function give_up(rows)
   local takes_leases = action == 'give_up_in_flight'
   local listed_at = takes_leases and #rows > 0 and find_list_time(group.log, group.name, rows[1])
@@ -100,7 +104,8 @@ local function give_up(rows)
   return #letters + marked
 end
 
--- change_ranges calls change with the rows of the ranges, page by page. It returns the sum of the results, and the first sequence that it has not seen.
+-- change_ranges calls change with each page of pending rows in the ranges. It returns the sum of the results, and the
+-- first sequence that it didn't examine.
 local function change_ranges(change)
   local count, scanned, from = 0, 0, nil
   for i = FIRST_RANGE, #ARGV, 2 do
@@ -122,11 +127,11 @@ end
 local last_replayed = min(tonumber(ARGV[#ARGV]), cursor, high)
 if gives_up and position < last_replayed then
   make_replayed_pending(min(last_replayed, position + MAX_SCANNED))
-  return {0, 1, NEVER} -- all ranges are left for the next call
+  return {0, 1, NEVER} -- the next call starts over with all ranges
 end
 
 local count, first_left = change_ranges(gives_up and give_up or make_due)
-if count > 0 then -- the next fetch must look for due events, and the committed offset ("floor") may have moved
+if count > 0 then -- make the next fetch scan for due events, and update the committed offset ("floor")
   call('HSET', group.state, 'waits', AT_ONCE, 'floor', find_frontier(group.log, group.name, position))
 end
 return {count, first_left, NEVER}

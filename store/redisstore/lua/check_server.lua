@@ -1,5 +1,6 @@
--- Checks that the server answers and that the user may run scripts, which every change needs. So it must stay a script, although a command would do.
+-- Checks that the server responds and that the user may run scripts, as every write requires. A plain PING wouldn't
+-- test that permission.
 -- KEYS: none
 -- ARGV: none
--- Returns the time in ms.
+-- Returns the server time in ms.
 return server_time()

@@ -1,8 +1,8 @@
--- Continues to count the expired leases of a group, where describe_group.lua has stopped. One call counts only some thousands, so that it does not
--- block the server, and describe.go repeats it. It only reads.
+-- Continues counting a group's expired leases where describe_group.lua stopped. To avoid blocking the server, each call
+-- counts only a few thousand, and describe.go repeats it. Read-only.
 -- KEYS: log
--- ARGV: group, time in tests, sequence after which to continue
--- Returns the count, and the sequence up to which it has looked, or 0 if it has seen all.
+-- ARGV: group, test clock, the sequence to continue after
+-- Returns the count, and the last sequence examined or 0 if the count is complete.
 -- Includes: expired.lua
 local log = KEYS[1]
 local group, test_time, after = unpack(ARGV)

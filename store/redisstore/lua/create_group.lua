@@ -1,13 +1,13 @@
--- Creates a group in one partition: a Redis consumer group on the log, which will have the leases, and a hash with the group's progress and settings.
+-- Creates a group in one partition: a Redis consumer group for its leases, and a hash for its progress and settings.
 -- KEYS: metadata, log, the group's hash
--- ARGV: group, position (the sequence after which it starts), maximum of attempts, order, time in tests (unused), ID of the group, digest of the filter,
---       time of its creation, limits
--- Returns 1, or 0 if the group exists.
+-- ARGV: group, the sequence to start after, max attempts, ordering, test clock (unused), group ID, filter digest,
+--       creation time, limits
+-- Returns 1, or 0 if the group already exists.
 --
--- The script is idempotent, because a process may repeat the call. The hash decides whether the group exists. A Redis consumer group without a hash is
--- a leftover, and is replaced. If the log was trimmed past the position, start_of moves the position to just before its first event.
+-- The script is idempotent, because a process may retry the call. Only the hash determines whether the group exists, so
+-- a Redis consumer group without a hash is a leftover and gets replaced.
 --
--- group_state.lua lists all fields of the hash. If you add one, check seek_group.lua, which can create a group, too.
+-- group_state.lua lists the hash's fields. If you add one, check seek_group.lua, which can also create a group.
 -- Includes: group_start.lua, pending.lua
 
 local meta, log, state = unpack(KEYS)
@@ -22,17 +22,15 @@ end
 
 local reply = redis.pcall('XGROUP', 'CREATE', log, group, position, 'MKSTREAM')
 local failure = type(reply) == 'table' and reply.err
-if failure and string.find(failure, '^BUSYGROUP') then -- a leftover
+if failure and string.find(failure, '^BUSYGROUP') then -- left over from an earlier group
   call('XGROUP', 'DESTROY', log, group)
   call('XGROUP', 'CREATE', log, group, position)
 elseif failure then
   return reply
 end
-set_position(log, group, position) -- CREATE has not set the counter from which Redis computes the lag
+set_position(log, group, position) -- CREATE didn't set the counter that Redis derives the lag from
 
--- Cursor (the highest sequence that the group has had) and floor (its last known committed offset) start at the position. Sweep is when to look for
--- Redis consumers that are gone, and seen is when consumers of the group last ran.
 call('HSET', state, 'position', position, 'cursor', position, 'floor', position,
-  'waits', NEVER, 'lapses', NEVER, 'suspects', NEVER, -- nothing is pending, so no retry, expired lease or report of poison messages is due
+  'waits', NEVER, 'lapses', NEVER, 'suspects', NEVER, -- nothing is pending, so there is nothing to scan for
   'sweep', AT_ONCE, 'attempts', attempts, 'ordered', order, 'id', id, 'filter', filter_digest, 'seen', created_at, 'limits', limits)
 return 1

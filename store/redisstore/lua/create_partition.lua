@@ -1,18 +1,15 @@
--- Creates the metadata hash of a partition. If the hash exists, only its field id changes. If the hash was lost, for
--- example by eviction, but the log (a Redis stream) was not, it rebuilds the hash from the log, so that no sequence is
--- used twice.
--- KEYS: metadata, log, index by key
--- ARGV: the time of a test's clock or ''; 1 if the stream has IndexKeys, so that queries can find events by key; the ID of the stream
--- Returns 1, or 0 if the hash exists.
---
--- The fields are the first and last sequence (first, high), the latest timestamp (latest), and what append.lua needs to find duplicate IDs (top, stray,
--- generation, since). prelude.lua lists them. They are stored, so their names must not change.
+-- Creates a partition's metadata hash (see prelude.lua for its fields). If the hash exists, only its stream ID is
+-- updated. If the hash was lost, for example to eviction, but the log survived, the hash is rebuilt from the log so
+-- that no sequence is used twice.
+-- KEYS: metadata, log, key index
+-- ARGV: test clock or ''; 1 if the stream has IndexKeys; stream ID
+-- Returns 1, or 0 if the hash already exists.
 -- Includes: entries.lua
 
 local meta, log, by_key = unpack(KEYS)
 local test_time, indexes_keys, stream_id = unpack(ARGV)
 
--- find_last_entry skips entries that Rheo has not written. An entry is {ID, fields}.
+-- find_last_entry skips entries that Rheo didn't write.
 local function find_last_entry()
   local entry = call('XREVRANGE', log, '+', '-', 'COUNT', 1)[1]
   while entry and not fields_of(entry) do
@@ -21,7 +18,7 @@ local function find_last_entry()
   return entry
 end
 
--- read_log returns what the log tells about the metadata.
+-- read_log recovers what it can of the metadata from the log.
 local function read_log()
   local last_entry = find_last_entry()
   if not last_entry then
@@ -34,7 +31,8 @@ local function read_log()
 end
 
 if indexes_keys == '1' and call('XLEN', log) == 0 then
-  -- The empty member creates the index. An index must be complete, so it can begin only with an empty log; see key_index.lua.
+  -- Adding the empty member creates the index. An index must cover every event, so it can only be created while the log
+  -- is empty (key_index.lua).
   call('ZADD', by_key, 0, '')
 end
 if call('EXISTS', meta) == 1 then
@@ -44,8 +42,8 @@ end
 
 local found = read_log()
 local now = current_time(test_time)
--- An event ID (a UUIDv7) above all before it is kept only in the log, and top is the highest of those. IDs that come out of order may go into one of two
--- hashes: generation says into which, and since says from when. Stray is the highest ID in them. The log does not tell stray, so it starts at top.
+-- "stray" is an upper bound for the UUIDv7s in the ID hashes. The log doesn't record it, so it starts at the log's
+-- highest ID.
 call('HSET', meta, 'high', found.high, 'top', found.highest_id, 'stray', found.highest_id, 'generation', 0, 'id', stream_id, 'since', now)
 if found.first > 1 then
   call('HSET', meta, 'first', found.first)

@@ -1,11 +1,12 @@
--- Removes the Redis keys of a stream or a group that is deleted. Redis frees their memory in the background. deletion.go calls it for each step of a deletion.
--- KEYS: the mark (a key that says that this step is done), log, and the keys to remove
--- ARGV: name of the Redis consumer group to remove from the log, or ''
--- Returns 1, or 0 if the step was done before. It returns AGAIN if it must be called again: destroying a group with a long pending list would block
--- the server, so each call first removes PAGE entries (destroy.lua).
+-- Performs one step of deleting a stream or group (deletion.go), by unlinking its Redis keys.
+-- KEYS: the marker that records this step as done, log, the keys to remove
+-- ARGV: the Redis consumer group to destroy, or ''
+-- Returns 1, or 0 if the step was already done, or AGAIN if the pending list is still too long to destroy
+-- (destroy.lua).
 --
--- Several processes can work on the same deletion. When one of them has finished, a new stream with the same name can exist at once, and a slower
--- process would delete its keys. So each step leaves its mark for an hour, and nobody repeats it.
+-- Several processes can work on the same deletion. As soon as one finishes, a new stream may be created with the same
+-- name, and a slower process would then delete the new stream's keys. To prevent that, each step leaves a marker for an
+-- hour, and isn't repeated while the marker exists.
 -- Includes: pending_rows.lua, destroy.lua
 
 local MARK_TIME = 3600 * 1000 -- ms
@@ -13,7 +14,7 @@ local mark, log, group = KEYS[1], KEYS[2], ARGV[1]
 if call('EXISTS', mark) == 1 then
   return 0
 end
-for_each_page({unpack(KEYS, 3)}, function(page) -- first, so that nobody adds to the pending list
+for_each_page({unpack(KEYS, 3)}, function(page) -- first, so that no fetch can add to the pending list
   call('UNLINK', unpack(page))
 end)
 if group ~= '' and call('EXISTS', log) == 1 then
@@ -23,6 +24,6 @@ if group ~= '' and call('EXISTS', log) == 1 then
   end
   call('XGROUP', 'DESTROY', log, group)
 end
-call('HSET', mark, 'done', 1) -- last, because a server that is out of memory refuses a script that begins with it
+call('HSET', mark, 'done', 1) -- not earlier, because an out-of-memory server refuses HSET as a script's first write
 call('PEXPIRE', mark, MARK_TIME)
 return 1

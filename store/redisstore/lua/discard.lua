@@ -1,10 +1,10 @@
--- Removes dead letters of a group in one partition, for Repair (repair.go). Their events stay in the log, and count as finished.
--- KEYS: dead letters (a sorted set whose scores are sequences), the group's hash
--- ARGV: the first and last sequence of each range, in order
--- Returns what repairRanges expects: how many it has removed, and the first and last sequence of what is left for another call. That is all
--- after the last range, because the caller passes only some of its ranges at a time.
+-- Removes a group's dead letters in one partition. The events stay in the log and count as finished.
+-- KEYS: dead letters (a sorted set scored by sequence), the group's hash
+-- ARGV: the first and last sequence of each range, in ascending order
+-- Returns the number removed, and the bounds of what is left for another call (repairRanges in repair.go). Everything
+-- after the last range is left, because the caller passes only some of its ranges at a time.
 local dead, state = unpack(KEYS)
-if call('HEXISTS', state, 'position') == 0 then -- every group has this field
+if call('HEXISTS', state, 'position') == 0 then
   return missing_key('LOSTGROUP', state)
 end
 local count = 0

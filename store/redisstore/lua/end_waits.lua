@@ -1,24 +1,23 @@
--- Makes waiting events due now, for the repairs RetryNow and Wake (store.RepairAction). change_waiting.lua and
--- wake_keys.lua include this file, list the events and say which to choose.
+-- Makes waiting events due now, for the repairs RetryNow and Wake. change_waiting.lua and wake_keys.lua list the events
+-- and choose among them.
 --
--- The due time of an event is kept in one of two places. Usually it is in the event's entry (row) of the Redis pending list (pending.lua). If many
--- events wait, they are parked, and the due time is in an index with a queue (lane) for each key (lanes.lua). A change must handle both. The group
--- "held" of package storetest tries both.
+-- An event's due time is normally in its row of the pending list (pending.lua), but a parked event's is in the lanes
+-- (lanes.lua). Any change must handle both cases, which storetest's "held" tests cover.
 --
--- An event is held if a circuit breaker has deferred it. It then has the mark 'held <due time>', stored in a hash beside its strikes (the count of its
--- expired leases; strikes.lua). end_waits changes the mark to 'woken'. The next fetch passes that on, so the breaker knows that the wait was ended early.
+-- An event that a circuit breaker deferred is "held", and has the mark 'held <due time>' in the strikes hash
+-- (strikes.lua). end_waits changes that mark to 'woken'. The next fetch reports the mark, which tells the breaker that
+-- the wait was cut short.
 --
--- The functions get a group (group_keys.lua), its lanes or nil, and the time. An event is a table with:
+-- In this file, an event is a table with these fields:
 --   sequence
 --   due       the due time, or AT_ONCE
---   failures  its failed attempts; a parked event may lack this
---   parked    its record in the index, if it has one
+--   failures  the number of failed attempts; may be nil for a parked event
+--   parked    the event's record in the lanes, if it is parked
 -- Includes: group_keys.lua, strikes.lua, lanes.lua
 
-local MAX_SCANNED = 5000 -- events that one call of a script looks at, because other clients wait meanwhile
+local MAX_SCANNED = 5000 -- events examined per call, which limits how long the server is blocked
 
--- describe_waiting returns an event for each row of XPENDING. It leaves out leases, and suspects (possible poison messages).
--- A row has only an idle time, so its due time is computed from listed_at, the server time of the XPENDING.
+-- describe_waiting converts XPENDING rows to events, omitting leases and suspects (possible poison messages).
 local function describe_waiting(group, lanes, rows)
   local events, parked_sequences, listed_at = {}, {}, nil
   for _, row in ipairs(rows) do
@@ -44,7 +43,8 @@ local function describe_waiting(group, lanes, rows)
   return events
 end
 
--- is_delayed returns whether end_waits must move the due time of an event. A parked event that is due already keeps its place in the lane.
+-- is_delayed reports whether end_waits has to move an event's due time. A parked event that is already due is left
+-- alone, so that it keeps its position in its lane.
 local function is_delayed(event, now)
   if event.parked then
     return event.due > now
@@ -52,10 +52,10 @@ local function is_delayed(event, now)
   return event.due > AT_ONCE
 end
 
--- has_held_mark returns whether an event is marked as held for its present wait. Older versions leave the mark when they release the event with a
--- delay that a handler has asked for. Then the mark has another due time than the event.
+-- has_held_mark reports whether an event's "held" mark belongs to its current wait. Older releases leave the mark
+-- behind when they release an event with a handler's own delay, and the mark's due time then differs from the event's.
 local function has_held_mark(event, strike_field, now)
-  local IMPRECISION = 100 -- ms, of a due time that comes from the pending list
+  local IMPRECISION = 100 -- ms; due times derived from the pending list aren't exact
   local mark, marked_due = parse_mark(strike_field)
   if mark ~= 'held' then
     return false
@@ -63,8 +63,9 @@ local function has_held_mark(event, strike_field, now)
   return event.due <= now or (marked_due > now and math.abs(event.due - marked_due) < IMPRECISION)
 end
 
--- end_waits makes the events due for which is_chosen(event, is_held) returns true, and returns how many. The list has up to PAGE events.
--- If there are any, the caller must call request_scan or set "waits" as it does, or fetches may overlook the events.
+-- end_waits takes up to PAGE events, and makes those due for which is_chosen(event, is_held) is true. It returns how
+-- many it chose. If there were any, the caller must reset the field "waits" (request_scan), or fetches may overlook
+-- them.
 local function end_waits(group, lanes, now, events, is_chosen)
   local sequences = {}
   for i, event in ipairs(events) do
@@ -95,10 +96,11 @@ local function end_waits(group, lanes, now, events, is_chosen)
     return 0
   end
 
-  begin_writes(group.strikes) -- after this write, a server that is out of memory accepts the others
+  begin_writes(group.strikes)
   call_in_pages('HSET', group.strikes, marks)
   change_lanes(lanes, parked_sequences, parked_records)
-  local missing = set_waiting(group.log, group.name, WAITING, unparked, AT_ONCE) -- the log no longer has these, so they are finished
+  -- Events that are no longer in the log count as finished.
+  local missing = set_waiting(group.log, group.name, WAITING, unparked, AT_ONCE)
   forget_failures(group, missing)
   return count - #missing
 end

@@ -1,9 +1,9 @@
--- Stops the trims that are under way; see fenceTrims in trim.go.
--- KEYS: the metadata of each partition
--- Returns for each partition 1, or 0 if it does not exist.
+-- Increments each partition's fencing token, which invalidates trims that are in progress. See fenceTrims in trim.go.
+-- KEYS: each partition's metadata
+-- Returns 1 for each partition that exists, and 0 for the others.
 local exists = {}
 for i, meta in ipairs(KEYS) do
-  begin_writes(meta) -- a shorter retention is the way out if the server is out of memory
+  begin_writes(meta) -- must work on an out-of-memory server, where shortening the retention is the remedy
   exists[i] = call('HEXISTS', meta, 'high')
   if exists[i] == 1 then
     call('HINCRBY', meta, 'fence', 1)

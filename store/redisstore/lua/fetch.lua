@@ -1,31 +1,34 @@
--- The fetch script leases events of one partition to a consumer, in one atomic step. It first takes pending events
--- whose retry is due or whose lease has expired, and then new events from the log. The function run, at the end, calls
--- the phases in their order:
+-- Atomically leases events from one partition to a consumer. The script first takes pending events whose retry is due
+-- or whose lease has expired, and then new events from the log. The function run, at the end, calls these phases:
 --
---   1. choose_pending    decides which pending events to redeliver   fetch_due.lua, fetch_due_keys.lua, fetch_parking.lua, fetch_turns.lua
---   2. write_pending     leases them, and writes dead letters        fetch_write.lua
---   3. report_suspects   or lease_suspect, if the fetch wants one    fetch_suspects.lua
---   4. lease_new         fills the batch with new events             fetch_new.lua, fetch_selected.lua
---   5. tidy_up           saves which keys are leased or must wait    fetch_keys_stored.lua, fetch_parking.lua
---   6. save_progress     writes the group's hash                     fetch_progress.lua
+--   1. choose_pending picks the events to redeliver fetch_due, fetch_due_keys, fetch_parking, fetch_turns
+--   2. write_pending leases or dead-letters them fetch_write
+--   3. report_suspects or lease_suspect, on request fetch_suspects
+--   4. lease_new adds new events to the batch fetch_new, fetch_selected
+--   5. tidy_up saves the per-key state fetch_keys_stored, fetch_parking
+--   6. save_progress writes the group's hash fetch_progress
 --
--- "fetch" is the request (fetch_state.lua), to which run adds the state. Each part of that is changed only by the file
--- that creates it. A fetch with wants_suspect leases one suspect and nothing else. In a group with a filter, the reply
--- "compare" asks Rheo for a selection.
+-- The order matters, because a new event must not overtake a due one, and save_progress writes what the other phases
+-- recorded. The table "fetch" is the request (fetch_state.lua), to which run adds the mutable state. Each part of that
+-- state is changed only by the file that creates it.
 --
--- Three settings choose the path. progress.is_ordered: the whole partition is handled in order. progress.has_key_rule:
--- events may have to wait for others of their key. fetch.round_robin: keys are served in turn, for a rate limit per
--- key, so new events are parked, too (fetch_park_new.lua).
+-- A fetch with wants_suspect leases one suspect (a possible poison message) and nothing else. Otherwise, three settings
+-- determine the path:
 --
--- The reply is a list of names and values. The type fetchReply in fetch_reply.go explains each, and must change with it.
--- Its lists are flat, because a table for each event would cost the server more than everything else that it does for it.
+--   progress.is_ordered    the whole partition is handled in order
+--   progress.has_key_rule  events may have to wait for others with the same key
+--   fetch.round_robin      keys take turns because of a per-key rate limit, so new events are parked too
 --
--- Keep the order of the phases: a new event must not overtake a due one, and save_progress writes what all others have noted. The rules of delivery
--- are those of package ledger, and TestConformance compares the two.
--- A new reason to deliver an event must also go into may_fetch.lua and find_due.lua, by which consumers skip fetches.
+-- The reply is a list of names and values, which fetchReply in fetch_reply.go documents and must match. Its lists are
+-- flat, because a table per event would cost the server more than all its other work on the event. In a filtered group,
+-- the value "compare" asks the caller to apply the filter and call again.
+--
+-- The delivery rules are the same as package ledger's, which TestConformance checks. If you add a reason to deliver an
+-- event, also add it to may_fetch.lua and find_due.lua, which consumers use to skip fetches.
 -- Includes: fetch_due_keys.lua, fetch_park_new.lua, fetch_turns.lua, fetch_suspects.lua, fetch_progress.lua
 
--- choose_pending returns what it has scanned of the pending list ('all', only 'retries', or nil), and whether it has dealt with all due events.
+-- choose_pending returns which pending rows it scanned ('all', 'retries' or nil), and whether it dealt with every due
+-- event.
 local function choose_pending(fetch)
   local batch, progress = fetch.batch, fetch.progress
   if progress.is_ordered then
@@ -40,7 +43,7 @@ local function choose_pending(fetch)
   end
   if fetch.round_robin and progress.position < progress.last and not fetch.must_park_more then
     local is_parked = park_new(fetch)
-    if not is_parked then -- nothing is leased until Rheo has sent a selection, so that new keys get their turn, too
+    if not is_parked then -- lease nothing until the caller has applied the filter, so that new keys get a turn too
       Batch.limit_room(batch, 0)
       Batch.ask_for_selection(batch, progress.position)
     end
@@ -53,27 +56,29 @@ local function choose_pending(fetch)
     took_all = take_due_events(fetch, scan, take_event)
   end
 
-  local were_lanes_served = fetch.selection and not fetch.round_robin -- by the call that asked for the selection
+  -- A call with a selection is the second of two, and the first call has already served the lanes.
+  local were_lanes_served = fetch.selection and not fetch.round_robin
   if fetch.lanes and took_all and not fetch.wants_suspect and not were_lanes_served then
     take_from_lanes(fetch)
   end
   return scan, took_all
 end
 
--- may_lease_new returns whether new events may follow the redeliveries.
 local function may_lease_new(fetch, took_all)
   local progress = fetch.progress
   if fetch.wants_suspect or fetch.batch.events_left <= 0 then
     return false
   elseif fetch.round_robin and not progress.is_ordered then
-    return false -- park_new has put them into the lanes
+    return false -- park_new has moved the new events into the lanes
   elseif not took_all and (progress.is_ordered or progress.has_key_rule) then
-    return false -- they could overtake an event that is due
+    return false -- a new event could overtake one that is due
   end
-  return progress.position < progress.last or progress.position < progress.cursor -- see the end of lease_new for the cursor
+  -- The end of lease_new explains why the cursor matters.
+  return progress.position < progress.last or progress.position < progress.cursor
 end
 
--- lease_new returns a table: count, and either sequences or, for a range from the log, first. Without a selection, it has the events, too.
+-- lease_new returns a table with count, and with either sequences or, for a contiguous range, first. The table also
+-- contains the events, unless the caller has already read them to apply the filter.
 local function lease_new(fetch)
   local progress, new = fetch.progress, {count = 0}
   skip_trimmed(fetch)
@@ -85,13 +90,14 @@ local function lease_new(fetch)
     Batch.ask_for_selection(fetch.batch, progress.position)
   end
   if progress.position == progress.last and progress.cursor > progress.last then
-    Progress.advance(fetch, progress.cursor) -- a replay has ended, in a group that begins after an event that does not exist yet
+    -- The group was set to start beyond the end of the log, and a replay has just finished. Return to that start.
+    Progress.advance(fetch, progress.cursor)
   end
   return new
 end
 
--- save_batches updates the hash of untouched batches: fencing token of a fetch → its range of new events, for as long as none of their leases has
--- changed. settle.lua acknowledges these without checking each lease.
+-- save_batches updates the hash of untouched batches, which maps a fetch's token to its range of new events for as long
+-- as none of their leases has changed. settle.lua can acknowledge such a range without checking each lease.
 local function save_batches(fetch, new)
   for token in pairs(fetch.decisions.ended_tokens) do
     call('HDEL', fetch.batches, format_integer(token))
@@ -102,7 +108,7 @@ local function save_batches(fetch, new)
   end
 end
 
--- tidy_up returns when the next fetch may find a parked event, or nil if the fetch had no lanes.
+-- tidy_up returns the earliest time at which a parked event may be due, or nil if the fetch had no lanes.
 local function tidy_up(fetch, new)
   local batch = fetch.batch
   save_batches(fetch, new)
@@ -110,7 +116,7 @@ local function tidy_up(fetch, new)
   local behind = Keys.list_behind(fetch.keys)
   local next_parked
   if fetch.lanes then
-    next_parked = finish_parking(fetch, behind, new.count > 0) -- it can add to batch.missing
+    next_parked = finish_parking(fetch, behind, new.count > 0) -- may add to batch.missing
   else
     save_behind(fetch, behind)
   end
@@ -123,7 +129,7 @@ local function tidy_up(fetch, new)
   return next_parked
 end
 
--- new_reply flattens parts, with the log's last sequence and the group's position and limits. It leaves out what is nil, false, 0 or empty.
+-- new_reply flattens parts into a list of names and values, omitting values that are nil, false, 0 or empty.
 local function new_reply(fetch, parts)
   parts.last = fetch.progress.last
   parts.position = fetch.progress.position
@@ -154,14 +160,14 @@ local function run(fetch)
   fetch.decisions = Decisions.new()
   fetch.keys = Keys.new(progress.orders_keys, progress.max_per_key)
   if progress.has_key_rule then
-    fetch.first_unparked = find_first_unparked(fetch) -- all earlier events are finished or parked
+    fetch.first_unparked = find_first_unparked(fetch)
   end
-  if progress.is_ordered and has_valid_lease(fetch) then -- an ordered partition is leased to one fetch at a time
+  if progress.is_ordered and has_valid_lease(fetch) then -- an ordered partition serves one fetch at a time
     return new_reply(fetch, {})
   end
 
   local scan, took_all = choose_pending(fetch)
-  local dead, again = write_pending(fetch) -- the new dead letters, and the redeliveries
+  local dead, again = write_pending(fetch) -- the new dead letters and the redeliveries
   local suspect_due, next_suspect_report = false, nil
   if fetch.wants_suspect then
     again, next_suspect_report = lease_suspect(fetch)
@@ -172,13 +178,13 @@ local function run(fetch)
 
   local has_leased = #again + new.count > 0
   local has_only_skipped = not has_leased and progress.position ~= progress.old_position
-  if has_only_skipped and call('EXISTS', fetch.log) == 0 then -- the whole log is gone, so the position must not be saved
+  if has_only_skipped and call('EXISTS', fetch.log) == 0 then -- the log is gone, so don't save the position
     return missing_key('LOSTLOG', fetch.log)
   end
 
   local next_parked = tidy_up(fetch, new)
-  local covered = progress.is_ordered and 'all' or scan -- take_in_order has looked at leases and retries
-  if took_all and covered then -- later fetches need not scan the pending list until something is due
+  local covered = progress.is_ordered and 'all' or scan -- take_in_order examined both leases and retries
+  if took_all and covered then -- later fetches needn't scan the pending list until something is due
     Progress.postpone_scans(fetch, covered, find_quiet_time(fetch, covered))
   end
   save_progress(fetch, has_leased, scan ~= nil, next_parked, next_suspect_report)

@@ -1,7 +1,5 @@
--- The accounts of one run of the fetch script (fetch.lua): how much more it may lease, and what it reports besides the
--- leases. The phases read the table as fetch.batch, and only this file changes it. It does not call Redis.
---
--- fetch.lua puts the counts into the reply, where they become a store.FetchReport.
+-- The bookkeeping of one fetch: how much more it may lease, and the counts that end up in store.FetchReport. Other
+-- files read this table as fetch.batch, but only this file changes it. Nothing here calls Redis.
 
 local Batch = {}
 
@@ -9,19 +7,19 @@ function Batch.new(max_events, max_bytes)
   return {
     events_left = max_events,
     bytes_left = max_bytes,
-    missing = {},        -- sequences of pending events that the log no longer has; the fetch finishes them at its end
-    skipped = 0,         -- events that the fetch has passed or finished without a lease
-    missed = 0,          -- events that retention has removed before the group could read them
+    missing = {},        -- pending sequences that are no longer in the log; tidy_up finishes them
+    skipped = 0,         -- events that the fetch skipped or finished without leasing them
+    missed = 0,          -- events that retention removed before the group read them
     deleted = 0,         -- events that were deleted outside Rheo
-    stale = 0,           -- members of lanes whose event was no longer parked
-    key_waits = false,   -- an event waits for its key, so the consumer must fetch again when it has finished one
-    parked_so_far = 0,   -- the events that this fetch has parked, if it leaves others for the next fetch to park
-    compare_after = nil, -- the position after which Rheo must compare events with the filter
+    stale = 0,           -- lane members whose event was no longer parked
+    key_waits = false,   -- an event is waiting for its key, so the consumer must fetch again after settling one
+    parked_so_far = 0,   -- how many events this fetch parked, if there are more left to park
+    compare_after = nil, -- the caller must apply the filter to the events after this sequence
   }
 end
 
--- Batch.use_room notes that the fetch returns an event. The event that crosses max_bytes is still returned, so that a
--- large one cannot block the group. delivery/batch.go and PostgreSQL's fetched.sql have the same rule.
+-- Batch.use_room counts an event against the batch's limits. The event that exceeds max_bytes is still returned, so
+-- that a large event can't block the group. delivery/batch.go and PostgreSQL's fetched.sql follow the same rule.
 function Batch.use_room(batch, event)
   batch.bytes_left = batch.bytes_left - #event
   batch.events_left = batch.bytes_left > 0 and batch.events_left - 1 or 0
@@ -34,10 +32,10 @@ end
 function Batch.note_missing(batch, sequence)
   batch.missing[#batch.missing + 1] = sequence
   batch.skipped = batch.skipped + 1
-  batch.deleted = batch.deleted + 1 -- Trim keeps pending events and Erase finishes them, so it was somebody else
+  batch.deleted = batch.deleted + 1 -- Trim retains pending events and Erase finishes them, so Rheo didn't delete it
 end
 
--- Batch.note_trimmed counts events that retention has removed, and those of them that the group has never had.
+-- Batch.note_trimmed counts events that retention removed. missed is how many of them the group had never reached.
 function Batch.note_trimmed(batch, count, missed)
   batch.skipped = batch.skipped + count
   batch.missed = missed

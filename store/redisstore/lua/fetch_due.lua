@@ -1,30 +1,30 @@
--- The part of the fetch script (fetch.lua) that chooses the events to redeliver: retries that are due, and events whose
--- lease has expired. It finds them in the pending list. fetch_due_keys.lua adds the rules for keys. If events are
--- parked, fetch_turns.lua finds the due retries.
+-- The part of the fetch script that scans the pending list for events to redeliver: due retries and expired leases.
+-- fetch_due_keys.lua adds the per-key rules, and fetch_turns.lua finds the due retries among parked events.
 --
--- An expired lease costs no attempt, but gives its event a strike, because the event may have crashed its process. An event that was handled
--- alone gets four. ledger/claim_open.go, ledger/strikes.go and PostgreSQL's lock_expired.sql and choose_open.sql
--- have the same rules, and the same reasons for dead letters:
+-- An expired lease doesn't use up an attempt. Instead, the event gets a strike, because it may have crashed its
+-- process, or four strikes if it was being handled in isolation. The total decides what happens to the event:
 --
---   strikes afterwards  the event
---   1                   is redelivered
---   2 to 9              is a suspect: a possible poison message, which only a fetch with wants_suspect leases, and alone
---   10 or more          becomes a dead letter
+--   1           it is redelivered
+--   2 to 9      it is a suspect (a possible poison message), which only a fetch with wants_suspect leases
+--   10 or more  it is dead-lettered
 --
--- Other phases redeliver through this file, too. It notes what it decides in fetch.decisions, which no other file
--- changes. Keep it free of writes to Redis: fetch_write.lua makes them, in an order that matters.
+-- The rules and the dead letters' reasons must match ledger/claim_open.go, ledger/strikes.go, and PostgreSQL's
+-- lock_expired.sql and choose_open.sql.
+--
+-- Other phases also redeliver through this file, which is the only one that changes fetch.decisions. Don't write to
+-- Redis here: the order of the writes matters, so fetch_write.lua makes them all.
 -- Includes: fetch_state.lua, fetch_batch.lua, strikes.lua
 
 local Decisions = {}
 
 function Decisions.new()
   return {
-    redeliveries = {},            -- tables with attempt, sequence and event
-    dead = {},                    -- new dead letters: tables with sequence, attempts and reason
+    redeliveries = {},            -- a list of {attempt, sequence, event}
+    dead = {},                    -- new dead letters, as a list of {sequence, attempts, reason}
     suspected = new_event_list(), -- new suspects
-    returned = new_event_list(),  -- events whose expired lease this fetch ends without delivering them
-    strikes = {},                 -- sequence and strikes of events that have got a strike, as arguments for HSET
-    ended_tokens = {},            -- the set of the tokens of the expired leases
+    returned = new_event_list(),  -- events whose expired lease this fetch ends without redelivering them
+    strikes = {},                 -- pairs of sequence and new strike count, as arguments for HSET
+    ended_tokens = {},            -- the set of the expired leases' tokens
   }
 end
 
@@ -32,23 +32,23 @@ function Decisions.sort_redeliveries(decisions)
   table.sort(decisions.redeliveries, function(a, b) return a.sequence < b.sequence end)
 end
 
--- Decisions.take_strikes returns the strikes that it has not returned before.
+-- Decisions.take_strikes returns the strikes recorded since the previous call.
 function Decisions.take_strikes(decisions)
   local strikes = decisions.strikes
   decisions.strikes = {}
   return strikes
 end
 
--- The functions that decide about an event return nil if it stays as it is, and otherwise an outcome:
---   'leased'    this fetch redelivers it
---   'suspect'   it becomes a suspect
---   'returned'  its lease ends, and a later fetch redelivers it
---   'finished'  it becomes a dead letter, or the log no longer has it
+-- The functions below return nil if they leave an event unchanged, and otherwise one of these outcomes:
+--   'leased'    this fetch redelivers the event
+--   'suspect'   the event becomes a suspect
+--   'returned'  the lease ends, and a later fetch redelivers the event
+--   'finished'  the event is dead-lettered, or is no longer in the log
 
 local function redeliver(fetch, sequence, attempt)
   local decisions = fetch.decisions
   local event = event_at(fetch, sequence)
-  Batch.use_room(fetch.batch, event or '') -- lowers events_left and bytes_left, which is how much more the fetch may lease
+  Batch.use_room(fetch.batch, event or '')
   if not event then
     Batch.note_missing(fetch.batch, sequence)
     return 'finished'
@@ -57,19 +57,21 @@ local function redeliver(fetch, sequence, attempt)
   return 'leased'
 end
 
--- take_expired decides about an event whose lease has expired. With must_return, it does not redeliver the event.
+-- take_expired decides what happens to an event whose lease has expired. If must_return is true, the lease ends but
+-- this fetch doesn't redeliver the event.
 local function take_expired(fetch, row, must_return)
   local MAX_STRIKES = 10
-  local ALONE_STRIKES = 4 -- for an event that was handled alone, because it is almost surely the cause
-  local MAX_DEAD = 1000   -- dead letters in one fetch, because other clients wait meanwhile
+  local ALONE_STRIKES = 4 -- an event that was handled in isolation almost certainly caused the crash
+  local MAX_DEAD = 1000   -- dead letters per fetch, to avoid blocking the server
   local decisions = fetch.decisions
   local sequence, failures = sequence_of(row[ID]), attempt_of(row) - 1
   local field = call('HGET', fetch.strikes, sequence) or '0'
-  local was_alone = string.find(field, ALONE, 1, true) -- the field is a number, and has this suffix while the event is leased as a suspect
+  -- The strike count has the suffix ALONE while the event is leased as a suspect.
+  local was_alone = string.find(field, ALONE, 1, true)
   local strikes = count_strikes(field) + (was_alone and ALONE_STRIKES or 1)
 
   local outcome
-  if strikes >= MAX_STRIKES then -- or an operator has ordered the event to become a dead letter, which sets its strikes to GIVEN_UP_STRIKES (15)
+  if strikes >= MAX_STRIKES then -- includes events that an operator gave up, which have GIVEN_UP_STRIKES
     if #decisions.dead == MAX_DEAD then
       return nil
     end
@@ -92,24 +94,25 @@ local function take_expired(fetch, row, must_return)
     decisions.strikes[#decisions.strikes + 1] = sequence
     decisions.strikes[#decisions.strikes + 1] = strikes
   end
-  decisions.ended_tokens[token_of(row)] = true -- the leases of one fetch share a token; settle.lua may no longer acknowledge them unchecked
+  decisions.ended_tokens[token_of(row)] = true -- settle.lua must now check each lease that has this token
   return outcome
 end
 
--- take_event decides about an event that is due.
+-- take_event decides what happens to a due row.
 local function take_event(fetch, row)
   local owner = row[OWNER]
   if fetch.batch.events_left == 0 then
     return nil
-  elseif not is_waiting(owner) then -- the owner is a process, so the row is a lease
+  elseif not is_waiting(owner) then -- the owner is a process, so the row is an expired lease
     return take_expired(fetch, row, false)
-  elseif fetch.wants_suspect or owner == SUSPECT or owner == PARKED then -- fetch_suspects.lua and fetch_turns.lua lease the last two
+  -- Suspects are leased by fetch_suspects.lua, and parked events by fetch_turns.lua.
+  elseif fetch.wants_suspect or owner == SUSPECT or owner == PARKED then
     return nil
   end
   return redeliver(fetch, sequence_of(row[ID]), attempt_of(row) + 1)
 end
 
--- choose_scan returns which rows can be due: 'all', only 'retries', or nil for none but parked ones.
+-- choose_scan returns which unparked rows may be due: 'all', only 'retries', or nil for none.
 local function choose_scan(fetch)
   local progress = fetch.progress
   if progress.next_expiry <= fetch.now then
@@ -120,24 +123,24 @@ local function choose_scan(fetch)
   return nil
 end
 
--- list_due returns the rows of a scan that are due in at most "within" ms, and when they were listed. Redis has no due time, only an idle time.
--- So pending.lua backdates each row, such that it has been idle for TEN_YEARS when it is due. XPENDING reads the clock later than this script did,
--- so it may list rows that were not due yet: check them with is_due. The clocks server_now and now differ only in tests.
+-- list_due returns the scan's rows that will be due within the given number of ms, and the server time of the listing.
+-- A row is due once it has been idle for TEN_YEARS (pending.lua). XPENDING reads the clock later than this script did,
+-- so it may list rows that weren't yet due when the fetch started. Check each row with is_due.
 local function list_due(fetch, scan, from, count, within)
   local min_idle = TEN_YEARS + fetch.server_now - fetch.now - within
   if scan == 'retries' then
-    return read_pending(fetch, 'IDLE', min_idle, from, '+', count, WAITING) -- WAITING owns the retries
-  elseif fetch.lanes then -- only leases, because a scan of all rows would step over the whole backlog
+    return read_pending(fetch, 'IDLE', min_idle, from, '+', count, WAITING)
+  elseif fetch.lanes then -- list only leases, because a full scan would walk the whole parked backlog
     local rows = list_leases(fetch.log, fetch.group, min_idle, from, count)
     return rows, server_time()
   end
   return read_pending(fetch, 'IDLE', min_idle, from, '+', count)
 end
 
--- take_due_events calls take(fetch, row) with each due row, until take leaves one as it is. It returns whether it has reached the end. A fetch for a
--- suspect steps over such rows.
+-- take_due_events calls take(fetch, row) for each due row, and stops at the first row that take declines, unless the
+-- fetch wants a suspect. It returns whether it reached the end.
 local function take_due_events(fetch, scan, take)
-  local MIN_PAGE = 16 -- because not each row fills the batch: it may become a suspect, or wait for its key
+  local MIN_PAGE = 16 -- read extra rows, because some become suspects or wait for their key
   local from = '-'
   while true do
     local count = fetch.wants_suspect and PAGE or min(PAGE, max(fetch.batch.events_left, MIN_PAGE))
@@ -157,7 +160,6 @@ local function take_due_events(fetch, scan, take)
   end
 end
 
--- has_valid_lease returns whether any lease of the partition has not expired.
 local function has_valid_lease(fetch)
   local from = '-'
   while true do
@@ -175,7 +177,8 @@ local function has_valid_lease(fetch)
   end
 end
 
--- take_in_order is for an ordered partition. It takes rows up to the first that is a suspect or is not due, and returns whether it has reached the end.
+-- take_in_order takes an ordered partition's pending rows by sequence, stopping at the first that is a suspect or isn't
+-- due. It returns whether it reached the end.
 local function take_in_order(fetch)
   local from = '-'
   while true do
@@ -193,9 +196,10 @@ local function take_in_order(fetch)
   end
 end
 
--- find_quiet_time returns a time up to which no row of a scan becomes due, so that fetches until then need no such scan. XPENDING cannot sort by
--- due time. So the function asks whether anything is due within 60 s, 15 s and so on, and returns the end of the longest empty window.
--- A script that later sets an earlier due time lowers the stored time (next_retry or next_expiry) itself.
+-- find_quiet_time returns a time before which none of the scan's rows becomes due, so that fetches can skip the scan
+-- until then. XPENDING can't sort by due time, so this asks whether anything is due within 60 s, then 15 s and so on,
+-- and returns the end of the longest empty window. Any script that later sets an earlier due time lowers the stored
+-- bound itself.
 local function find_quiet_time(fetch, scan)
   for _, within in ipairs({60000, 15000, 4000, 1000, 250, 60}) do
     local rows = list_due(fetch, scan, '-', 1, within)

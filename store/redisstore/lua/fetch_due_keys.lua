@@ -1,34 +1,33 @@
--- The part of the fetch script (fetch.lua) that redelivers events for groups with a key rule. It merges two lists by
--- sequence, and takes each event whose key is free (fetch_keys.lua):
+-- The part of the fetch script that chooses redeliveries in a group with per-key ordering or a per-key cap. It merges
+-- two lists by sequence, and takes each event whose key is free (fetch_keys.lua):
 --
---   - the due retries and expired leases, which fetch_due.lua finds. In the Redis pending list, a retry has the owner WAITING
---   - the events that only wait for others with their key. These have the owner BEHIND .. key and are never due
+--   - due retries and expired leases, which fetch_due.lua finds
+--   - events that are only waiting for others with the same key, which have the owner BEHIND .. key and never become
+--     due
 --
--- For example, if the retry of event 5 is due and 6 waits behind it, one fetch takes both, in that order. Like
--- fetch_due.lua, this file only notes its decisions, and writes nothing to Redis.
---
--- It must visit the events in the order of the log, or a later event of a key could overtake. The group "keys" of
--- package storetest checks that.
+-- For example, if event 5's retry is due and event 6 is waiting behind it, one fetch takes both, in that order. Events
+-- must be visited in log order, or a key's later event could overtake an earlier one (see storetest's "keys" tests).
+-- Like fetch_due.lua, this file only records decisions and doesn't write to Redis.
 -- Includes: fetch_due.lua, fetch_keys_stored.lua
 
--- take_by_key is take_event (fetch_due.lua) for a row whose key may be busy. It returns true if it has taken the row,
--- or the row must wait for its key. It returns false if the batch is full, for example, or if the fetch only wants a
--- suspect and the row has no lease.
+-- take_by_key is take_event for a row whose key may be busy. It returns true if the row was taken or has to wait for
+-- its key. It returns false if the fetch can't deal with the row, for example because the batch is full.
 local function take_by_key(fetch, row)
   local keys = fetch.keys
   if fetch.batch.events_left == 0 or (fetch.wants_suspect and is_waiting(row[OWNER])) then
     return false
   end
   local sequence = sequence_of(row[ID])
-  local key = row.key or key_at(fetch, sequence) -- list_behind knows the key without a read
-  if not key then -- the event has no key, or is gone from the log
+  local key = row.key or key_at(fetch, sequence) -- list_behind sets row.key, which saves a read
+  if not key then -- the event has no key, or is no longer in the log
     return take_event(fetch, row) ~= nil
   end
 
   if not may_redeliver(fetch, key, sequence) then
-    Batch.note_busy_key(fetch.batch) -- tells the consumer to fetch again when it has finished an event
+    Batch.note_busy_key(fetch.batch)
     Keys.note_due(keys, key, sequence, nil)
-    if row[OWNER] == WAITING then -- otherwise each scan would find it due again. An expired lease stays as it is
+    -- Move a retry behind its key, or every scan would find it due again. An expired lease is left as it is.
+    if row[OWNER] == WAITING then
       Keys.put_behind(keys, key, sequence, row[FAILURES])
     end
     return true
@@ -39,8 +38,8 @@ local function take_by_key(fetch, row)
   return outcome ~= nil
 end
 
--- list_behind returns the rows that wait behind others and whose key may be free now, in order, each with the further fields key and sequence.
--- has_scan says whether this fetch looks for due retries.
+-- list_behind returns the rows that are waiting for a key that may now be free, sorted by sequence and with the extra
+-- fields key and sequence. has_scan says whether this fetch also scans for due retries.
 local function list_behind(fetch, has_scan)
   local keys, waiting_keys = fetch.keys, {}
   for _, pair in ipairs(list_owners(fetch.log, fetch.group)) do
@@ -50,14 +49,14 @@ local function list_behind(fetch, has_scan)
     end
   end
   if #waiting_keys == 0 then
-    Progress.note_behind(fetch, false) -- so that later fetches skip this function
+    Progress.note_behind(fetch, false) -- lets later fetches skip this function
   end
   load_keys(fetch, waiting_keys)
 
   local rows = {}
   for _, key in ipairs(waiting_keys) do
     local is_busy = Keys.is_full(keys, key)
-    -- Without a scan, an event that waits for a retry stays where it is, and so must the later events of its key.
+    -- Without a scan, this fetch won't take the key's waiting retry, so the events after that retry must wait too.
     local stop_at = has_scan and NEVER or Keys.find_first_waiting(keys, key)
     if is_busy or stop_at < NEVER then
       Batch.note_busy_key(fetch.batch)
@@ -75,8 +74,9 @@ local function list_behind(fetch, has_scan)
   return rows
 end
 
--- take_due_by_key merges the two lists, and returns whether it has reached the end of both. The scan says which rows can be due: 'all', 'retries', or
--- nil for none. If a large backlog is indexed by key (fetch.lanes), fetch_turns.lua takes the events that wait behind others.
+-- take_due_by_key merges the two lists, and returns whether it reached the end of both. scan is the result of
+-- choose_scan. While events are parked, those that wait for their key are in the lanes, and fetch_turns.lua takes them
+-- instead.
 local function take_due_by_key(fetch, scan)
   local behind, next_index = {}, 1
   if fetch.progress.has_behind and not fetch.wants_suspect and not fetch.lanes then

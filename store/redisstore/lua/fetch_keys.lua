@@ -1,16 +1,16 @@
--- Decides whether a fetch may lease an event with a key, in a group that has a key rule. There are two rules:
+-- Decides whether a fetch may lease an event, given the other events with the same key. A group has one of two "key
+-- rules":
 --
---   a cap      the key has fewer than max_in_flight leases
---   in order   no other fetch has a lease with the key, and no earlier event of the key waits
+--   a cap      the key must have fewer than max_in_flight leases
+--   in order   no other fetch may hold a lease on the key, and no earlier event with the key may be waiting
 --
--- For example, event 5 of the key "a" is leased, and a fetch reads 6 (key "a") and 7 (key "b"). Keys.set_pending has
--- told this file of 5. So Keys.take_new returns false for 6 and true for 7. At the end, Keys.list_behind has 6, and
--- Keys.list_leased has 7.
+-- For example, suppose that event 5 with key "a" is leased (as reported by Keys.set_pending), and a fetch reads 6 with
+-- key "a" and 7 with key "b". Keys.take_new returns false for 6 and true for 7. Afterwards, Keys.list_behind contains 6
+-- and Keys.list_leased contains 7.
 --
--- This file does not call Redis, and all its state is in the table that Keys.new returns. Other files use only the
--- functions of Keys, so you can change that table here alone. fetch_keys_stored.lua reads and writes Redis for it.
---
--- Package ledger has the same rules. The groups "keys" and "ordering" of package storetest, and its model, check them.
+-- This file doesn't call Redis, which is left to fetch_keys_stored.lua. All its state is in the table from Keys.new,
+-- and other files use that table only through these functions. Package ledger has the same rules, and storetest checks
+-- them in its "keys" and "ordering" tests and its model.
 -- Includes: pending.lua
 
 local Keys = {}
@@ -18,30 +18,31 @@ local Keys = {}
 function Keys.new(in_order, max_in_flight)
   return {
     in_order = in_order,
-    max_in_flight = max_in_flight, -- 1 with in_order
-    -- Tables by key. One table for each key would cost the server more, because most keys have no blockers.
+    max_in_flight = max_in_flight, -- 1 if in_order
+    -- These tables are indexed by key. A table per key would cost the server more, since most keys have no blockers.
     is_loaded = {},
-    has_lane = {}, -- the key has parked events; only with in_order
+    has_lane = {}, -- the key has parked events; set only if in_order
     blockers = {}, -- see ensure_blockers
-    leased = {},   -- what this fetch leases; see join_sequences
-    behind = {},   -- the events that will wait for their key, as in pending.lua
+    leased = {},   -- the sequences that this fetch leases; see join_sequences
+    behind = {},   -- an event list (pending.lua) of the events that will wait for the key
   }
 end
 
--- ensure_blockers returns the events of a key that can keep others waiting.
+-- ensure_blockers returns the record of the events that can block a key's other events, creating it if necessary.
 local function ensure_blockers(keys, key)
   keys.blockers[key] = keys.blockers[key] or {
-    in_flight = 0,       -- how many are leased. With in_order, one fetch may lease several, so its own do not count
-    leased = {},         -- the sequences that other fetches have leased, the latest first
-    idle = {},           -- those that wait for a retry or whose lease has expired, the latest first
-    expired = {},        -- the rows of the expired leases that this fetch has not ended, by sequence
-    first_left = NEVER,  -- the first due event that this fetch has left waiting
-    has_suspect = false, -- this fetch has made one of them a suspect
+    in_flight = 0,       -- the number of leases; with in_order, this fetch's don't count, as it may lease several
+    leased = {},         -- sequences leased by other fetches, latest first
+    idle = {},           -- sequences that are waiting for a retry or whose lease has expired, latest first
+    expired = {},        -- sequence → row, for expired leases that this fetch hasn't ended
+    first_left = NEVER,  -- the first due event that this fetch left waiting
+    has_suspect = false, -- this fetch made one of the key's events a suspect
   }
   return keys.blockers[key]
 end
 
--- join_sequences adds a sequence to a list such as "5 9". A single one stays a number, because formatting it is slow.
+-- join_sequences appends a sequence to a list such as "5 9". A list of one is left as a number, because formatting is
+-- slow.
 local function join_sequences(list, sequence)
   if type(list) == 'number' then
     list = format_integer(list)
@@ -49,9 +50,10 @@ local function join_sequences(list, sequence)
   return list .. ' ' .. format_integer(sequence)
 end
 
--- What Redis has. A key must be loaded before any other function gets it.
+-- Loading the stored state. A key must be loaded before it is passed to any other function.
 
--- Keys.begin_loading returns those keys of a list that it has not returned before. The list may have false for no key.
+-- Keys.begin_loading returns the keys in list that aren't loaded yet, and marks them as loaded. In the list, false
+-- stands for an event without a key.
 function Keys.begin_loading(keys, list)
   local is_loaded, unknown = keys.is_loaded, {}
   for _, key in ipairs(list) do
@@ -63,7 +65,7 @@ function Keys.begin_loading(keys, list)
   return unknown
 end
 
--- Keys.set_pending takes the events of a key that earlier fetches have leased: leased, idle and expired, as above.
+-- Keys.set_pending records a key's events that earlier fetches leased. See ensure_blockers for the fields of pending.
 function Keys.set_pending(keys, key, pending)
   local blockers = ensure_blockers(keys, key)
   blockers.in_flight = #pending.leased
@@ -76,24 +78,23 @@ function Keys.set_lane(keys, key, has_lane)
   keys.has_lane[key] = has_lane
 end
 
--- Questions. They change nothing.
+-- Read-only queries.
 
 function Keys.has_lane(keys, key)
   return keys.has_lane[key] == true
 end
 
--- Keys.has_leased returns whether this fetch leases an event with the key.
+-- Keys.has_leased reports whether this fetch leases an event with the key.
 function Keys.has_leased(keys, key)
   return keys.leased[key] ~= nil
 end
 
--- Keys.is_full returns whether the key has as many leases as it may have.
 function Keys.is_full(keys, key)
   local blockers = keys.blockers[key]
   return blockers ~= nil and blockers.in_flight >= keys.max_in_flight
 end
 
--- Keys.find_first_waiting returns the event that later events of the key must not overtake, or NEVER.
+-- Keys.find_first_waiting returns the sequence that the key's later events must not overtake, or NEVER.
 function Keys.find_first_waiting(keys, key)
   local blockers = keys.blockers[key]
   if not blockers or not keys.in_order then
@@ -102,17 +103,18 @@ function Keys.find_first_waiting(keys, key)
   return min(blockers.idle[#blockers.idle] or NEVER, blockers.first_left)
 end
 
--- Keys.may_lease applies the rule to an event. The caller must know that no earlier event of the key is parked.
+-- Keys.may_lease applies the key rule to an event. The caller must make sure that no earlier event with the key is
+-- parked.
 function Keys.may_lease(keys, key, sequence)
-  if not keys.blockers[key] then -- the usual case
+  if not keys.blockers[key] then -- the common case
     return true
   end
   return not Keys.is_full(keys, key) and sequence <= Keys.find_first_waiting(keys, key)
 end
 
--- What the fetch does. With in_order, it must pass the events of a key in the order of the log.
+-- Recording the fetch's decisions. With in_order, a key's events must be recorded in log order.
 
--- stop_waiting notes that an event no longer keeps later ones waiting.
+-- stop_waiting records that an event no longer blocks later ones.
 local function stop_waiting(keys, key, sequence)
   local blockers = keys.blockers[key]
   if blockers and blockers.idle[#blockers.idle] == sequence then
@@ -131,7 +133,7 @@ function Keys.note_leased(keys, key, sequence)
   keys.leased[key] = list and join_sequences(list, sequence) or sequence
 end
 
--- Keys.note_due notes what has become of a due event: 'leased', 'finished', 'suspect', or nil if it goes on waiting.
+-- Keys.note_due records the outcome of a due event: 'leased', 'finished', 'suspect', or nil if the event keeps waiting.
 function Keys.note_due(keys, key, sequence, outcome)
   if outcome and keys.blockers[key] then
     keys.blockers[key].expired[sequence] = nil
@@ -153,7 +155,8 @@ function Keys.put_behind(keys, key, sequence, failures)
   add_event(keys.behind[key], sequence, failures)
 end
 
--- Keys.take_new returns whether the fetch may lease a new event. It notes the lease, or puts the event behind.
+-- Keys.take_new returns whether the fetch may lease a new event. It records the lease if so, and otherwise makes the
+-- event wait for its key.
 function Keys.take_new(keys, key, sequence)
   if not keys.has_lane[key] and Keys.may_lease(keys, key, sequence) then
     Keys.note_leased(keys, key, sequence)
@@ -163,10 +166,10 @@ function Keys.take_new(keys, key, sequence)
   return false
 end
 
--- What the fetch must write.
+-- Results that the fetch has to store.
 
--- Keys.take_later_expired returns the rows of the expired leases that come after an event which this fetch has leased,
--- or has made a suspect. It returns each row once.
+-- Keys.take_later_expired returns the rows of the remaining expired leases on each key for which this fetch leased an
+-- event or found a suspect. Each row is returned only once.
 function Keys.take_later_expired(keys)
   local rows = {}
   for key, blockers in pairs(keys.blockers) do
@@ -180,8 +183,8 @@ function Keys.take_later_expired(keys)
   return rows
 end
 
--- Keys.list_leased returns a flat list: each key of which this fetch leases events, and then the sequences of these
--- events and of the key's other leased and idle ones.
+-- Keys.list_leased returns the HSET arguments for fetch.last_leased. Each key that this fetch leases is followed by its
+-- sequences: the newly leased ones, then its other leased and idle ones.
 function Keys.list_leased(keys)
   local fields, count = {}, 0
   for key, list in pairs(keys.leased) do
@@ -200,7 +203,7 @@ function Keys.list_leased(keys)
   return fields
 end
 
--- Keys.list_behind returns the events that were put behind, as an event list for each key.
+-- Keys.list_behind returns an event list per key, with the events passed to Keys.put_behind.
 function Keys.list_behind(keys)
   return keys.behind
 end

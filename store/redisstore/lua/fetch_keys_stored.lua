@@ -1,11 +1,11 @@
--- Reads from Redis what the key rule must know, and writes what it has decided. fetch_keys.lua has the rule itself.
+-- Loads and saves the state behind the key rules in fetch_keys.lua.
 --
--- The pending list cannot be searched by key. So the hash fetch.last_leased has the sequences of the events that were
--- leased last, by key, such as "5 9". It must have each leased event. It can also have finished ones, so an event
--- counts only if it has a row. The format is stored, and configure_group.lua writes it, too.
+-- The pending list can't be searched by key, so the hash fetch.last_leased maps each key's digest to its most recently
+-- leased sequences, such as "5 9". The hash must include every leased event. It may also include finished events, so a
+-- sequence counts only if it is still pending. The format is stored, and configure_group.lua writes it too.
 -- Includes: fetch_state.lua, fetch_progress.lua, fetch_keys.lua, lanes.lua
 
--- find_first_unparked returns a sequence before which all events are finished or parked.
+-- find_first_unparked returns a sequence before which every event is finished or parked.
 local function find_first_unparked(fetch)
   if not fetch.lanes then
     return find_frontier(fetch.log, fetch.group, fetch.progress.position) + 1
@@ -21,12 +21,12 @@ local function find_first_unparked(fetch)
   return first
 end
 
--- find_pending looks up the events in a field of fetch.last_leased. It returns the argument for Keys.set_pending, or
--- nil if none of them blocks the key.
+-- find_pending looks up the sequences from one field of fetch.last_leased in the pending list. It returns the argument
+-- for Keys.set_pending, or nil if none of the events blocks the key.
 local function find_pending(fetch, key, field)
   local sequences, is_listed = {}, {}
   for text in string.gmatch(field, '%d+') do
-    if not is_listed[text] then -- an event that was leased again is there twice
+    if not is_listed[text] then -- a redelivered event is listed twice
       is_listed[text] = true
       sequences[#sequences + 1] = tonumber(text)
     end
@@ -39,7 +39,8 @@ local function find_pending(fetch, key, field)
       rows, listed_at = read_pending(fetch, sequence, sequence, 1)
     end
     local row = rows[1]
-    local is_queued = row and (row[OWNER] == BEHIND .. key or row[OWNER] == PARKED) -- list_behind or the lane keeps these in order
+    -- Skip events that are queued behind the key or parked, because list_behind or the lane already orders them.
+    local is_queued = row and (row[OWNER] == BEHIND .. key or row[OWNER] == PARKED)
     if row and not is_queued then
       if is_waiting(row[OWNER]) then
         table.insert(idle, sequence)
@@ -60,12 +61,13 @@ local function find_pending(fetch, key, field)
   return {leased = leased, idle = idle, expired = expired}
 end
 
--- load_keys tells fetch.keys what Redis has of some keys. The list may have false for events without a key.
+-- load_keys loads the stored state of the listed keys into fetch.keys. In the list, false stands for an event without a
+-- key.
 local function load_keys(fetch, list)
   local keys, first_unparked = fetch.keys, fetch.first_unparked
   for_each_page(Keys.begin_loading(keys, list), function(page)
     if fetch.lanes and fetch.progress.orders_keys then
-      for i, score in ipairs(call('ZMSCORE', fetch.lanes.turns, unpack(page))) do -- a sorted set of all lanes
+      for i, score in ipairs(call('ZMSCORE', fetch.lanes.turns, unpack(page))) do -- every lane has a score in turns
         if score then
           Keys.set_lane(keys, page[i], true)
         end
@@ -73,7 +75,8 @@ local function load_keys(fetch, list)
     end
     if first_unparked <= fetch.progress.old_position then
       for i, field in ipairs(call('HMGET', fetch.last_leased, unpack(page))) do
-        local may_block = field and (tonumber(field) or NEVER) >= first_unparked -- several sequences are no number
+        -- A field with several sequences doesn't parse as a number, so it is always looked up.
+        local may_block = field and (tonumber(field) or NEVER) >= first_unparked
         local pending = may_block and find_pending(fetch, page[i], field)
         if pending then
           Keys.set_pending(keys, page[i], pending)
@@ -83,10 +86,10 @@ local function load_keys(fetch, list)
   end)
 end
 
--- may_redeliver loads the key of a pending event that is not parked, and returns whether the fetch may lease the event.
+-- may_redeliver reports whether the key rule allows leasing a pending, unparked event. It loads the key if necessary.
 local function may_redeliver(fetch, key, sequence)
   load_keys(fetch, {key})
-  if Keys.has_lane(fetch.keys, key) then -- the event must come before all parked events of its key
+  if Keys.has_lane(fetch.keys, key) then -- the event must precede all the key's parked events
     local head = sequence <= fetch.progress.position and read_lane(fetch.lanes, key, 1)[1]
     if not head or parse_member(fetch.lanes, head) < sequence then
       return false
@@ -95,7 +98,7 @@ local function may_redeliver(fetch, key, sequence)
   return Keys.may_lease(fetch.keys, key, sequence)
 end
 
--- forget_keys checks some random keys of fetch.last_leased, and removes those that nothing blocks.
+-- forget_keys samples count random keys from fetch.last_leased, and removes those that no event blocks any more.
 local function forget_keys(fetch, count)
   local finished, fields = {}, call('HRANDFIELD', fetch.last_leased, count, 'WITHVALUES')
   for i = 1, #fields, 2 do
@@ -107,16 +110,17 @@ local function forget_keys(fetch, count)
   call_in_pages('HDEL', fetch.last_leased, finished)
 end
 
--- save_leased writes the result of Keys.list_leased.
+-- save_leased stores the result of Keys.list_leased.
 local function save_leased(fetch, fields)
-  local MAX_KEYS = 10000 -- with more in fetch.last_leased, stale ones are removed, so that the hash does not grow with the number of keys
+  local MAX_KEYS = 10000 -- above this size, stale keys are evicted so that the hash doesn't grow without bound
   call_in_pages('HSET', fetch.last_leased, fields)
   if #fields > 0 and call('HLEN', fetch.last_leased) > MAX_KEYS then
-    forget_keys(fetch, #fields) -- twice as many keys as it may have added, so that the hash can shrink
+    forget_keys(fetch, #fields) -- samples twice as many keys as were just written, so that the hash can shrink
   end
 end
 
--- save_behind writes the result of Keys.list_behind, if nothing is parked. fetch_due_keys.lua finds these events later.
+-- save_behind stores the result of Keys.list_behind when there are no lanes. Later fetches find these events through
+-- list_behind in fetch_due_keys.lua.
 local function save_behind(fetch, behind)
   for key, events in pairs(behind) do
     set_waiting(fetch.log, fetch.group, BEHIND .. key, events, NEVER, 'FORCE')

@@ -1,15 +1,17 @@
--- The part of the fetch script (fetch.lua) that leases new events from the log, for a group without a filter.
--- fetch_selected.lua and fetch_park_new.lua use the helpers at the beginning, too.
+-- The part of the fetch script that leases new events for a group without a filter. fetch_selected.lua and
+-- fetch_park_new.lua share the helpers at the top.
 --
--- With a key rule, an event's key can be busy. Keys.take_new in fetch_keys.lua then makes the event wait. For example,
--- at position 10, if only the key of 12 is busy, a fetch of two events leases 11 and 13, leaves 12 pending without a
--- lease, and moves the position to 13.
+-- With a key rule (fetch_keys.lua), an event whose key is busy has to wait. For example, if the position is 10 and only
+-- event 12's key is busy, a fetch of two events leases 11 and 13, makes 12 pending without a lease, and moves the
+-- position to 13.
 --
--- The position must move only over events that the fetch has leased or made pending, or that the log lacks: no later fetch sees them as new. The
--- model of package storetest checks that. BenchmarkKeys measures the loop of choose_from_page, which is much of what an event costs the server.
+-- No later fetch revisits the events up to the position, so it may only advance over events that were leased, made
+-- pending, or missing from the log. storetest's model checks this. The loop in choose_from_page accounts for much of
+-- the server's cost per event, and BenchmarkKeys measures it.
 -- Includes: fetch_batch.lua, fetch_keys_stored.lua
 
--- skip_trimmed moves the position over events that retention has removed. Those that the group has never had count as missed.
+-- skip_trimmed advances the position past events that retention removed. Events that the group never reached count as
+-- missed.
 local function skip_trimmed(fetch)
   local batch, progress = fetch.batch, fetch.progress
   local last_trimmed = progress.first - 1
@@ -20,8 +22,8 @@ local function skip_trimmed(fetch)
   end
 end
 
--- count_gap takes a range that the log lacks, and counts the events that were deleted outside Rheo: neither trimmed by retention nor erased
--- on request. It leaves out those up to the cursor, which the group has had.
+-- count_gap takes a range that is missing from the log, and counts the events in it that were deleted outside Rheo, as
+-- opposed to trimmed or erased. Events up to the cursor don't count, because the group has already reached them.
 local function count_gap(fetch, first, last)
   first = max(first, fetch.progress.cursor + 1, fetch.progress.first)
   if first <= last then
@@ -29,13 +31,14 @@ local function count_gap(fetch, first, last)
   end
 end
 
--- pass_gap moves the position to a sequence, over events that the log does not have.
+-- pass_gap advances the position to last, across events that are missing from the log.
 local function pass_gap(fetch, last)
   count_gap(fetch, fetch.progress.position + 1, last)
   Progress.advance(fetch, last)
 end
 
--- move_before passes the gap before an entry. It returns false if the entry is not Rheo's, whose IDs are "<sequence>-0".
+-- move_before advances the position to just before an entry, across any gap. It returns false for an entry that Rheo
+-- didn't write, which it recognizes by an ID that doesn't end in "-0".
 local function move_before(fetch, id)
   if string.sub(id, -2) ~= '-0' then
     return false
@@ -44,18 +47,17 @@ local function move_before(fetch, id)
   return true
 end
 
--- read_next returns the entries after the position, each as {ID, fields}.
 local function read_next(fetch, count)
   return call('XRANGE', fetch.log, fetch.progress.position + 1, format_integer(fetch.progress.last) .. '-0', 'COUNT', count)
 end
 
--- lease_first_time leases up to PAGE new events for attempt 1, and returns the IDs of those that the log has. The delivery count
--- in Redis packs the fetch's fencing token and the attempt (pending.lua).
+-- lease_first_time leases up to PAGE new events for their first attempt, and returns the IDs of those that are still in
+-- the log.
 local function lease_first_time(fetch, sequences)
   return set_pending(fetch.log, fetch.group, fetch.consumer, sequences, fetch.expires, fetch.token * ATTEMPTS + 1, 'FORCE')
 end
 
--- load_entry_keys loads the keys of entries and returns them, with false for an event without one.
+-- load_entry_keys loads the state of the entries' keys. It returns the keys, with false for an event that has none.
 local function load_entry_keys(fetch, entries)
   local found, has_any = {}, false
   for i = 1, #entries do
@@ -69,12 +71,13 @@ local function load_entry_keys(fetch, entries)
   return found
 end
 
--- note_passed counts a new event whose key is busy, and returns whether the search must end.
+-- note_passed counts a new event whose key is busy, and returns whether the search should stop.
 local function note_passed(search, keys, key)
-  -- With so many different busy keys, another fetch probably has most keys of this partition. If the search went on, the few free keys would get far
-  -- ahead, and later pause until the others catch up. BenchmarkJoinAndKill shows these pauses, and TestFetchStopsAtManyBusyKeys checks the rule.
+  -- If this many distinct keys are busy, another fetch probably holds most of the partition's keys. Searching further
+  -- would let the few free keys run far ahead, and then stall until the others catch up. BenchmarkJoinAndKill shows
+  -- such stalls, and TestFetchStopsAtManyBusyKeys checks the rule.
   local MOST_BUSY_KEYS = 16
-  local is_only_parked = Keys.has_lane(keys, key) and not Keys.is_full(keys, key) -- so no other fetch has it
+  local is_only_parked = Keys.has_lane(keys, key) and not Keys.is_full(keys, key) -- no other fetch holds the key
   if not search.is_busy[key] and not is_only_parked then
     search.busy_keys = search.busy_keys + 1
   end
@@ -83,8 +86,9 @@ local function note_passed(search, keys, key)
   return search.busy_keys == MOST_BUSY_KEYS
 end
 
--- choose_from_page moves the position over entries, and adds those that the fetch will lease to search.ids. It returns the bytes that it has read,
--- and whether the search of the log must end. For speed, its loop calls few functions, and keeps the IDs: Redis is slow to turn a number into text.
+-- choose_from_page advances the position over the entries, and adds the ones to lease to search.ids. It returns the
+-- number of bytes read, and whether the search should stop. For speed, the loop calls few functions and keeps the IDs
+-- as strings, because Redis is slow at formatting numbers.
 local function choose_from_page(fetch, search, entries)
   local batch, progress, ids, events = fetch.batch, fetch.progress, search.ids, search.events
   local entry_keys = progress.has_key_rule and load_entry_keys(fetch, entries)
@@ -94,7 +98,7 @@ local function choose_from_page(fetch, search, entries)
     local id, fields = entries[i][1], entries[i][2]
     if has_no_gap or move_before(fetch, id) then
       local sequence = progress.position + 1
-      local event = fields[1] == 'e' and fields[2] or '' -- as in event_of
+      local event = fields[1] == 'e' and fields[2] or '' -- event_of, inlined
       local key = entry_keys and entry_keys[i]
       local is_chosen = not key or Keys.take_new(fetch.keys, key, sequence)
       Progress.advance(fetch, sequence)
@@ -114,14 +118,14 @@ local function choose_from_page(fetch, search, entries)
   return bytes, false
 end
 
--- search_log reads the log page by page until the batch is full. It returns the IDs and the events to lease.
+-- search_log reads the log a page at a time until the batch is full. It returns the IDs and the events to lease.
 local function search_log(fetch)
-  local MOST_PASSED = 1000 -- events with a busy key, because other clients wait meanwhile
-  local KEYED_PAGE = 100   -- the smallest page if keys can be busy, because such events do not fill the batch
-  local SAMPLE_PAGE = 4    -- the first page if the batch has a limit in bytes; it shows how large events are
+  local MOST_PASSED = 1000 -- the most events with busy keys to step over, to avoid blocking the server
+  local KEYED_PAGE = 100   -- the minimum page size under a key rule, since events with busy keys don't fill the batch
+  local SAMPLE_PAGE = 4    -- the first page's size under a byte limit; it shows how large the events are
   local batch, progress = fetch.batch, fetch.progress
   local search = {ids = {}, events = {}, passed = 0, busy_keys = 0, is_busy = {}}
-  local fitting = batch.bytes_left < NEVER and SAMPLE_PAGE or PAGE -- how many more events probably fit
+  local fitting = batch.bytes_left < NEVER and SAMPLE_PAGE or PAGE -- an estimate of how many more events fit
   while batch.events_left > 0 and progress.position < progress.last and search.passed < MOST_PASSED do
     local wanted = progress.has_key_rule and max(batch.events_left, KEYED_PAGE) or batch.events_left
     local count = min(wanted, fitting, PAGE)
@@ -132,7 +136,7 @@ local function search_log(fetch)
     elseif #entries < count then
       pass_gap(fetch, progress.last)
     end
-    fitting = max(2, floor(batch.bytes_left * #entries / (bytes + 1)) + 1) -- the bytes left, divided by the average size
+    fitting = max(2, floor(batch.bytes_left * #entries / (bytes + 1)) + 1) -- bytes left / average event size
   end
   if search.passed > 0 then
     Batch.note_busy_key(batch)
@@ -140,8 +144,8 @@ local function search_log(fetch)
   return search.ids, search.events
 end
 
--- lease_from_log leases new events whose key is free. It returns their number, the events, and either the first sequence, if they are in a row, or
--- all sequences.
+-- lease_from_log leases new events whose key is free. It returns their count, the events, and either the first
+-- sequence, if they are consecutive, or all the sequences.
 local function lease_from_log(fetch)
   local before = fetch.progress.position
   local ids, events = search_log(fetch)
@@ -156,7 +160,7 @@ local function lease_from_log(fetch)
   end
   local sequences = {}
   for i = 1, #ids do
-    sequences[i] = tonumber(string.sub(ids[i], 1, -3)) -- without the "-0"
+    sequences[i] = tonumber(string.sub(ids[i], 1, -3)) -- strip the "-0"
   end
   return {count = #ids, events = events, sequences = sequences}
 end

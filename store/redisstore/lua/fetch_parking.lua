@@ -1,30 +1,33 @@
--- The part of the fetch script (fetch.lua) that parks waiting events. Redis can only scan a pending list, so each fetch
--- would step over all events that wait. A parked event has the owner PARKED. Before that, its owner is WAITING (for a
--- retry) or BEHIND .. key (for other events of its key); see pending.lua.
+-- The part of the fetch script that parks waiting events. Redis can only scan a pending list, so without parking, every
+-- fetch would have to step over all the waiting events. Parking changes an event's owner from WAITING or BEHIND .. key
+-- to PARKED (pending.lua), and indexes the event in its key's lane (lanes.lua).
 --
--- A fetch calls these functions, in this order:
+-- A fetch calls these functions in order:
 --
---   load_lanes      sets fetch.lanes if events are parked already
---   needs_lanes     says that parking begins: more than MOST_WAITING (64) events wait, or keys are served round-robin (for a rate limit per key)
---   begin_parking   sets fetch.lanes, and parks at most PAGE (1,000) events, so that it does not block the server
---                   (then fetch_turns.lua takes due events out of the lanes)
---   finish_parking  parks the events whose key this fetch has found busy
---   end_parking     ends parking if the lanes are empty
+--   load_lanes      sets fetch.lanes if events are already parked
+--   needs_lanes     decides to start parking, if more than MOST_WAITING events are waiting or keys take turns
+--   begin_parking   sets fetch.lanes, and parks at most PAGE events to avoid blocking the server
+--                   (fetch_turns.lua then takes due events out of the lanes)
+--   finish_parking  parks the events whose key this fetch found busy
+--   end_parking     removes the lanes once they are empty
 --
--- An ordered partition calls unpark_first instead of needs_lanes and begin_parking. fetch_park_new.lua calls park_events directly.
--- Parking must change only where an event waits, never when it is due. TestLanesAgainstModel checks that, and TestWaitingIsFree the cost.
+-- An ordered partition calls unpark_first instead of needs_lanes and begin_parking, and fetch_park_new.lua calls
+-- park_events directly.
+--
+-- Parking may change where an event waits, but never when it is due. TestLanesAgainstModel checks that, and
+-- TestWaitingIsFree checks the cost.
 -- Includes: fetch_state.lua, fetch_batch.lua, fetch_progress.lua, lanes.lua
 
--- load_lanes declares the two fields that only this file sets.
+-- load_lanes initializes the two fields of fetch that only this file sets.
 local function load_lanes(fetch)
-  fetch.lanes = nil            -- the index of the parked events, or nil while there are none
-  fetch.must_park_more = false -- the backlog is so large that later fetches must go on parking it
+  fetch.lanes = nil            -- the index of parked events, or nil if there are none
+  fetch.must_park_more = false -- true if the backlog is too large for one fetch to park
   if fetch.progress.had_parked then
     fetch.lanes = lanes_of(fetch.progress.lane_order or 'none', fetch.lane_keys)
   end
 end
 
--- add_to_lanes indexes events. Each has a lane, a sequence, a cause and a due time.
+-- add_to_lanes indexes a list of {lane, sequence, cause, due}.
 local function add_to_lanes(lanes, events)
   for_each_page(events, function(page)
     local sequences = {}
@@ -35,14 +38,16 @@ local function add_to_lanes(lanes, events)
   end)
 end
 
--- park_events parks events. Each has a lane, a sequence, a due time, its failures, and is_delayed if it waits for a time.
+-- park_events parks a list of {lane, sequence, due, failures, is_delayed}. is_delayed means that the event has a due
+-- time.
 local function park_events(fetch, events)
   local list = new_event_list()
   for _, event in ipairs(events) do
     add_event(list, event.sequence, event.failures)
   end
-  -- In the pending list, all are due AT_ONCE. Redis 8 sorts that list by time, and would otherwise walk past parked events to insert a lease.
-  local is_missing = {} -- the events that the log no longer has
+  -- All parked events are due AT_ONCE in the pending list. Redis 8 sorts that list by time, and with their real due
+  -- times it would have to walk past them to insert each lease.
+  local is_missing = {} -- events that are no longer in the log
   for _, sequence in ipairs(set_waiting(fetch.log, fetch.group, PARKED, list, AT_ONCE, 'FORCE')) do
     Batch.note_missing(fetch.batch, sequence)
     is_missing[sequence] = true
@@ -57,7 +62,7 @@ local function park_events(fetch, events)
   add_to_lanes(fetch.lanes, parked)
 end
 
--- list_waiting_owners returns the owners with events that a fetch can park, and how many events they have.
+-- list_waiting_owners returns the owners whose events can be parked, and their total number of events.
 local function list_waiting_owners(fetch)
   local owners, total = {}, 0
   for _, pair in ipairs(list_owners(fetch.log, fetch.group)) do
@@ -70,7 +75,8 @@ local function list_waiting_owners(fetch)
   return owners, total
 end
 
--- park_waiting parks up to PAGE events that wait for a retry or for their key. It returns whether more may be left.
+-- park_waiting parks up to PAGE events that are waiting for a retry or for their key. It returns whether more may be
+-- left.
 local function park_waiting(fetch)
   local progress, events = fetch.progress, {}
   local owners = progress.has_behind and list_waiting_owners(fetch) or {WAITING}
@@ -79,7 +85,7 @@ local function park_waiting(fetch)
       break
     end
     local rows = call('XPENDING', fetch.log, fetch.group, '-', '+', PAGE - #events, owner)
-    local listed_at = owner == WAITING and #rows > 0 and find_list_time(fetch.log, fetch.group, rows[1]) -- rows have only an age, relative to this time
+    local listed_at = owner == WAITING and #rows > 0 and find_list_time(fetch.log, fetch.group, rows[1])
     for _, row in ipairs(rows) do
       local event = {sequence = sequence_of(row[ID]), failures = row[FAILURES], due = AT_ONCE}
       if owner == WAITING then
@@ -101,15 +107,15 @@ local function park_waiting(fetch)
   return has_more
 end
 
--- rebuild_lanes puts up to PAGE parked events after a sequence into their lanes again. It returns whether more may be left. The stored field
--- "sorted" then tells the next fetch where to go on.
+-- rebuild_lanes reindexes up to PAGE parked events after the given sequence, and returns whether more may be left. If
+-- so, the stored field "sorted" tells the next fetch where to continue.
 local function rebuild_lanes(fetch, after)
   local rows = call('XPENDING', fetch.log, fetch.group, after + 1, '+', PAGE, PARKED)
   local sequences, events = sequences_of(rows), {}
   local known = find_parked(fetch.lanes, sequences)
   for i, sequence in ipairs(sequences) do
     events[i] = known[sequence]
-    if not events[i] then -- Redis has lost the hash with the due times
+    if not events[i] then -- the hash of due times was lost, so the event is due at once
       events[i] = {lane = key_at(fetch, sequence) or NO_KEY, sequence = sequence, cause = cause_of(rows[i][FAILURES]), due = AT_ONCE}
     end
   end
@@ -122,8 +128,9 @@ local function rebuild_lanes(fetch, after)
   return false
 end
 
--- unpark_first hands the first parked events back to WAITING, because an ordered partition takes events from the pending list, not from lanes. The
--- others stay parked until a fetch needs them: Redis 8 would walk past them to insert a lease.
+-- An ordered partition takes events from the pending list rather than from lanes, so unpark_first returns the first
+-- page of parked events to WAITING. The rest stay parked until they are needed, because Redis 8 would otherwise walk
+-- past them to insert each lease.
 local function unpark_first(fetch)
   local log, group, wanted = fetch.log, fetch.group, fetch.batch.events_left
   local first_parked = call('XPENDING', log, group, '-', '+', 1, PARKED)[1]
@@ -131,7 +138,7 @@ local function unpark_first(fetch)
     return
   end
   local earlier = call('XPENDING', log, group, '-', first_parked[ID], wanted, WAITING)
-  if #earlier == wanted then -- they fill this fetch
+  if #earlier == wanted then -- there are already enough unparked events to fill this fetch
     return
   end
   local rows = call('XPENDING', log, group, '-', '+', PAGE, PARKED)
@@ -155,38 +162,38 @@ local function needs_lanes(fetch)
     return false
   end
   local _, waiting = list_waiting_owners(fetch)
-  if fetch.round_robin then -- only the lanes cap the events per key and block rate-limited keys, so even one event is parked
+  if fetch.round_robin then -- only the lanes enforce per-key rate limits, so even a single event must be parked
     return waiting > 0
   end
   return waiting > MOST_WAITING
 end
 
--- prepare_lanes returns the lanes. If they must be rebuilt, it also returns the sequence after which to go on with that. The stored field "ranks"
--- says what sorts a lane, and must fit the group's ordering. lanes.members (the events) and lanes.turns (the lanes, by when to serve them)
--- are the two sorted sets.
+-- prepare_lanes returns the lanes and, if they need rebuilding, the sequence to rebuild after. The stored field "ranks"
+-- records how the lanes are sorted, which must match the group's ordering.
 local function prepare_lanes(fetch)
   local progress, lane_keys = fetch.progress, fetch.lane_keys
   local ranks = progress.orders_keys and 'sequence' or 'due'
   local lanes = lanes_of(ranks, lane_keys)
-  if not fetch.lanes then -- parking begins, and keys that are left from earlier are stale
+  if not fetch.lanes then -- parking is starting, so any existing index is stale
     call('UNLINK', unpack(lane_keys))
     call('HDEL', fetch.state, 'sorted')
     call('HSET', fetch.state, 'ranks', ranks)
     return lanes, nil
-  elseif ranks ~= progress.lane_order then -- the ordering has changed
+  elseif ranks ~= progress.lane_order then -- the group's ordering has changed
     call('UNLINK', lanes.members, lanes.turns)
     call('HSET', fetch.state, 'ranks', ranks)
     return lanes, 0
-  elseif progress.rebuilt_through then -- an earlier fetch has begun to rebuild them
+  elseif progress.rebuilt_through then -- an earlier fetch started a rebuild
     return lanes, progress.rebuilt_through
-  elseif call('EXISTS', unpack(lane_keys)) < #lane_keys then -- Redis has lost a key
+  elseif call('EXISTS', unpack(lane_keys)) < #lane_keys then -- one of the index's Redis keys was lost
     call('UNLINK', lanes.members, lanes.turns)
     return lanes, 0
   end
   return lanes, nil
 end
 
--- begin_parking sets fetch.must_park_more if it leaves work to later fetches, and then lets this fetch lease less.
+-- begin_parking builds the lanes and parks waiting events. If it has to leave work for later fetches, it sets
+-- fetch.must_park_more and reduces how much this fetch may lease.
 local function begin_parking(fetch)
   local batch = fetch.batch
   begin_writes(fetch.state)
@@ -199,14 +206,16 @@ local function begin_parking(fetch)
     fetch.must_park_more = park_waiting(fetch)
   end
   if fetch.must_park_more and fetch.progress.orders_keys then
-    Batch.limit_room(batch, 0) -- until the lanes have all events, nobody knows which one comes first for its key
+    Batch.limit_room(batch, 0) -- a key's first event is unknown until all events are in the lanes
   elseif fetch.must_park_more then
-    -- Parking must be faster than leasing: Redis 8 walks past all unparked events for each one that it parks (TestParkingKeepsUp).
+    -- Parking has to outpace leasing, because Redis 8 walks past all the unparked events for each event that is parked
+    -- (TestParkingKeepsUp).
     Batch.limit_room(batch, PAGE / 2)
   end
 end
 
--- finish_parking parks the result of Keys.list_behind. It returns when the next fetch may find a due event that waits.
+-- finish_parking parks the result of Keys.list_behind. It returns the earliest time at which a waiting event may be
+-- due.
 local function finish_parking(fetch, behind, has_leased_new)
   local batch, progress, events = fetch.batch, fetch.progress, {}
   for key, list in pairs(behind) do
@@ -224,16 +233,16 @@ local function finish_parking(fetch, behind, has_leased_new)
     Batch.note_partly_parked(batch, PAGE)
   end
 
-  -- decisions.returned has the events whose expired lease this fetch has ended without delivering them. Their owner is now WAITING.
+  -- The events in decisions.returned had their expired lease ended by this fetch, and now belong to WAITING.
   local may_wait_outside_lanes = fetch.must_park_more or #fetch.decisions.returned.sequences > 0 or progress.is_ordered
   if may_wait_outside_lanes then
     return AT_ONCE
   end
   local first_score = tonumber(call('ZRANGE', fetch.lanes.turns, 0, 0, 'WITHSCORES')[2]) or NEVER
-  return max(AT_ONCE, math.ceil(first_score)) -- a negative score is due now, and that of a blocked (rate-limited or paused) key has a fraction
+  return max(AT_ONCE, math.ceil(first_score)) -- a negative score means due now, and a blocked key's has a fraction
 end
 
--- end_parking removes the index if nothing is parked any more.
+-- end_parking removes the index once no events are parked.
 local function end_parking(fetch)
   if #call('XPENDING', fetch.log, fetch.group, '-', '+', 1, PARKED) > 0 then
     return

@@ -1,23 +1,24 @@
--- The part of the fetch script (fetch.lua) that leases new events for a group with a filter. Filters are Go code, so that takes two calls. The first
--- replies "compare". Rheo then reads the new events, compares them with the filter, and calls again with fetch.selection:
+-- The part of the fetch script that leases new events for a filtered group. Filters are evaluated in Go, so this takes
+-- two calls. The first call replies "compare". The caller then reads the new events, applies the filter, and calls
+-- again with the result in fetch.selection:
 --
---   after, through   it has compared the events above "after" and up to "through"
---   sequences        those that match
---   gaps             the ranges that the log lacks, as "first:last"
---   last, beginning  the sequence of the last event that it has read, or 0, and the first bytes of that event
---   fence            the group's field "fence" at the first call
+--   after, through   the range that was filtered: above "after", up to and including "through"
+--   sequences        the matching events
+--   gaps             the ranges that were missing from the log, as "first:last"
+--   last, beginning  the sequence of the last event read (or 0), and that event's first bytes
+--   fence            the group's fencing token as of the first call
 --
--- The script leases the matching events and moves the position over the others, which the group never sees again. Other processes can change the
--- group between the two calls, so is_selection_valid must come first. select.go makes the selection, and must change with this file. The group
--- "filters" of package storetest checks both. fetch_park_new.lua checks and passes a selection with these functions, too.
+-- The script leases the matching events and skips the others for good. Other processes can change the group between the
+-- two calls, so always check is_selection_valid first. select.go builds the selection and must match this file, which
+-- storetest's "filters" tests check. fetch_park_new.lua uses these functions too.
 -- Includes: fetch_new.lua
 
 local function needs_selection(fetch)
   return fetch.progress.has_filter or fetch.selection ~= nil
 end
 
--- read_few_entries returns the entries after a sequence if they are few and small, which saves a group that keeps up one
--- round trip. Rheo reads more or larger ones itself, because that takes Redis less time.
+-- read_few_entries returns the entries after a sequence if they are few and small, which saves a round trip when the
+-- group is keeping up. Otherwise the caller reads them itself, because that costs Redis less time.
 local function read_few_entries(fetch, after)
   local max_entries, max_bytes = 4, 16384
   if fetch.progress.last - after > max_entries then
@@ -34,17 +35,19 @@ local function read_few_entries(fetch, after)
   return entries
 end
 
--- is_selection_valid returns whether the selection applies to the next new events. If not, Rheo must make a new one.
+-- is_selection_valid reports whether the selection still applies to the next new events. If it doesn't, the caller has
+-- to make a new one.
 local function is_selection_valid(fetch)
   local selection, progress = fetch.selection, fetch.progress
   if not selection or selection.fence ~= progress.fence then
     return false
-  elseif #fetch.decisions.redeliveries > 0 then -- they take a part of the batch's limit in bytes, and the selection was made for all of it
+  elseif #fetch.decisions.redeliveries > 0 then -- they use part of the byte limit, but the selection assumed all of it
     return false
   elseif selection.through <= progress.position or selection.through > progress.last then
     return false
   end
-  -- Another fetch may have passed some of the events meanwhile. That is fine, unless they were then replayed: the filter does not apply to those.
+  -- Another fetch may have advanced into the selected range since. That is harmless, unless those events were then
+  -- replayed, because the filter doesn't apply to replayed events.
   local is_replaying = progress.position < progress.cursor
   local fits_position = selection.after == progress.position or (selection.after < progress.position and not is_replaying)
   if not fits_position then
@@ -52,12 +55,12 @@ local function is_selection_valid(fetch)
   elseif selection.last == 0 then
     return true
   end
-  -- After a failover, the log of this server can have other events than Rheo has read.
+  -- After a failover, this server's log may contain different events from those that the caller read.
   local last_event = event_at(fetch, selection.last) or ''
   return string.sub(last_event, 1, #selection.beginning) == selection.beginning
 end
 
--- pass_selection moves the position to a sequence of the selection, and counts the events that Rheo has not found in the log.
+-- pass_selection advances the position to "through", and counts the gaps that the caller found in the log up to there.
 local function pass_selection(fetch, through)
   for first, last in string.gmatch(fetch.selection.gaps, '(%d+):(%d+)') do
     count_gap(fetch, max(tonumber(first), fetch.progress.position + 1), min(tonumber(last), through))
@@ -65,12 +68,12 @@ local function pass_selection(fetch, through)
   Progress.advance(fetch, through)
 end
 
--- choose_selected returns the selected events that the fetch leases, and the new position.
+-- choose_selected returns the selected events that this fetch will lease, and the new position.
 local function choose_selected(fetch)
   local chosen, position = {}, fetch.progress.position
   for _, sequence in ipairs(fetch.selection.sequences) do
     if sequence > fetch.progress.position then
-      if #chosen == fetch.batch.events_left then -- the batch is full, so the later events stay new
+      if #chosen == fetch.batch.events_left then -- the batch is full, so leave the rest for the next fetch
         return chosen, position
       end
       position = sequence
@@ -88,7 +91,8 @@ local function choose_selected(fetch)
   return chosen, fetch.selection.through
 end
 
--- lease_selected returns the number and the sequences of the events that it has leased. The reply needs no payloads: Rheo has read them for the filter.
+-- lease_selected returns the count and the sequences of the events that it leased. The reply needs no payloads, because
+-- the caller already read them to apply the filter.
 local function lease_selected(fetch)
   local before = fetch.progress.position
   local chosen, through = choose_selected(fetch)

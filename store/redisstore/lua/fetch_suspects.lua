@@ -1,25 +1,25 @@
--- The part of the fetch script (fetch.lua) for suspects. A suspect may crash its process. To find out, a process must
--- handle it alone. That takes two fetches:
+-- The part of the fetch script that handles suspects, which are events that may be crashing their process. To find out,
+-- a process has to handle a suspect in isolation, which takes two fetches:
 --
---   1. An ordinary fetch calls report_suspects, which tells one process that there are suspects. The process then drains its handlers.
---   2. It sends a fetch with wants_suspect, which calls lease_suspect and leases nothing else.
+--   1. An ordinary fetch calls report_suspects, which tells one process about them. That process drains its handlers.
+--   2. The process fetches with wants_suspect, which calls lease_suspect and leases nothing else.
 --
--- Meanwhile the suspect's row has the owner SUSPECT, and other fetches skip it (pending.lua). The stored time
--- progress.next_suspect_report says when step 1 is next due. It is NEVER only if there are no suspects. Both
--- functions return its new value as their second result.
+-- In the meantime, the suspect's row belongs to the owner SUSPECT, so other fetches skip it. The stored time
+-- progress.next_suspect_report says when step 1 is next due, and is NEVER only if there are no suspects. Both functions
+-- return its new value as their second result.
 --
--- A suspect must keep the group's ordering like any other event. Package ledger has the same rules, and the model of
--- package storetest compares them.
+-- Suspects obey the group's ordering like any other event. Package ledger has the same rules, and storetest's model
+-- compares the two.
 -- Includes: fetch_keys_stored.lua, fetch_write.lua
 
--- has_earlier_waiting returns whether an event with the same key waits before this one: for its key (owner BEHIND .. key), or for a retry or
--- after a replay (owner WAITING). may_redeliver can miss such an event, because it looks up only the key's latest leases. So this scans the pending list.
+-- has_earlier_waiting reports whether an earlier event with the same key is waiting, whether for the key, for a retry
+-- or after a replay. It has to scan the pending list, because may_redeliver only knows the key's most recent leases.
 local function has_earlier_waiting(fetch, key, sequence)
   if #call('XPENDING', fetch.log, fetch.group, '-', sequence - 1, 1, BEHIND .. key) > 0 then
     return true
   end
-  -- A replayed event is due at once, so there is none unless a retry may be due. If events are parked, may_redeliver
-  -- has checked the lane.
+  -- A replayed event is due at once, so there can't be one unless a retry may be due. And if events are parked,
+  -- may_redeliver has already checked the key's lane.
   if fetch.progress.next_retry > fetch.now or fetch.lanes then
     return false
   end
@@ -38,8 +38,8 @@ local function has_earlier_waiting(fetch, key, sequence)
   end
 end
 
--- may_lease_suspect applies the ordering of the group.
--- With is_ordered, it orders the whole partition, so the suspect must be the next event after the frontier (the committed offset).
+-- may_lease_suspect applies the group's ordering to a suspect. In an ordered partition, the suspect must be the first
+-- unfinished event.
 local function may_lease_suspect(fetch, sequence)
   if not fetch.progress.has_key_rule then
     return not fetch.progress.is_ordered or find_frontier(fetch.log, fetch.group, fetch.progress.position) == sequence - 1
@@ -58,9 +58,9 @@ local function may_lease_suspect(fetch, sequence)
   return may_lease
 end
 
--- find_suspect returns the row of the next suspect that may be leased, or nil, and whether there are any suspects.
+-- find_suspect returns the row of the next suspect that may be leased (or nil), and whether any suspects exist.
 local function find_suspect(fetch)
-  local count = fetch.progress.has_key_rule and PAGE or 1 -- without a rule for keys, only the first one can be next
+  local count = fetch.progress.has_key_rule and PAGE or 1 -- without a key rule, only the first suspect can be next
   local from = '-'
   while true do
     local rows = call('XPENDING', fetch.log, fetch.group, from, '+', count, SUSPECT)
@@ -79,14 +79,14 @@ local function find_suspect(fetch)
   end
 end
 
--- find_report_time returns when step 1 is due: at once if this fetch has made a new suspect.
+-- find_report_time returns when suspects should next be reported, which is at once if this fetch found a new one.
 local function find_report_time(fetch)
   return #fetch.decisions.suspected.sequences > 0 and AT_ONCE or fetch.progress.next_suspect_report
 end
 
 -- report_suspects returns whether this process should fetch suspects.
 local function report_suspects(fetch)
-  local REPORT_INTERVAL = 30000 -- ms for which no other process hears of them, so that only one drains
+  local REPORT_INTERVAL = 30000 -- ms until another process is told, so that only one drains its handlers
   local next_report = find_report_time(fetch)
   if next_report > fetch.now then
     return false, next_report
@@ -98,7 +98,7 @@ local function report_suspects(fetch)
   return false, has_any and next_report or NEVER
 end
 
--- lease_alone leases the suspect in a row, and returns the part "again" of the reply, which lists the redelivered events.
+-- lease_alone leases a suspect, and returns the reply's "again" list (see write_redeliveries).
 local function lease_alone(fetch, row)
   local sequence = sequence_of(row[ID])
   redeliver(fetch, sequence, row[FAILURES] + 1)
@@ -107,32 +107,34 @@ local function lease_alone(fetch, row)
     Keys.note_leased(fetch.keys, key, sequence)
   end
   local again = write_redeliveries(fetch)
-  if #again > 0 then -- ALONE marks the count of expired leases (strikes). If this lease expires, too, it adds 4 and not 1. At 10 the event is dead.
+  if #again > 0 then -- with the suffix ALONE, an expiry of this lease adds four strikes instead of one
     call('HSET', fetch.strikes, sequence, count_strikes(call('HGET', fetch.strikes, sequence)) .. ALONE)
   end
   return again
 end
 
--- lease_suspect leases a suspect, if there is one. It returns the part "again" of the reply.
+-- lease_suspect leases one suspect if it can, and returns the reply's "again" list.
 local function lease_suspect(fetch)
   local progress, next_report = fetch.progress, find_report_time(fetch)
   if next_report == NEVER then
     return {}, NEVER
   end
   local row, has_any = nil, true
-  local is_order_unknown = progress.orders_keys and fetch.must_park_more -- the lanes are incomplete, and may lack an earlier event of its key
+  -- While the lanes are incomplete, they may lack an earlier event with the suspect's key.
+  local is_order_unknown = progress.orders_keys and fetch.must_park_more
   if not is_order_unknown then
     row, has_any = find_suspect(fetch)
   end
   local suspected = fetch.decisions.suspected.sequences
-  if not row then -- the process stops asking, so the next free suspect needs a new report
+  if not row then -- the process will stop asking, so any remaining suspects must be reported again
     next_report = has_any and AT_ONCE or NEVER
-  elseif #suspected == 1 and suspected[1] == sequence_of(row[ID]) then -- the only new suspect needs no report
+  -- The only new suspect is the one being leased, so there is nothing new to report.
+  elseif #suspected == 1 and suspected[1] == sequence_of(row[ID]) then
     next_report = progress.next_suspect_report
   end
   local again = row and lease_alone(fetch, row) or {}
   local suspects_before = #suspected
-  end_later_leases(fetch) -- keeps the order: ends the expired leases of later events with the same key
+  end_later_leases(fetch)
   save_strikes(fetch)
   return again, #suspected > suspects_before and AT_ONCE or next_report
 end

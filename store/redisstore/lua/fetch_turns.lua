@@ -1,21 +1,21 @@
--- The part of the fetch script (fetch.lua) that takes waiting events round-robin by key, so that one key with a backlog does not starve the others.
--- For example, if 1,000 events of the key "a" and 2 of "b" are due, and nothing is new, a fetch of 10 takes 8 of "a" and both of "b".
--- If there are new events, it usually leaves up to half of the batch to them; see reserve_for_new.
+-- The part of the fetch script that takes parked events round-robin by key, so that one key's backlog can't starve the
+-- others. For example, if 1,000 events are due for key "a" and 2 for "b", and there are no new events, a fetch of 10
+-- takes 8 from "a" and both from "b". New events usually get up to half of the batch (reserve_for_new).
 --
--- It works on parked events (lanes.lua). The sorted set lanes.members has the events, and lanes.turns has the lanes. A
--- score of 0 or more in lanes.turns is the time at which the lane is due. Due lanes form "the queue": their scores are
--- negative, the lowest is served first, and a lane that was served goes to the end.
+-- Each key has a lane (lanes.lua), and keyless events share the lane NO_KEY. In the sorted set lanes.turns, a score of
+-- 0 or more is the time at which a lane becomes due. Due lanes have negative scores and form "the queue": the lowest
+-- score is served first, and a lane then moves to the back.
 --
--- take_from_lanes, at the end, is the entry point. It removes the events from the index, and passes them to redeliver
--- (fetch_due.lua), for fetch_write.lua to lease. The optional fetch.round_robin caps the events per key, and lists the
--- keys that a rate limit or a pause has closed. With it, new events are parked, too (fetch_park_new.lua), so the lanes
--- may fill the whole batch. NO_KEY is the lane of keyless events.
+-- The entry point is take_from_lanes. It removes events from the lanes and passes them to redeliver, so that
+-- fetch_write.lua leases them. If fetch.round_robin is set, it caps the events per key and lists the keys that are
+-- rate-limited or paused. New events are then parked too (fetch_park_new.lua), so the lanes may fill the whole batch.
 --
--- A change may give the lanes other shares, which TestEverybodyGetsATurn checks. It must take the events of an ordered lane from its head only, and leave each
--- lane that has events in lanes.turns; TestLanesAgainstModel checks that.
+-- Events must only be taken from the head of an ordered lane, and every nonempty lane must stay in lanes.turns.
+-- TestLanesAgainstModel checks both, and TestEverybodyGetsATurn checks the shares.
 -- Includes: fetch_due.lua, fetch_keys_stored.lua, lanes.lua
 
--- queue_due_lanes puts lanes into the queue in the order in which they have become due, and returns whether there were any.
+-- queue_due_lanes appends up to count lanes that have become due to the queue, earliest first. It returns whether there
+-- were any.
 local function queue_due_lanes(fetch, count)
   local args = {}
   for i, lane in ipairs(call('ZRANGEBYSCORE', fetch.lanes.turns, 0, fetch.now, 'LIMIT', 0, count)) do
@@ -27,24 +27,25 @@ local function queue_due_lanes(fetch, count)
   return #args > 0
 end
 
--- key_of_lane returns the key of a lane if the group orders or caps each key (fetch_keys.lua), and otherwise false.
+-- key_of_lane returns the lane's key if a key rule (fetch_keys.lua) applies to it, and false otherwise.
 local function key_of_lane(fetch, lane)
   return fetch.progress.has_key_rule and lane ~= NO_KEY and lane
 end
 
--- find_open_time returns from when no rate limit or pause blocks the key of a lane.
+-- find_open_time returns when the rate limit or pause on a lane's key ends, or AT_ONCE if the key isn't blocked.
 local function find_open_time(fetch, lane)
-  local closed_keys = fetch.round_robin and fetch.round_robin.closed_keys or '' -- has "digest:time" for each
+  -- The string contains "digest:time" for each blocked key.
+  local closed_keys = fetch.round_robin and fetch.round_robin.closed_keys or ''
   local at = string.find(closed_keys, lane, 1, true)
   return at and tonumber(string.match(closed_keys, '^:(%d+)', at + #lane)) or AT_ONCE
 end
 
--- visit_lane looks at the head of a lane in the queue, and returns:
---   'free'     it has an event for this fetch
---   'busy'     its key is busy, and it stays in the queue
---   'removed'  it is empty, not due or closed, so visit_lane has taken it out of the queue
+-- visit_lane examines the head of a queued lane, and returns one of:
+--   'free'     the lane has an event for this fetch
+--   'busy'     the lane's key is busy, so the lane stays in the queue
+--   'removed'  the lane is empty, not due, rate-limited or paused, so visit_lane removed it from the queue
 local function visit_lane(fetch, lane)
-  local CLOSED = 0.5 -- the fraction that marks the score of a closed lane, so that new events do not open it (lanes.lua)
+  local CLOSED = 0.5 -- this fraction marks a blocked lane's score, so that new events don't make the lane due
   local lanes = fetch.lanes
   local head = read_lane(lanes, lane, 1)[1]
   if not head then
@@ -63,16 +64,16 @@ local function visit_lane(fetch, lane)
   end
   local key = key_of_lane(fetch, lane)
   if key and not Keys.may_lease(fetch.keys, key, sequence) then
-    Batch.note_busy_key(fetch.batch) -- tells the consumer to fetch again when an event is finished
+    Batch.note_busy_key(fetch.batch)
     return 'busy'
   end
   return 'free'
 end
 
--- find_free_lanes returns the first lanes of the queue that have an event for this fetch. It steps over those whose key is busy. Each of these has an
--- event in flight or a possible poison message, so their number does not grow with the events that wait.
+-- find_free_lanes returns the first count queued lanes that have an event for this fetch, skipping those whose key is
+-- busy. A busy key has an event in flight or a suspect, so the number of skipped lanes doesn't grow with the backlog.
 local function find_free_lanes(fetch, count)
-  local MIN_PAGE = 16 -- because some lanes may be busy
+  local MIN_PAGE = 16 -- read extra lanes, because some may be busy
   local page = min(PAGE, max(count, MIN_PAGE))
   local free, offset = {}, 0
   queue_due_lanes(fetch, page)
@@ -98,11 +99,11 @@ local function find_free_lanes(fetch, count)
   return free
 end
 
--- take_parked chooses a parked event for this fetch, and returns whether it has failed before. key is the result of key_of_lane.
--- A parked event is pending for the Redis consumer PARKED, and its delivery count there is its number of failures.
+-- take_parked chooses a parked event for redelivery, and returns whether the event has failed before. key is the result
+-- of key_of_lane.
 local function take_parked(fetch, key, sequence)
   local row = call('XPENDING', fetch.log, fetch.group, sequence, sequence, 1, PARKED)[1]
-  if not row then -- the index was stale: the event is no longer parked
+  if not row then -- the lane was stale: the event is no longer parked
     Batch.note_stale_member(fetch.batch)
     return false
   end
@@ -113,9 +114,9 @@ local function take_parked(fetch, key, sequence)
   return row[FAILURES] > 0
 end
 
--- list_next returns at least count members of a lane, or all, in the order in which to take them. A lane without an
--- order begins with its backlog, which has no due time. Due retries alternate with that, so that neither waits for all
--- of the other. The random token decides which comes first.
+-- list_next returns a lane's next members in the order in which to take them: at least count, if the lane has that
+-- many. An unordered lane sorts its backlog, which has no due time, ahead of its retries. list_next interleaves the
+-- two, so that neither has to wait for all of the other, and lets the random token decide which goes first.
 local function list_next(fetch, lane, count)
   local lanes = fetch.lanes
   local members = read_lane(lanes, lane, count)
@@ -138,12 +139,13 @@ local function list_next(fetch, lane, count)
   return merged
 end
 
--- take_from_lane takes up to count events, moves the lane to the end of the queue, and returns whether its next event is due, too.
+-- take_from_lane takes up to count events from a lane and reschedules the lane. It returns whether the lane's next
+-- event is also due.
 local function take_from_lane(fetch, lane, count, has_room)
   local lanes, key = fetch.lanes, key_of_lane(fetch, lane)
-  local members = list_next(fetch, lane, count + 1) -- one more, to learn when the lane is due again
+  local members = list_next(fetch, lane, count + 1) -- the extra member shows when the lane is next due
   local taken, have_all_failed = {}, true
-  local next_due -- of the first event that stays, if any
+  local next_due -- the due time of the first event left in the lane, if any
   for i, member in ipairs(members) do
     local sequence, due = parse_member(lanes, member)
     local may_take = i <= count and due <= fetch.now and has_room() and (not key or Keys.may_lease(fetch.keys, key, sequence))
@@ -160,7 +162,7 @@ local function take_from_lane(fetch, lane, count, has_room)
   end
 
   call('ZREM', lanes.members, unpack(members, 1, #taken))
-  if not have_all_failed then -- updates the index's counters of waiting events; failed events have no counter
+  if not have_all_failed then -- failed events aren't counted, so the lookup is only needed if there were others
     count_causes(lanes, find_parked(lanes, taken), -1)
   end
   call('HDEL', lanes.parked, unpack(taken))
@@ -177,11 +179,11 @@ local function take_from_lane(fetch, lane, count, has_room)
   return true
 end
 
--- reserve_for_new returns how many events of the batch the lanes leave to new events: half. The two sides alternate in
--- getting the extra one of an odd number. With fetch.prefers_waiting, the caller has asked to reserve nothing.
--- ledger/claim_shares.go and PostgreSQL's spares_half.sql have the same rule.
+-- reserve_for_new returns how much of the batch the lanes must leave for new events, which is up to half. If the batch
+-- size is odd, the two sides take turns getting the extra event. ledger/claim_shares.go and PostgreSQL's
+-- spares_half.sql follow the same rule.
 local function reserve_for_new(fetch)
-  if fetch.prefers_waiting or fetch.round_robin then -- with round_robin, new events are in the lanes
+  if fetch.prefers_waiting or fetch.round_robin then -- with round_robin, new events are in the lanes too
     return 0
   end
   local progress = fetch.progress
@@ -189,25 +191,26 @@ local function reserve_for_new(fetch)
   return min(max(0, progress.last - progress.position), floor((fetch.batch.events_left + extra) / 2))
 end
 
--- take_from_lanes gives each free lane an equal share of the batch. It serves them in rounds, until the batch is full or no lane has more.
+-- take_from_lanes gives each free lane an equal share of the batch. It serves the lanes in rounds, until the batch is
+-- full or they have no more due events.
 local function take_from_lanes(fetch)
   local batch = fetch.batch
   local reserved_events = reserve_for_new(fetch)
   local reserved_bytes = reserved_events > 0 and batch.bytes_left / 2 or 0
   local left_before = batch.events_left
-  local function has_room() -- stale members of the index do not fill the batch, but are work, too
+  local function has_room() -- stale lane members don't fill the batch but still cost time, so they have their own limit
     return batch.events_left > reserved_events and batch.bytes_left > reserved_bytes and batch.stale < PAGE
   end
 
   local round = has_room() and find_free_lanes(fetch, batch.events_left - reserved_events) or {}
-  local given = {} -- the sum of each lane's shares
+  local given = {} -- lane → the total of its shares so far
   while #round > 0 and has_room() do
     local next_round = {}
     for i, lane in ipairs(round) do
       local had = given[lane] or 0
       local is_capped = fetch.round_robin and lane ~= NO_KEY
       local allowed = is_capped and fetch.round_robin.per_key - had or NEVER
-      local lanes_to_come = #round - i + 1 -- so what one lane leaves goes to the next ones
+      local lanes_to_come = #round - i + 1 -- what one lane doesn't use is shared among the remaining lanes
       local share = min(PAGE, allowed, math.ceil((batch.events_left - reserved_events) / lanes_to_come))
       given[lane] = had + share
       local has_more = has_room() and take_from_lane(fetch, lane, share, has_room)

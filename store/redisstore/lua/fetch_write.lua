@@ -1,18 +1,14 @@
--- The part of the fetch script (fetch.lua) that stores what it has decided about pending events. fetch_due.lua
--- has noted that in fetch.decisions: new leases for retries and expired events,
--- dead letters, and strikes.
+-- The part of the fetch script that writes fetch.decisions (fetch_due.lua) to Redis: redeliveries, dead letters and
+-- strikes.
 --
--- write_pending, at the end, is the entry point. It returns two parts of the reply, which fetch_reply.go reads by position.
--- After it, fetch_suspects.lua and tidy_up call single steps again, so finish_events, write_redeliveries,
--- end_later_leases and save_strikes have other callers. A dead letter that end_later_leases notes then is not written:
--- its lease stays expired in the pending list, and a later fetch decides about it again.
+-- The entry point is write_pending, which returns two lists for the reply. fetch_reply.go reads their values by
+-- position. Afterwards, fetch_suspects.lua and tidy_up call some of the steps again. If end_later_leases decides on a
+-- dead letter at that point, the dead letter isn't written. Its lease stays expired, and a later fetch reconsiders it.
 --
--- Redis does not undo a script that fails. A server that is out of memory refuses HSET or ZADD, unless the script has
--- already written. It accepts changes of the pending list (pending.lua), so make those first. TestOutOfMemory checks
--- that.
+-- Redis doesn't roll back a failed script, and an out-of-memory server refuses HSET and ZADD unless the script has
+-- already written something. It does accept changes to the pending list, so make those first (TestOutOfMemory).
 -- Includes: fetch_due.lua, fetch_keys.lua, fetch_progress.lua
 
--- finish_events removes events from the pending list, with their last errors and strikes.
 local function finish_events(fetch, sequences, dead_letters)
   remove_pending(fetch.log, fetch.group, sequences)
   add_dead_letters(fetch.dead, dead_letters, fetch.now)
@@ -21,7 +17,8 @@ local function finish_events(fetch, sequences, dead_letters)
   Progress.note_finished(fetch)
 end
 
--- write_dead_letters returns the part "dead" of the reply. For each event it has the sequence, the attempts, and 1 if an operator made it fail.
+-- write_dead_letters returns the reply's "dead" list, with three values per event: the sequence, the attempts, and 1 if
+-- an operator gave the event up.
 local function write_dead_letters(fetch)
   local sequences, reply = {}, {}
   for i, letter in ipairs(fetch.decisions.dead) do
@@ -34,9 +31,10 @@ local function write_dead_letters(fetch)
   return reply
 end
 
--- write_redeliveries leases the events to redeliver, and returns the part "again" of the reply. For each event it has the attempt, the last error,
--- the sequence, the event, and a mark: 'held' if a circuit breaker has deferred the event, 'woken' if that wait was ended early, or ''.
--- The mark shares a hash field with the strikes. It is reported only once, so this function removes it from the field.
+-- write_redeliveries leases the events to redeliver, and returns the reply's "again" list. The list has five values per
+-- event: the attempt, the last error, the sequence, the event and a mark. The mark is 'held' if a circuit breaker
+-- deferred the event, 'woken' if that wait was cut short, and otherwise ''. A mark is reported only once, so it is
+-- removed from the strikes hash here.
 local function write_redeliveries(fetch)
   local redeliveries, sequences, by_attempt = fetch.decisions.redeliveries, {}, {}
   for i, redelivery in ipairs(redeliveries) do
@@ -46,7 +44,7 @@ local function write_redeliveries(fetch)
     table.insert(by_attempt[attempt], redelivery.sequence)
   end
   local reasons = load_fields(fetch.reasons, sequences)
-  for attempt, list in pairs(by_attempt) do -- one command sets one delivery count, which packs the token (the ID of this fetch's leases) and the attempt
+  for attempt, list in pairs(by_attempt) do -- one XCLAIM sets only one delivery count, which encodes the attempt
     for_each_page(list, function(page)
       set_pending(fetch.log, fetch.group, fetch.consumer, page, fetch.expires, fetch.token * ATTEMPTS + attempt)
     end)
@@ -73,8 +71,8 @@ local function write_redeliveries(fetch)
   return reply
 end
 
--- hide_suspects sets the owner of new suspects in the pending list to SUSPECT, so that ordinary fetches skip them. It begins at first_index of
--- decisions.suspected, and returns the sequences that the log no longer has.
+-- hide_suspects assigns the new suspects from first_index onwards to the owner SUSPECT, so that ordinary fetches skip
+-- them. It returns the sequences that are no longer in the log.
 local function hide_suspects(fetch, first_index)
   local suspected, hidden = fetch.decisions.suspected, new_event_list()
   for i = first_index, #suspected.sequences do
@@ -83,8 +81,9 @@ local function hide_suspects(fetch, first_index)
   return set_waiting(fetch.log, fetch.group, SUSPECT, hidden, NEVER)
 end
 
--- end_later_leases keeps the order of a key. If this fetch has leased an event, or found that it is a suspect, it ends the expired leases of the later
--- events with that key. Otherwise their old owner could still renew or finish them, ahead of the earlier event.
+-- end_later_leases preserves per-key ordering. When this fetch leases an event or makes it a suspect, it must also end
+-- the expired leases on the key's later events. Otherwise their previous holder could still renew or finish them, ahead
+-- of the earlier event.
 local function end_later_leases(fetch)
   local decisions = fetch.decisions
   local may_have_expired = fetch.progress.next_expiry <= fetch.now
@@ -93,17 +92,17 @@ local function end_later_leases(fetch)
   end
   local suspects_before = #decisions.suspected.sequences
   for _, row in ipairs(Keys.take_later_expired(fetch.keys)) do
-    take_expired(fetch, row, true) -- adds a strike, and notes the event in decisions.dead, suspected or returned
+    take_expired(fetch, row, true) -- adds the event to decisions.dead, suspected or returned
   end
   hide_suspects(fetch, suspects_before + 1)
-  set_waiting(fetch.log, fetch.group, WAITING, decisions.returned, AT_ONCE) -- the others whose lease has ended become retries that are due
+  set_waiting(fetch.log, fetch.group, WAITING, decisions.returned, AT_ONCE) -- the rest become due retries
 end
 
 local function save_strikes(fetch)
   call_in_pages('HSET', fetch.strikes, Decisions.take_strikes(fetch.decisions))
 end
 
--- write_pending returns the parts "dead" and "again" of the reply.
+-- write_pending returns the reply's "dead" and "again" lists.
 local function write_pending(fetch)
   local decisions, dead, again = fetch.decisions, {}, {}
   end_later_leases(fetch) -- first, because it can add dead letters and strikes
@@ -112,12 +111,12 @@ local function write_pending(fetch)
   end
   if #decisions.suspected.sequences > 0 then
     for _, sequence in ipairs(hide_suspects(fetch, 1)) do
-      Batch.note_missing(fetch.batch, sequence) -- deleted from the log; fetch.lua finishes these events
+      Batch.note_missing(fetch.batch, sequence)
     end
   end
   if #decisions.redeliveries > 0 then
     again = write_redeliveries(fetch)
   end
-  save_strikes(fetch) -- last, because it begins with HSET
+  save_strikes(fetch) -- last, because an out-of-memory server refuses HSET as the first write
   return dead, again
 end

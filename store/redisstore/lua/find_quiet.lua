@@ -1,13 +1,14 @@
--- Finds out which groups have finished all events, for many groups in one call (due.go). It changes nothing.
+-- Checks for many groups at once whether they have finished all their events (due.go). Read-only.
 -- KEYS: metadata, log and the group's hash, for each partition of each group
--- ARGV: time in tests; and for each partition of each group, the name and the ID of the group
--- Returns for each partition of each group 0 if all its events are finished, and otherwise 1.
+-- ARGV: test clock; then the group's name and ID, for each partition of each group
+-- Returns 0 for each partition in which the group has finished every event, and 1 for the others.
 --
--- A wrong 1 costs a closer look, but a wrong 0 hides events. So a missing Redis key, or a group that was created again with another ID, gives 1.
-require_master(KEYS[1]) -- on a former master, all groups would stay quiet
+-- A wrong 1 only costs a closer check, but a wrong 0 hides events. A missing Redis key therefore gives 1, as does a
+-- group that was recreated with a different ID.
+require_master(KEYS[1]) -- on a demoted master, every group would look quiet forever
 
 local function is_quiet(meta, log, state, group, group_id)
-  local position, id = unpack(call('HMGET', state, 'position', 'id')) -- events after the position are new. Older versions store no ID
+  local position, id = unpack(call('HMGET', state, 'position', 'id')) -- older releases store no ID
   local last = call('HGET', meta, 'high')
   if not position or not last or (id and id ~= group_id) then
     return false

@@ -1,44 +1,46 @@
--- The reference for the hash that a group has in each partition, which scripts call "state", and helpers for the fields
--- that are no plain numbers. Times are in ms unless noted. Processes of the last release use the same hash, so names
--- and formats must not change.
+-- Documents the hash that a group has in each partition, which scripts call "state", and has helpers for the fields
+-- that aren't plain numbers. Times are in ms unless noted. Processes of the previous release share this hash, so its
+-- names and formats must not change.
 --
--- Progress. If the group has had the events 1 to 9, and only 7 is unfinished, position is 9 and the frontier 6. A replay can move position back:
---   position      sequence after which events are new to the group. The group exists in the partition if this field does
---   cursor        highest sequence that the group has had; above position after a replay
---   floor         last known frontier (committed offset), from which a destroyed Redis consumer group continues
---   missed        number of events that were removed before the group could read them
+-- Progress. If the group has reached event 9 and only 7 is unfinished, the position is 9 and the frontier is 6:
+--   position      events after this sequence are new to the group; the group exists if this field does
+--   cursor        the highest sequence that the group has reached; above position after a replay
+--   floor         the last known frontier (committed offset), where a destroyed Redis consumer group resumes
+--   missed        the number of events that were removed before the group read them
 --
--- Lower bounds that save fetches a scan. Too early a time costs one scan, but too late a time leaves events waiting. So a script that makes
--- something due earlier must lower the bound:
+-- Bounds that let fetches skip a scan. A bound that is too early costs one scan, but one that is too late leaves events
+-- waiting, so any script that makes something due earlier must lower the bound:
 --   waits         no retry is due before this time
---   lapses        no lease expires before this time. While events are parked (see below), it begins with PARKED_PREFIX
---   suspects      when a fetch next reports that there are possible poison messages (strikes.lua); NEVER if there are none
---   behind        1 if events may wait for others with the same key (fetch_keys.lua)
+--   lapses        no lease expires before this time; starts with PARKED_PREFIX while events are parked
+--   suspects      when a fetch should next report possible poison messages (strikes.lua); NEVER if there are none
+--   behind        1 if events may be waiting for others with the same key (fetch_keys.lua)
 --
--- Configuration, in the texts that group_config.go makes:
---   id            ID of the group, which tells it from an earlier one with the same name. It can be missing
---   attempts      the largest number of attempts, with a + before it if the field "filter" is up to date. Older releases write no +
---   filter        digest of the filter, or '' if there is none; the stream's hash of all groups (groups.go) has the filter itself
---   fence         counts changes of the settings, seeks and replays. After each, a fetch must compare events with the
---                 filter again, or it could skip those that a wider filter selects (fetch_selected.lua)
---   ordered       1 if the events of the partition are in order, 'key' if those of each key are, 'max <n>' if n events of a key may be in flight, or 0
---   limits        store.Limits as JSON, or '' if there are none; scripts only pass it on
---   paused        the reason of a pause
+-- Configuration, as formatted by group_config.go:
+--   id            the group's ID, which distinguishes it from an earlier group with the same name; may be missing
+--   attempts      the maximum attempts, with a leading + if "filter" is current; older releases omit the +
+--   filter        the filter's digest, or ''; the filter itself is in the stream's hash of groups (groups.go)
+--   fence         a fencing token that changes with the settings, seeks and replays. A fetch must then reapply the
+--                 filter, or it could skip events that a wider filter selects (fetch_selected.lua)
+--   ordered       1 (whole partition), 'key' (per key), 'max <n>' (at most n in flight per key) or 0
+--   limits        store.Limits as JSON, or ''; opaque to the scripts
+--   paused        the reason for a pause
 --   paused_until  the end of the pause, in µs
 --
 -- While events are parked (lanes.lua):
---   ranks         what sorts a lane: 'sequence' or 'due'
---   sorted        while the lanes are built again, the sequence up to which they have the parked events
---   odd           1 if parked events get the extra one when the next fetch splits an odd number between them and new events
+--   ranks         how each lane is sorted: 'sequence' or 'due'
+--   sorted        during a rebuild of the lanes, the last sequence that was reindexed
+--   odd           1 if parked rather than new events get the extra event when a fetch splits an odd batch size
 --
 -- Maintenance:
---   sweep         when to look for Redis consumers that are gone
---   seen          when a process has last said that it runs consumers of the group; only the one in partition 0 counts
---   seeks_until   while a seek (a move of the position) takes several calls, the time until which fetches wait for its next one, in µs
+--   sweep         when to next remove unused Redis consumers
+--   seen          when a process last reported running the group's consumers; only partition 0's value counts
+--   seeks_until   during a seek that takes several calls, the time in µs until which fetches are paused
 
-local PARKED_PREFIX = 'parked ' -- older releases would deliver parked events too early. With this in place of a number, their fetch fails
+-- Older releases would deliver parked events too early. This prefix makes their fetches fail instead, because they
+-- expect a number in the field lapses.
+local PARKED_PREFIX = 'parked '
 
--- is_paused takes the field paused_until or seeks_until, which may be missing.
+-- is_paused takes the value of paused_until or seeks_until, which may be missing.
 local function is_paused(until_micros, now)
   return until_micros and now < floor(until_micros / 1000)
 end

@@ -1,8 +1,8 @@
--- Saves or reads the records of store.HeartbeatKeeper, in which each process says that it is alive. The script stamps them with the server's time, so
--- the clocks of the processes do not matter. Each save also removes the old records. heartbeats.go parses the stored text, so its format must not change.
--- KEYS: hash: ID → the time of the save in ms, a space and the value
--- ARGV: time in tests; to save also the ID, the value, and for how many ms records are kept
--- Returns the time in ms and, if it reads, the texts of the hash.
+-- Saves or reads the heartbeats with which processes report that they are alive (store.HeartbeatKeeper). Heartbeats are
+-- stamped with the server's time, so the processes' clocks don't matter. Each save also removes expired heartbeats.
+-- KEYS: a hash of ID → "<save time in ms> <value>"; heartbeats.go parses this stored format
+-- ARGV: test clock; to save, also the ID, the value and the retention in ms
+-- Returns the time in ms and, for a read, the hash's values.
 local records, now = KEYS[1], current_time(ARGV[1])
 local id, value, retention = ARGV[2], ARGV[3], tonumber(ARGV[4])
 if not id then

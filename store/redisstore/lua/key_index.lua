@@ -1,14 +1,14 @@
--- Keeps the index that lets a query find the events of one key without reading the whole log. It is a sorted set for each partition, with a member for
--- each event that has a key: the key, a zero byte, and the sequence in 16 digits. All scores are 0, so Redis sorts
--- the members as text, and the events of a key are one range. The format is stored, and query_keys.go reads it.
+-- Maintains the index that lets a query find one key's events without reading the whole log. Each partition has a
+-- sorted set with one member per keyed event: the key, a zero byte, and the sequence padded to 16 digits. All scores
+-- are 0, so the members sort lexicographically and each key's events form one range. The format is stored, and
+-- query_keys.go reads it.
 --
--- The set is created with the partition, and has the empty text as a member so that it never disappears. Scripts change it only if it
--- exists. So an index is either complete or missing, also after Redis has evicted it. If it is missing, queries read the log.
---
--- index_members would create the set, so its caller must check that by_key exists.
+-- The set is created with the partition, and contains the empty string so that Redis never removes it for being empty.
+-- Scripts must only add to the set if it exists, which callers of index_members have to check. An index is therefore
+-- either complete or missing, even after an eviction. If it is missing, queries read the log instead.
 -- Includes: entries.lua
 
--- add_member adds the member of an event to a list, if the event has a key. An event begins with timestamp, ID and key, each followed by a zero byte.
+-- add_member appends an event's index member to members, unless the event has no key.
 local function add_member(members, event, sequence)
   local key_and_zero = string.match(event, '^-?%d+%z[^%z]*%z([^%z]+%z)')
   if key_and_zero then
@@ -26,7 +26,7 @@ local function index_members(by_key, members)
   end)
 end
 
--- unindex_entries removes up to PAGE entries of the log from the index.
+-- unindex_entries removes up to PAGE log entries from the index.
 local function unindex_entries(by_key, entries)
   local members = {}
   for _, entry in ipairs(entries) do

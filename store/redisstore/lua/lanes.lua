@@ -1,30 +1,32 @@
--- An index of the events that wait for a retry or for an earlier event with the same key. Redis can only scan a pending list, so a large backlog
--- would slow down each fetch. If more than MOST_WAITING (64) events wait in a partition, a fetch therefore parks them: they stay in the pending list,
--- owned by the Redis consumer PARKED, and each enters a lane. A lane is the queue of one event key. Its name is the key's digest, or NO_KEY.
+-- An index of the events that are waiting for a retry or for an earlier event with the same key. Redis can only scan a
+-- pending list, so a large backlog would slow down every fetch. When more than MOST_WAITING events are waiting in a
+-- partition, a fetch therefore "parks" them: they stay in the pending list under the owner PARKED, and each joins a
+-- "lane". A lane is the queue of one event key, named by the key's digest or NO_KEY. If keys are served round-robin,
+-- all events are parked, however few there are (fetch_park_new.lua).
 --
--- The index is three Redis keys of the group. The argument "lanes" of the functions has their names:
+-- The index consists of three Redis keys, whose names are passed around in the table "lanes":
 --
---   parked   hash: sequence → lane, cause (why it waits) and due time. It also counts the events of each cause but FAILED
---   members  sorted set with a member for each event: lane, due time and sequence, 16 characters each. If the group keeps the order of each key, the
---            sequence comes before the due time. All scores are 0, so Redis sorts the members as text, and the first one of a lane is its head
---   turns    sorted set of lanes, which says whom to serve next. The score gives the state of the lane:
---              0 or more, whole     it waits until this time, the due time of its head
---              with the fraction .5 it is closed until this time, because a rate limit or a pause blocks its key. New events do not open it
---              negative             it is due, and this is its place in a round-robin queue
+--   parked   hash: sequence → lane, cause of the wait, and due time. It also counts the events per cause, except FAILED
+--   members  sorted set with one member per event: lane, due time and sequence, 16 characters each. With per-key
+--            ordering, the sequence precedes the due time. All scores are 0, so a lane's head sorts first
+--   turns    sorted set of lanes, which determines the lane to serve next. The score encodes the lane's state:
+--              an integer ≥ 0  the lane is waiting until this time, when its head is due
+--              ends in .5      the lane is "closed" until this time, even if it gets new events, because its key is
+--                              rate-limited or paused
+--              negative        the lane is due, and the score is its position in a round-robin queue
 --
--- For example, if the events 5 and 9 of a key are parked and in order, its lane is 5, 9, and its score in turns is the due time of 5.
+-- For example, if a key's events 5 and 9 are parked under per-key ordering, its lane is 5, 9, and its score in turns is
+-- the due time of 5.
 --
--- fetch_parking.lua fills the lanes, and fetch_turns.lua empties them without change_lanes.
--- The formats are stored, so they must not change. The three keys must change
--- together, which TestLanesAgainstModel checks. The pending list is the source of truth: older versions remove events from it without updating
--- the index, so a fetch checks each event.
---
--- Others rely on the formats, too: search for "turns" and "lanes.members". describe_group.lua reads the counts.
--- If keys are served round-robin, a fetch parks all events, however few (fetch_park_new.lua).
+-- fetch_parking.lua fills the lanes, and fetch_turns.lua drains them without going through change_lanes. The three keys
+-- must change together, which TestLanesAgainstModel checks. Their formats are stored and must not change, and other
+-- files depend on them (search for "turns" and "lanes.members"). The pending list remains the source of truth. Older
+-- releases remove events from it without updating the index, so a fetch checks each event that it takes from a lane.
 -- Includes: pending_rows.lua
 
 local NO_KEY = '----------------'
-local FAILED, PUT_OFF, IN_LINE = 'f', 'p', 'l' -- why an event waits: it has failed, it was deferred, or other events only come first
+-- Why an event is waiting: it failed, it was deferred, or it is only queued behind other events.
+local FAILED, PUT_OFF, IN_LINE = 'f', 'p', 'l'
 
 local function cause_of(failures, is_delayed)
   if failures > 0 then
@@ -33,21 +35,21 @@ local function cause_of(failures, is_delayed)
   return is_delayed and PUT_OFF or IN_LINE
 end
 
--- has_delay returns whether an event of the Redis consumer WAITING, which owns the retries, has a due time. XPENDING has listed its row at about the
--- server time listed_at. Redis has no due time, so pending.lua stores it as the time of the last delivery, backdated by ten years.
+-- has_delay reports whether a WAITING row has a due time, as opposed to being due AT_ONCE. listed_at is roughly the
+-- server time at which XPENDING listed the row. See pending.lua for how due times are stored.
 local function has_delay(row, listed_at)
-  local TOLERANCE = 60000 -- ms by which listed_at may be wrong
+  local TOLERANCE = 60000 -- ms by which listed_at may be off
   local delivered_at = listed_at - row[IDLE] -- 0 for an event that is due AT_ONCE
   return delivered_at > TOLERANCE
 end
 
--- is_closed takes a score of turns.
+-- is_closed reports whether a score in turns belongs to a rate-limited or paused lane.
 local function is_closed(score)
   return score % 1 > 0
 end
 
--- lanes_of returns the argument "lanes", or nil without ranks. That is the group's stored field that says what sorts a lane:
--- 'sequence' or 'due'. After a seek, the field can outlast the index, which then is empty.
+-- lanes_of returns the table "lanes", or nil if the group has no field "ranks" (the lanes' sort order). After a seek,
+-- that field can outlive the index, in which case the lanes are simply empty.
 local function lanes_of(ranks, lane_keys)
   if ranks then
     local parked, members, turns = unpack(lane_keys)
@@ -57,7 +59,7 @@ local function lanes_of(ranks, lane_keys)
 end
 
 local function format_member(lanes, event)
-  if lanes.by_sequence and event.lane ~= NO_KEY then -- events without a key have no order to keep
+  if lanes.by_sequence and event.lane ~= NO_KEY then -- keyless events have no order to preserve
     return string.format('%s%016.0f%016.0f', event.lane, event.sequence, event.due)
   end
   return string.format('%s%016.0f%016.0f', event.lane, event.due, event.sequence)
@@ -72,12 +74,14 @@ local function parse_member(lanes, member)
   return second, first
 end
 
--- read_lane returns the first members of a lane. Only digits follow its name, and ':' sorts right after '9'.
+-- read_lane returns a lane's first count members. The upper bound works because only digits follow the lane's name, and
+-- ':' sorts right after '9'.
 local function read_lane(lanes, lane, count)
   return call('ZRANGEBYLEX', lanes.members, '[' .. lane, '(' .. lane .. ':', 'LIMIT', 0, count)
 end
 
--- find_parked returns the lane, sequence, cause and due time of those events that are parked, by sequence. lanes may be nil.
+-- find_parked returns a table of sequence → {lane, sequence, cause, due} for those sequences that are parked. lanes may
+-- be nil.
 local function find_parked(lanes, sequences)
   local events = {}
   if lanes then
@@ -89,21 +93,21 @@ local function find_parked(lanes, sequences)
   return events
 end
 
--- count_causes adds events to the numbers of their causes, or subtracts them if sign is -1.
+-- count_causes adds the events to the per-cause counters, or subtracts them if sign is -1.
 local function count_causes(lanes, events, sign)
   local counts = {}
   for _, event in pairs(events) do
     counts[event.cause] = (counts[event.cause] or 0) + sign
   end
-  counts[FAILED] = nil -- describe_group.lua needs only the other two, and a fetch of retries then saves the lookup
+  counts[FAILED] = nil -- nothing reads this count, and without it, fetching retries needs one lookup less
   for cause, count in pairs(counts) do
     call('HINCRBY', lanes.parked, cause, count)
   end
 end
 
--- next_turn returns a score behind all lanes of the queue. It caches the last one in lanes.last_turn.
+-- next_turn returns the score for the back of the round-robin queue, and caches it in lanes.last_turn.
 local function next_turn(lanes)
-  local EMPTY_QUEUE = -2 ^ 52 -- so that the scores stay negative, and a Lua number still counts them exactly
+  local EMPTY_QUEUE = -2 ^ 52 -- low enough for the scores to stay negative, yet exact as a Lua number
   if not lanes.last_turn then
     local score = call('ZREVRANGEBYSCORE', lanes.turns, '(0', '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
     lanes.last_turn = tonumber(score) or EMPTY_QUEUE
@@ -112,7 +116,8 @@ local function next_turn(lanes)
   return lanes.last_turn
 end
 
--- update_turn makes the score of a lane fit its head. A lane that waits for no time joins the queue, whatever the clock says.
+-- update_turn updates a lane's score after its head may have changed. A lane whose head has no due time joins the queue
+-- directly, regardless of the clock.
 local function update_turn(lanes, lane)
   local head = read_lane(lanes, lane, 1)[1]
   if not head then
@@ -120,7 +125,7 @@ local function update_turn(lanes, lane)
     return
   end
   local score = tonumber(call('ZSCORE', lanes.turns, lane) or 0)
-  local is_queued = score < 0 -- then it keeps its place
+  local is_queued = score < 0 -- a queued lane keeps its position
   if is_queued then
     return
   end
@@ -132,8 +137,9 @@ local function update_turn(lanes, lane)
   end
 end
 
--- change_lanes removes the events with some sequences, and then adds events in the form of find_parked. Each list has up to PAGE items. If nothing
--- is added, lanes may be nil. It returns whether a lane has changed.
+-- change_lanes removes the sequences in "removed" from the index, and then adds the events in "added", which have the
+-- form that find_parked returns. Each list may have up to PAGE items, and lanes may be nil if there is nothing to add.
+-- It returns whether any lane changed.
 local function change_lanes(lanes, removed, added)
   local changed_lanes = {}
 

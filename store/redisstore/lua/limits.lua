@@ -1,28 +1,27 @@
--- A small key-value store with compare-and-swap, for store.LimitKeeper. Its records belong to a group or to none,
--- and say, for example, how much of a rate limit all processes have used. Go code gives them their meaning (limits.go is
--- the caller), and this script never looks into a value.
+-- A small key-value store with compare-and-swap, which implements store.LimitKeeper (limits.go). A record may belong to
+-- a group, and says for example how much of a rate limit all processes have used. Values are opaque to this script.
 --
--- KEYS: records   a hash from the ID of a record to its text, "<version> <expiry> <value>"
---       expiries  a sorted set of the IDs, by their expiry in µs
---       state     the group's hash in its first partition; only read, to check that the group exists. Records of no group have none
--- ARGV: ID of the group, the time of a test's clock or '', the action, and its arguments:
+-- KEYS:
+--   records   a hash of record ID → "<version> <expiry> <value>"
+--   expiries  a sorted set of the same IDs, scored by expiry in µs; it must always match the hash
+--   state     the group's hash in the first partition, to check that the group exists; omitted if there is no group
+-- ARGV: group ID, test clock or '', the action, and the action's arguments:
 --   read    IDs
---   latest  how many records to return, of those that expire last
---   swap    for each record its ID, the version that it replaces, its expiry, and its text for the hash. A record that does not exist is always stored
---   remove  how many expired records to remove at most
--- Returns the time in ms, and a list. That has the ID and the text of each record, or 1 (stored) or 0 (conflict) for each swap, or how many it has removed.
---
--- The hash and the sorted set must always have the same IDs.
+--   latest  the number of records to return, choosing those that expire last
+--   swap    each record's ID, expected version, expiry and hash value; a new record is stored unconditionally
+--   remove  the maximum number of expired records to remove
+-- Returns the time in ms and a list. For read and latest, the list has each record's ID and hash value. For swap, it
+-- has 1 (stored) or 0 (conflict) per record, and for remove, the number removed.
 local records, expiries, state = unpack(KEYS)
 local now, action = current_time(ARGV[2]), ARGV[3]
-local FIRST = 4 -- the first argument of the action
+local FIRST = 4 -- the index of the action's first argument
 
 if state then
   local position, group_id = unpack(call('HMGET', state, 'position', 'id'))
-  if not position then -- every group has this field
+  if not position then
     return missing_key('LOSTGROUP', state)
   end
-  if group_id and group_id ~= ARGV[1] then -- the group was deleted and created again. Older versions store no ID
+  if group_id and group_id ~= ARGV[1] then -- the group was deleted and recreated; older releases store no ID
     return other_id(group_id, state)
   end
 end

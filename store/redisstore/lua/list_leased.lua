@@ -1,6 +1,6 @@
--- Lists the events that one fetch has leased in a partition, so that they can be released if its reply was lost.
+-- Lists the events that one fetch leased in a partition, so that they can be released after the fetch's reply was lost.
 -- KEYS: log
--- ARGV: group, consumer, the fencing token of the fetch
+-- ARGV: group, consumer, the fetch's fencing token
 -- Returns the sequences.
 -- Includes: pending.lua
 

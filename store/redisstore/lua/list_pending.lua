@@ -1,18 +1,16 @@
--- Lists a page of the events that a group has begun and not finished, in one partition, with the state of each. It only reads.
--- KEYS: metadata, log, the group's hash, reasons (last errors), parked (index of a large backlog), strikes (counts for poison messages)
--- ARGV: group, the time of a test's clock or '', sequence after which to continue, maximum of events
--- Returns a flat list with six values for each event; see the last loop. Two numbers follow: the first and last sequence of the events that a replay has
--- made new again. These are unfinished, too, but not in the Redis pending list. pending.go reads the reply by position, so change both together.
+-- Lists one page of a group's pending events in a partition, with the state of each. Read-only.
+-- KEYS: metadata, log, the group's hash, reasons (last errors), parked (lanes.lua), strikes
+-- ARGV: group, test clock or '', the sequence to continue after, the maximum number of events
+-- Returns a flat list with six values per event (see the last loop), followed by the first and last sequence of the
+-- events that a replay made new again. Those events are unfinished too, but aren't in the pending list. pending.go
+-- reads the reply by position, so change both together.
 --
--- A row is an entry of the pending list, and its owner gives the state of the event: a real consumer has a lease, and a special name such as WAITING
--- says why the event waits (pending.lua). A new kind of owner needs a case in describe_row.
---
--- group_state.lua explains the fields of the group's hash.
+-- A row's owner encodes the event's state (pending.lua). If you add a kind of owner, add a case to describe_row.
 -- Includes: strikes.lua, lanes.lua
 
 local meta, log, state, reasons, parked, strikes = unpack(KEYS)
 local group, after, count = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
-local high = tonumber(call('HGET', meta, 'high')) -- the last sequence of the partition
+local high = tonumber(call('HGET', meta, 'high'))
 if not high then
   return missing_key('LOSTMETA', meta)
 end
@@ -23,26 +21,27 @@ end
 
 local now = current_time(ARGV[2])
 local rows = call('XPENDING', log, group, after + 1, '+', count)
-local listed_at = #rows > 0 and find_list_time(log, group, rows[1]) -- a row's due time is encoded in its idle time, which is relative to this
+local listed_at = #rows > 0 and find_list_time(log, group, rows[1])
 local sequences = sequences_of(rows)
 local last_errors = load_fields(reasons, sequences)
 local parked_events = find_parked({parked = parked}, sequences)
 local strike_fields = load_fields(strikes, sequences)
 
--- describe_row returns the failed attempts of an event, until when it waits or is leased, and the consumer that has a valid lease, or ''.
+-- describe_row returns an event's failed attempts, the end of its wait or lease, and the consumer that holds a valid
+-- lease on it (or '').
 local function describe_row(row, sequence)
   local owner, attempts = row[OWNER], attempt_of(row)
-  if owner == WAITING then -- for a retry
+  if owner == WAITING then -- waiting for a retry
     return attempts, due_time_of(row, listed_at), ''
-  elseif owner == SUSPECT then -- a possible poison message. All have the same time: when a fetch next tells a consumer of them
+  elseif owner == SUSPECT then -- suspects have no due time of their own, so use the time of their next report
     return attempts, tonumber(next_suspect_report or NEVER), ''
-  elseif owner == PARKED and parked_events[sequence] then -- part of a large backlog, whose index has the time (lanes.lua)
+  elseif owner == PARKED and parked_events[sequence] then -- the due time is in the lanes
     return attempts, parked_events[sequence].due, ''
-  elseif is_behind(owner) then -- waiting for other events of its key, and not for a time
+  elseif is_behind(owner) then -- waiting for its key rather than for a time
     return attempts, AT_ONCE, ''
   end
   local expires = due_time_of(row, listed_at)
-  return attempts - 1, expires, expires > now and owner or '' -- the last attempt is under way
+  return attempts - 1, expires, expires > now and owner or '' -- the current attempt hasn't failed
 end
 
 local reply = {}
@@ -54,8 +53,8 @@ for i, row in ipairs(rows) do
   reply[n + 3] = last_errors[sequence] or ''
   reply[n + 4] = consumer
   reply[n + 5] = due > now and due or 0 -- ms
-  reply[n + 6] = count_strikes(strike_fields[sequence]) == GIVEN_UP_STRIKES and 1 or 0 -- an operator has asked to make it a dead letter
+  reply[n + 6] = count_strikes(strike_fields[sequence]) == GIVEN_UP_STRIKES and 1 or 0 -- an operator gave it up
 end
--- A replay moves the position back, while the cursor stays at the highest sequence that the group has had. Without a replay, the range is empty.
+-- A replay moves the position back but leaves the cursor, so the replayed events lie between the two.
 local first_replayed, last_replayed = max(tonumber(position), after) + 1, min(tonumber(cursor), high)
 return {reply, first_replayed, last_replayed}

@@ -1,8 +1,9 @@
--- Repairs a log to whose end somebody else has added entries, for example with XADD *. Such an entry has a time as its ID, and Rheo's have the much lower
--- IDs "<sequence>-0", so Redis refuses all further events. The script moves those entries to another stream, where nothing is lost, and sets the log's
--- last ID back to the partition's last sequence (high). It must never touch an entry up to that ID. loss.go calls it when an append was refused.
--- KEYS: metadata, log, foreign entries
--- Returns how many it has moved.
+-- Repairs a log that another program has appended to, for example with XADD *. Such an entry's ID is a timestamp, which
+-- is far higher than Rheo's "<sequence>-0", so Redis refuses all of Rheo's later appends. The script moves those
+-- entries to another stream rather than discarding them, and resets the log's last ID to the partition's last sequence.
+-- It must never touch an entry up to that ID. loss.go runs it after a refused append.
+-- KEYS: metadata, log, the stream for foreign entries
+-- Returns the number of entries moved.
 local meta, log, foreign = unpack(KEYS)
 local high = call('HGET', meta, 'high')
 if not high then
@@ -18,8 +19,8 @@ repeat
   end
   count = count + #entries
 until #entries < PAGE
-if redis.REDIS_VERSION_NUM then -- since Redis 7.0, which also counts the entries to show the lag of groups
-  -- The last ID may not lie below the highest deleted one. So a call of its own lowers that first, as far as Redis allows.
+if redis.REDIS_VERSION_NUM then -- Redis 7.0 or later, which also counts entries to report lag
+  -- Redis doesn't allow the last ID to be below the highest deleted ID, so first lower that as far as possible.
   local LOWEST_ID, HIGHEST_ID = '0-1', '18446744073709551615-18446744073709551615'
   call('XSETID', log, HIGHEST_ID, 'MAXDELETEDID', LOWEST_ID)
   call('XSETID', log, high == '0' and LOWEST_ID or high .. '-0', 'ENTRIESADDED', high)

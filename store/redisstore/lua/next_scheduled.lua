@@ -1,7 +1,8 @@
--- Finds out when the first scheduled event of each partition is due, so that a process knows when to move it into the log (schedule_list.go). It only reads.
--- KEYS: for each partition, the sorted set of its scheduled events. A member begins with the due time, and the first is the earliest (scheduled.lua)
--- ARGV: the clock of a test, or ''
--- Returns for each partition a list: the present time in ms, and the due time in µs if there is an event.
+-- Finds when each partition's earliest scheduled event is due, so that a process knows when to append it
+-- (schedule_list.go). Read-only.
+-- KEYS: each partition's sorted set of scheduled events, whose members start with the due time (scheduled.lua)
+-- ARGV: test clock or ''
+-- Returns a list per partition: the current time in ms and, if an event is scheduled, its due time in µs.
 -- Includes: scheduled.lua
 
 local now = current_time(ARGV[1])
@@ -12,8 +13,9 @@ local function read_due_time(by_time)
   return tonumber(string.sub(first_member, 1, TIME_DIGITS))
 end
 
--- search fills the reply for KEYS[first] to KEYS[last]. Most partitions have no scheduled events, and Redis removes an empty set. So it counts the keys
--- that exist with one command, and halves the range until all or none do.
+-- search fills in the reply for KEYS[first] to KEYS[last]. Most partitions have no scheduled events, and therefore no
+-- sorted set. To save commands, search counts the existing keys with one EXISTS, and bisects the range until either all
+-- or none of its keys exist.
 local function search(first, last)
   local existing = call('EXISTS', unpack(KEYS, first, last))
   if existing == 0 then

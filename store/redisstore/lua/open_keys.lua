@@ -1,18 +1,17 @@
--- Lets fetches serve keys again before their rate limit or pause was to end (store.OpenKeys), in one partition. wake.go calls it.
+-- Lets fetches serve event keys again before their rate limit or pause was due to end (store.OpenKeys, wake.go).
 --
--- The sorted set lanes.turns says when each lane is served next. If a rate limit or pause blocks a key, a fetch closes
--- its lane: it moves that time to the end of the block, and marks it with the fraction .5 (is_closed). This script sets
--- it back to the due time of the lane's first event (head). It changes no event, and opening too much is harmless: the
--- next fetch closes a blocked lane again.
+-- When a key is rate-limited or paused, a fetch closes the key's lane by moving its score in lanes.turns to the end of
+-- the block (lanes.lua). This script resets the score to the due time of the lane's first event. Opening too many lanes
+-- is harmless, because no event changes and the next fetch closes any lane that is still blocked.
 --
--- KEYS: metadata, log, and the keys of the group (group_keys.lua)
--- ARGV: the time of a test's clock or '', an offset into the lanes that are not due, and the digests of the keys. Without digests, it opens all
---       lanes, PAGE (1000) in each call
--- Returns how many lanes it has opened, and the offset for the next call, or DONE.
+-- KEYS: metadata, log, the group's keys (group_keys.lua)
+-- ARGV: test clock or '', an offset into the lanes that aren't due, and the key digests. Without digests, the script
+--       opens all lanes, PAGE per call.
+-- Returns the number of lanes opened, and the offset for the next call or DONE.
 -- Includes: group_keys.lua, lanes.lua
 
 local DONE = -1
-local group = read_group(nil) -- only the pending list would need the name
+local group = read_group(nil) -- the group's name is only needed to access the pending list
 local now, offset = current_time(ARGV[1]), tonumber(ARGV[2])
 local digests = {unpack(ARGV, 3)}
 local opens_all = #digests == 0
@@ -21,12 +20,12 @@ local position, ranks = unpack(call('HMGET', group.state, 'position', 'ranks'))
 if not position then
   return missing_key('LOSTGROUP', group.state)
 end
-local lanes = lanes_of(ranks, group.lane_keys) -- nil if the group has no lanes, and so no field "ranks" (their sort order)
+local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
 if not lanes then
   return {0, DONE}
 end
 
--- reopen_lane returns the new time of a lane, or nil if it was not closed.
+-- reopen_lane returns the lane's new due time, or nil if the lane wasn't closed.
 local function reopen_lane(lane)
   local score = tonumber(call('ZSCORE', lanes.turns, lane) or 0)
   local head = is_closed(score) and read_lane(lanes, lane, 1)[1]
@@ -47,13 +46,13 @@ for _, lane in ipairs(digests) do
   if due then
     opened = opened + 1
   end
-  local has_left_range = due and due <= now -- the next ZRANGEBYSCORE will not list it, so the offset need not skip it
+  local has_left_range = due and due <= now -- the next ZRANGEBYSCORE won't list this lane, so the offset stays
   if not has_left_range then
     offset = offset + 1
   end
 end
 if opened > 0 then
-  request_scan(group) -- makes the next fetch look for due events
+  request_scan(group)
 end
 local has_more = opens_all and #digests == PAGE
 return {opened, has_more and offset or DONE}

@@ -1,33 +1,34 @@
--- Defines and writes the pending list of a Redis consumer group. Each event that a group has begun and not finished is in that list, so it stores all
--- leases and retries. Redis keeps an owner and two numbers for an entry, and Rheo gives them its own meaning (docs/design/stores.md has the reasons):
+-- Defines how Rheo uses a Redis consumer group's pending list, and has the functions that write to it. The list holds
+-- every event that the group has reached but not finished, and thus all leases and retries. The scripts call an entry
+-- of this list a "row". Rheo repurposes a row's owner and its two numbers (docs/design/stores.md explains why):
 --
---   state of the event                      owner (a Redis consumer)  due at                    delivery count
---   leased                                  the process               the end of the lease      token * ATTEMPTS + attempt
---   waits for a retry                       WAITING                   the end of its backoff    failed attempts
---   waits for other events of its key       BEHIND .. key             NEVER                     failed attempts
---   possible poison message (strikes.lua)   SUSPECT                   NEVER                     failed attempts
---   parked (see below)                      PARKED                    its time in the index     failed attempts
+--   state of the event                     owner (Redis consumer)  due at                 delivery count
+--   leased                                 the process             the lease's expiry     token * ATTEMPTS + attempt
+--   waiting for a retry                    WAITING                 the backoff's end      failed attempts
+--   waiting for others with its key        BEHIND .. key           NEVER                  failed attempts
+--   possible poison message (strikes.lua)  SUSPECT                 NEVER                  failed attempts
+--   parked                                 PARKED                  see lanes.lua          failed attempts
 --
--- The token is the fencing token of the fetch. If many events wait, a fetch parks them: it also puts them into an index (lanes.lua), so that later
--- fetches need not scan them here.
+-- The token is the fetch's fencing token. When many events are waiting, a fetch "parks" them, which adds them to an
+-- index (lanes.lua) so that later fetches needn't scan them here.
 --
--- Redis has no due time, only an idle time. So Rheo backdates each entry: it has been idle for TEN_YEARS when it is due, and XPENDING with IDLE
--- lists the due entries. Processes of the last release read the same list, so nothing in this table, and no constant but MOST_WAITING, may change.
+-- Redis stores an idle time but no due time. Rheo therefore backdates each row so that its idle time reaches TEN_YEARS
+-- when it is due, which lets XPENDING IDLE list the due rows. Processes of the previous release share the list, so
+-- neither the table above nor any constant except MOST_WAITING may change.
 --
--- Here "log" is the key of a partition's Redis stream, and "group" the name of the Redis consumer group. An event's ID
--- is "<sequence>-0".
+-- Below, "log" is the key of a partition's Redis stream, and "group" is the name of the Redis consumer group.
 
 local TEN_YEARS = 315360000000 -- ms
-local ATTEMPTS = 1048576       -- 2^20, which fits a Lua number together with a token of 33 bits (tokenBits in leases.go)
-local WAITING = '\0waiting'    -- the name of a process never begins with a NUL
+local ATTEMPTS = 1048576       -- 2^20, which leaves 33 bits of a Lua number for the token (tokenBits in leases.go)
+local WAITING = '\0waiting'    -- a process's name never starts with NUL
 local SUSPECT = '\0suspect'
 local BEHIND = '\0behind '
 local PARKED = BEHIND .. '*'
-local MOST_WAITING = 64        -- if more events wait, they are parked, so that no fetch scans a long list; TestWaitingIsFree needs it
+local MOST_WAITING = 64        -- above this, waiting events are parked to keep scans short (TestWaitingIsFree)
 
--- The indexes of a row of XPENDING. IDLE is in ms. An entry of the log begins with its ID, too.
+-- The columns of an XPENDING row. IDLE is in ms. ID also indexes log entries.
 local ID, OWNER, IDLE, COUNT = 1, 2, 3, 4
-local FAILURES = COUNT -- for an event that waits
+local FAILURES = COUNT -- a waiting event's delivery count is its number of failed attempts
 
 local function token_of(row)
   return floor(row[COUNT] / ATTEMPTS)
@@ -37,14 +38,14 @@ local function attempt_of(row)
   return row[COUNT] % ATTEMPTS
 end
 
--- set_pending gives up to PAGE events an owner, a due time and a delivery count. It returns the IDs of those that the log has. Without the
--- option 'FORCE', it leaves out events that are not pending yet.
+-- set_pending sets the owner, due time and delivery count of up to PAGE events, and returns the IDs of those that are
+-- still in the log. It ignores events that aren't pending yet, unless option is 'FORCE'.
 local function set_pending(log, group, owner, sequences, due, count, option)
   local args = {'XCLAIM', log, group, owner, 0}
   for i = 1, #sequences do
     args[5 + i] = sequences[i]
   end
-  -- For NEVER this is in the future. Redis then uses the present time, so the entry is not due for ten years.
+  -- For NEVER, this time is in the future. Redis then substitutes the current time, so the row isn't due for ten years.
   local delivered_at = due == AT_ONCE and 0 or due - TEN_YEARS
   local n = #args
   args[n + 1], args[n + 2] = 'TIME', delivered_at
@@ -53,7 +54,7 @@ local function set_pending(log, group, owner, sequences, due, count, option)
   return call(unpack(args))
 end
 
--- list_missing returns the sequences that are not among the IDs that set_pending has returned.
+-- list_missing returns the sequences that are absent from ids, the result of set_pending.
 local function list_missing(sequences, ids)
   local missing, found = {}, {}
   if #ids == #sequences then
@@ -70,7 +71,8 @@ local function list_missing(sequences, ids)
   return missing
 end
 
--- An event list has events with their attempts. It is two lists, because a table for each event would cost the server too much.
+-- An event list pairs sequences with attempt counts. It uses two parallel lists, because a table per event would cost
+-- the server too much.
 local function new_event_list()
   return {sequences = {}, attempts = {}}
 end
@@ -80,10 +82,11 @@ local function add_event(list, sequence, attempts)
   list.sequences[n], list.attempts[n] = sequence, attempts
 end
 
--- set_waiting is set_pending for an owner such as WAITING, and an event list of any length with the failed attempts. It returns the sequences
--- that are no longer in the log. Redis 7.0 removes these from the pending list. Earlier versions keep them, and the next fetch removes them.
+-- set_waiting is like set_pending, but takes an event list of any length, whose attempts become the delivery counts. It
+-- returns the sequences that are no longer in the log. Redis 7.0 drops those from the pending list, whereas on earlier
+-- versions the next fetch removes them.
 local function set_waiting(log, group, owner, events, due, option)
-  local by_failures = {} -- because one command can set only one delivery count
+  local by_failures = {} -- one XCLAIM sets only one delivery count
   for i, sequence in ipairs(events.sequences) do
     local failures = events.attempts[i]
     local list = by_failures[failures] or {}
@@ -111,22 +114,23 @@ local function remove_pending(log, group, sequences)
   return count
 end
 
--- set_position sets the sequence after which Redis sees new events for the group.
+-- set_position sets the Redis consumer group's last-delivered ID.
 local function set_position(log, group, position)
-  if redis.REDIS_VERSION_NUM then -- since Redis 7.0, which also shows the group's lag
+  if redis.REDIS_VERSION_NUM then -- Redis 7.0 or later, which derives the group's lag from ENTRIESREAD
     call('XGROUP', 'SETID', log, group, position, 'ENTRIESREAD', position)
   else
     call('XGROUP', 'SETID', log, group, position)
   end
 end
 
--- find_frontier returns the committed offset: the sequence up to which the group has finished all events.
+-- find_frontier returns the committed offset, up to which the group has finished every event.
 local function find_frontier(log, group, position)
   local first = call('XPENDING', log, group, '-', '+', 1)[1]
   return first and sequence_of(first[ID]) - 1 or position
 end
 
--- has_many_waiting returns whether the next fetch will park the events that wait for a retry. If the Redis group is missing, it returns false.
+-- has_many_waiting reports whether so many events are waiting for a retry that they should be parked. It returns false
+-- if the Redis consumer group is missing.
 local function has_many_waiting(log, group)
   return #redis.pcall('XPENDING', log, group, '-', '+', MOST_WAITING + 1, WAITING) > MOST_WAITING
 end

@@ -1,22 +1,23 @@
--- Finds out the state of pending events from their rows. Redis has no due time, so Rheo backdates each entry: it is due
--- once it has been idle for TEN_YEARS. pending.lua has the table of owners, and this file must follow it.
+-- Read-only helpers that decode the rows of the pending list, according to the table in pending.lua.
 --
--- The functions only read. They are apart from pending.lua because Lua creates all functions of a script on each call, and settle.lua, which
--- runs for each acknowledgement, needs none of them.
+-- They are separate from pending.lua because Lua creates all of a script's functions on every call, and settle.lua,
+-- which runs for every acknowledgement, doesn't need them.
 -- Includes: pending.lua
 
--- due_time_of needs the server time at which XPENDING listed the row; see find_list_time.
+-- due_time_of converts a row's idle time to its due time. listed_at is the server time at which XPENDING listed the row
+-- (see find_list_time).
 local function due_time_of(row, listed_at)
   return listed_at - row[IDLE] + TEN_YEARS
 end
 
--- is_waiting returns whether the events of an owner wait: only the reserved names begin with a NUL. All others have a lease, which may have expired.
+-- is_waiting reports whether an owner is one of the reserved names for waiting events, which start with NUL. Any other
+-- owner holds leases, although they may have expired.
 local function is_waiting(owner)
   return string.byte(owner) == 0
 end
 
--- is_behind returns whether the events of an owner wait for others of their key (BEHIND), or in the index of a large backlog (PARKED).
--- The name PARKED begins with BEHIND, too.
+-- is_behind reports whether an owner's events are waiting for their key. It is also true for PARKED, whose name starts
+-- with BEHIND.
 local function is_behind(owner)
   return string.sub(owner, 1, #BEHIND) == BEHIND
 end
@@ -29,8 +30,9 @@ local function sequences_of(rows)
   return sequences
 end
 
--- find_list_time returns the server time at which XPENDING listed a row. It lists the entry again between two reads of the clock, because so
--- short a command mostly begins and ends in the same ms. On a slow server, the result is a little late.
+-- find_list_time works out the server time at which XPENDING listed a row. It lists that row again between two clock
+-- readings, since such a short command usually starts and ends in the same millisecond, and compares the idle times. On
+-- a slow server, the result is slightly late.
 local function find_list_time(log, group, row)
   local TRIES = 10
   local listed_at = NEVER
@@ -46,13 +48,13 @@ local function find_list_time(log, group, row)
   return listed_at
 end
 
--- list_owners returns {name, number of events} of each owner.
+-- list_owners returns {name, number of events} for each owner.
 local function list_owners(log, group)
   return call('XPENDING', log, group)[4] or {}
 end
 
--- list_leases returns the first rows that have a lease and have been idle for so long, each with the further field "sequence". It asks once
--- per process, because XPENDING would otherwise step over all events that wait.
+-- list_leases returns the first count leased rows that have been idle for at least min_idle, each with the extra field
+-- "sequence". It queries each process separately, because XPENDING would otherwise walk all the waiting events.
 local function list_leases(log, group, min_idle, from, count)
   local rows = {}
   for _, pair in ipairs(list_owners(log, group)) do

@@ -1,24 +1,27 @@
--- Returns the time marks of some blocks (ranges of sequences) of a partition. A time mark is the oldest and the newest timestamp in a block. With it, a
--- search by time skips blocks outside its range (search.go). This script only reads; measure_mark.lua computes a mark, and save_marks.lua stores it.
+-- Reads the "time marks" of blocks of a partition. A block is a range of sequences, and its mark is its oldest and
+-- newest timestamp, which lets a search by time skip the block (search.go). measure_mark.lua computes marks, and
+-- save_marks.lua stores them.
 -- KEYS: metadata, log, time marks
--- ARGV: the first and the last sequence of each block
--- Returns a text for each block: its mark. Without a mark, it is an upper bound for the block's timestamps (find_latest), or '' if none is known.
+-- ARGV: the first and last sequence of each block
+-- Returns a string per block: its mark if it has one, otherwise an upper bound for its timestamps, or '' if no bound is
+-- known.
 --
--- The marks are a sorted set. A member is "first last oldest newest", and its score is the last sequence. The format is
--- stored, and decodeMark in search.go reads it.
+-- The marks are a sorted set of "first last oldest newest", scored by the last sequence. The format is stored, and
+-- decodeMark in search.go parses it.
 -- Includes: entries.lua
 
 local meta, log, marks = KEYS[1], KEYS[2], KEYS[3]
 
 local function find_mark(first, last)
   for _, member in ipairs(call('ZRANGEBYSCORE', marks, last, last)) do
-    if string.sub(member, 1, #first + 1) == first .. ' ' then -- the score is only the last sequence, so the first must match, too
+    if string.sub(member, 1, #first + 1) == first .. ' ' then -- blocks of different sizes can end at the same sequence
       return member
     end
   end
 end
 
--- find_latest needs one entry, because each entry has the highest timestamp of the log up to itself. Past the end of the log, the metadata has it.
+-- find_latest returns an upper bound for the timestamps up to a sequence. One entry is enough, because each records the
+-- latest timestamp so far. Past the end of the log, the bound comes from the metadata.
 local function find_latest(last)
   local entry = call('XRANGE', log, last, '+', 'COUNT', 1)[1]
   if not entry then

@@ -1,15 +1,17 @@
--- Extends leases in one partition, so that other consumers do not get events whose handlers are still running.
--- KEYS: log, the group's hash, strikes (a hash; an event gets a strike when its lease expires)
--- ARGV: group, the clock of a test or '', lease duration in ms; then, for each run (consecutive events that one fetch has leased): the fencing token
---       of that fetch, the first and last sequence, and 1 if the event is still handled alone, as a possible poison message
--- Returns three lists of places, like settle.lua: the lost leases, an empty list, and the events that an operator has given up (no more retries;
--- given_up.lua). The leases of these are extended, too, but their handlers should stop. A place is the index of a lease from 1, counted through all runs.
+-- Extends leases in one partition, so that events aren't redelivered while their handlers are still running.
+-- KEYS: log, the group's hash, strikes (strikes.lua)
+-- ARGV: group, test clock or '', lease duration in ms; then for each run of consecutive events from one fetch: that
+--       fetch's fencing token, the first and last sequence, and 1 if the event is a suspect that is still being handled
+--       in isolation
+-- Returns three lists, like settle.lua: the lost leases, an empty list, and the events that an operator gave up
+-- (given_up.lua), whose leases are extended but whose handlers should stop. The lists contain the leases' 1-based
+-- indexes, counted across all runs.
 --
--- A lease is an entry (row) of the Redis pending list (pending.lua). It counts if the row still has its token, as in settle.lua. So a consumer
--- that has lost an event cannot take it back. The one exception is a given up event: its row has the next token, and strikes has a mark for it.
--- is_given_up checks both, because the next token alone could be that of another fetch.
+-- A lease is renewed only if its pending row still has the caller's token, which stops a consumer from taking back an
+-- event that has passed to another consumer. The exception is a given-up event, whose row has the next token and whose
+-- strikes are marked. is_given_up checks both, because the next token could also belong to another fetch.
 --
--- The group's field "lapses" is a time before which no lease expires. Fetches rely on it, so the script lowers it if the new expiry is earlier.
+-- Fetches assume that no lease expires before the group's field "lapses", so the script lowers that field if necessary.
 -- Includes: group_state.lua, given_up.lua
 
 local log, state, strikes = unpack(KEYS)
@@ -22,7 +24,8 @@ if not lapses then
   return missing_key('LOSTGROUP', state)
 end
 
--- find_leases returns the rows from first to last that are the run's leases, by sequence. It notes the places of the others, and of given up events.
+-- find_leases returns a table of sequence → row for the leases from first to last that the run still holds. It records
+-- lost and given-up leases in result.
 local function find_leases(result, run, first, last)
   local rows = {}
   for _, row in ipairs(call('XPENDING', log, group, first, last, last - first + 1)) do
@@ -34,25 +37,25 @@ local function find_leases(result, run, first, last)
     local row, place = rows[sequence], run.leases_before + sequence - run.first + 1
     if not row then
       table.insert(result.lost, place)
-    elseif token_of(row) ~= run.token then -- only is_given_up lets such a row in
+    elseif token_of(row) ~= run.token then -- the token differs, so is_given_up matched
       table.insert(result.given_up, place)
     end
   end
   return rows
 end
 
--- end_alone removes the suffix ALONE from the strikes of events, because their process handles other events again. An expiry of the lease then costs
--- one strike, and not four (strikes.lua).
+-- end_alone removes the suffix ALONE from the events' strikes, because their process is handling other events again. If
+-- a lease expires now, it costs one strike instead of four.
 local function end_alone(sequences)
   for sequence, field in pairs(load_fields(strikes, sequences)) do
     call('HSET', strikes, sequence, count_strikes(field))
   end
 end
 
--- extend_leases extends the leases of a run from first to last, which are at most PAGE.
+-- extend_leases extends a run's leases from first to last, a range of at most PAGE events.
 local function extend_leases(result, run, first, last)
   local rows = find_leases(result, run, first, last)
-  local alike = {} -- by owner and delivery count, because one command can set only one of each
+  local alike = {} -- grouped by owner and delivery count, because one XCLAIM sets only one of each
   for sequence = first, last do
     local row = rows[sequence]
     if row then
@@ -79,9 +82,9 @@ for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
   lease_count = lease_count + run.last - run.first + 1
 end
 
-local next_expiry, has_parked = parse_lapses(lapses) -- the field also has a flag for fetch_parking.lua, which must stay as it is
+local next_expiry, has_parked = parse_lapses(lapses) -- the "parked" flag must be preserved when writing the field
 if #result.lost == lease_count then
-  require_master(state) -- a former master does not know the leases of the new one, and must not report them as lost
+  require_master(state) -- a demoted master doesn't know the new master's leases, and must not report them as lost
 elseif expires < next_expiry then
   call('HSET', state, 'lapses', format_lapses(expires, has_parked))
 end

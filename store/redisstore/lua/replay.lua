@@ -1,23 +1,24 @@
--- Delivers events of one partition to a group again, with their attempts reset: all events in some ranges, or only the dead letters among them.
--- KEYS: metadata, log, and the keys of the group (group_keys.lua)
--- ARGV: group; 1 for dead letters only; and the first and last sequence of each range, in order
--- Returns how many events will come again, and the first and last sequence left for the next call (repair.go). A call works backwards, so the first is 1.
+-- Redelivers ranges of one partition to a group, with attempts reset: either all the events, or only the dead letters.
+-- KEYS: metadata, log, the group's keys (group_keys.lua)
+-- ARGV: group; 1 for dead letters only; the first and last sequence of each range, in ascending order
+-- Returns the number of events to be redelivered, and the bounds of what is left for the next call (repair.go). The
+-- script works backwards, so the lower bound is always 1.
 --
--- The group's position is its last-delivered-id in Redis: later events come as new ones. Its cursor is the highest sequence that it has reached.
--- There are two ways to replay.
--- At position 100, a replay of 51 to 100 calls rewind, which moves the position back to 50 and costs nothing for each event. The cursor stays 100.
--- A replay of 51 to 60 must not deliver 61 to 100, so reopen adds the ten events to the Redis pending list. The tests "replay" in storetest check both.
+-- There are two ways to replay, and storetest's "replay" tests check both. Suppose that the group's position is 100:
+--   - To replay 51 to 100, rewind moves the position back to 50, which costs nothing per event. The cursor stays at
+--     100.
+--   - A replay of 51 to 60 must not redeliver 61 to 100, so reopen adds those ten events to the pending list instead.
 --
--- No event after the position may be pending: it would also come as a new event, and be delivered twice. And both ways must clear what the group knows
--- about the events: dead letters, last errors, strikes (expired leases) and lanes (the index of waiting events, lanes.lua).
+-- No event after the position may be pending, or it would be delivered twice: once as pending and once as new. Both
+-- ways must also clear the events' dead letters, last errors, strikes and lane entries.
 -- Includes: group_keys.lua, lanes.lua
 
-local MAX_CHANGED = 2000 -- pending events that one call adds or removes, because other clients wait meanwhile; see TestLargeReplay
+local MAX_CHANGED = 2000 -- pending rows added or removed per call, to avoid blocking the server (TestLargeReplay)
 local FIRST_RANGE = 3
 
 local group, meta = read_group(ARGV[1])
 local dead_only = ARGV[2] == '1'
-local stored_high, stored_first = unpack(call('HMGET', meta, 'high', 'first')) -- the partition's last and first sequence
+local stored_high, stored_first = unpack(call('HMGET', meta, 'high', 'first'))
 if not stored_high then
   return missing_key('LOSTMETA', meta)
 end
@@ -25,20 +26,21 @@ local stored_position, stored_cursor, ranks = unpack(call('HMGET', group.state, 
 if not stored_position then
   return missing_key('LOSTGROUP', group.state)
 end
-local oldest = tonumber(stored_first or 1)                           -- the partition's first event
-local last_had = min(tonumber(stored_cursor), tonumber(stored_high)) -- the last one that can come again
-local lanes = lanes_of(ranks, group.lane_keys) -- nil unless the group has that index; ranks says how it is sorted
+local oldest = tonumber(stored_first or 1)
+local last_had = min(tonumber(stored_cursor), tonumber(stored_high)) -- the last event that can be replayed
+local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
 
--- The names above never change. What changes is in this table, which each function gets as an argument.
+-- new_replay returns the script's only mutable state, which is passed to each function.
 local function new_replay()
   return {
     position = tonumber(stored_position),
-    count = 0,    -- events that will come again
-    reopened = 0, -- those of them that were added to the pending list
+    count = 0,    -- events that will be redelivered
+    reopened = 0, -- how many of those were added to the pending list
   }
 end
 
--- find_rewind_start returns from where this call rewinds: from the first sequence, unless too many events are pending after it.
+-- find_rewind_start returns how far back this call can rewind. That is "first", unless more than MAX_CHANGED events are
+-- pending from there on.
 local function find_rewind_start(first)
   if #call('XPENDING', group.log, group.name, first, '+', MAX_CHANGED + 1) <= MAX_CHANGED then
     return first
@@ -47,9 +49,10 @@ local function find_rewind_start(first)
   return sequence_of(last_pending_id) - MAX_CHANGED + 1
 end
 
--- rewind makes all events from first on new again. If it must leave the earlier ones to another call, it returns the first that it has dealt with.
+-- rewind makes all events from first onwards new again. If it has to leave the earlier ones to another call, it returns
+-- the lowest sequence that it handled.
 local function rewind(replay, first, last)
-  if first > replay.position then -- an earlier replay has made them new already
+  if first > replay.position then -- an earlier replay already made these events new
     replay.count = replay.count + last - first + 1
     return nil
   end
@@ -70,12 +73,12 @@ local function rewind(replay, first, last)
   return from > first and from or nil
 end
 
--- list_last returns up to count events that the replay is for, from the end of a range, in descending order.
+-- list_last returns up to count events to replay from the end of a range, in descending order.
 local function list_last(first, last, count)
   local sequences = {}
   if dead_only then
     for i, letter in ipairs(call('ZREVRANGEBYSCORE', group.dead, last, first, 'LIMIT', 0, count)) do
-      sequences[i] = tonumber(string.match(letter, '^%d+')) -- a dead letter begins with its sequence
+      sequences[i] = tonumber(string.match(letter, '^%d+')) -- a dead letter starts with its sequence
     end
   else
     for sequence = last, max(first, last - count + 1), -1 do
@@ -85,7 +88,7 @@ local function list_last(first, last, count)
   return sequences
 end
 
--- reopen makes the events of a range wait for a consumer, as after a retry without a delay. It returns the same as rewind.
+-- reopen makes a range's events pending and due at once. Its result has the same meaning as rewind's.
 local function reopen(replay, first, last)
   local sequences = list_last(first, last, MAX_CHANGED - replay.reopened)
   if #sequences == 0 then
@@ -103,9 +106,10 @@ local function reopen(replay, first, last)
   return replay.reopened == MAX_CHANGED and lowest or nil
 end
 
--- list_ranges returns {first, last} of each range, the last one first. The Redis stream can have entries before oldest, because retention (trim.lua)
--- spares those that any group still needs. A rewind must not go back to them. So a range that begins before oldest is split there, and the earlier part is
--- for reopen. That part starts no earlier than the first pending event, and ends at the position at the latest.
+-- list_ranges returns the {first, last} of each range, in descending order. The log can have entries before "oldest",
+-- which retention kept because some group still needs them (trim.lua), and a rewind must not reach those. A range that
+-- starts before "oldest" is therefore split there. The earlier part is for reopen, and is clipped to lie between the
+-- group's first pending event and its position.
 local function list_ranges(position)
   local first_kept = list_pending(group, '-', oldest - 1, 1)[1] or oldest
   local ranges = {}
@@ -121,13 +125,14 @@ local function list_ranges(position)
   return ranges
 end
 
--- replay_ranges returns the sequence from which on all ranges are dealt with.
+-- replay_ranges returns the sequence from which onwards all ranges have been handled.
 local function replay_ranges(replay)
   for _, range in ipairs(list_ranges(replay.position)) do
     local first, last = unpack(range)
     if first <= last then
-      -- A rewind delivers all events up to the position, so the range must reach it. If a seek has set it to 200 and the partition ends at 100, no
-      -- range does: a rewind would also deliver the future events 101 to 200, which the group must skip.
+      -- A rewind redelivers everything up to the position, so the range must reach that far. If a seek has set the
+      -- position to 200 while the partition ends at 100, no range qualifies. That is intended, since a rewind would
+      -- also deliver the future events 101 to 200, which the group must skip.
       local can_rewind = not dead_only and first >= oldest and last >= replay.position
       local replay_range = can_rewind and rewind or reopen
       local stopped_at = replay_range(replay, first, last)
@@ -142,14 +147,13 @@ end
 local replay = new_replay()
 local first_done = replay_ranges(replay)
 if replay.count > 0 then
-  call('UNLINK', group.batches) -- settle.lua trusts the leases in this cache without a check, but a replayed event's old lease must be refused
-  -- "floor" is the committed offset: all events up to it are finished.
+  call('UNLINK', group.batches) -- otherwise settle.lua would accept a replayed event's old lease unchecked
   call('HSET', group.state, 'position', replay.position, 'floor', find_frontier(group.log, group.name, replay.position))
 end
-if not dead_only then -- the replay relies on the present filter for the events that are still to come
-  call('HINCRBY', group.state, 'fence', 1) -- fetches under way must apply the filter again (fetch_selected.lua)
+if not dead_only then -- the replay relies on the current filter for the events that the group hasn't reached
+  call('HINCRBY', group.state, 'fence', 1) -- fetches in progress must reapply the filter (fetch_selected.lua)
 end
-if replay.reopened > 0 or lanes then -- the next fetch must look for due events; after a rewind, an event key may have another first one
+if replay.reopened > 0 or lanes then -- reopened events are due, and a rewind may have changed a lane's head
   request_scan(group)
 end
 return {replay.count, 1, first_done - 1}

@@ -1,8 +1,9 @@
--- Stores scheduled events in a partition, where they wait outside the log until they are due. An event replaces the one with the same key and name.
--- KEYS: metadata, and the hash and the sorted set of the scheduled events
--- ARGV: for each event, its field and its value in the hash
+-- Stores scheduled events for a partition, where they wait outside the log until they are due. An event replaces any
+-- earlier one with the same key and name.
+-- KEYS: metadata, the hash and the sorted set of scheduled events (scheduled.lua)
+-- ARGV: each event's hash field and value
 --
--- The hash has the events, and the sorted set is their index by due time. It must have exactly one member for each field. scheduled.lua has the formats.
+-- The sorted set indexes the hash by due time, and must have exactly one member per field.
 -- Includes: scheduled.lua
 
 local meta, hash, by_time = KEYS[1], KEYS[2], KEYS[3]
@@ -12,7 +13,7 @@ end
 for i = 1, #ARGV, 2 do
   local field, value = ARGV[i], ARGV[i + 1]
   local old_value = call('HGET', hash, field)
-  call('HSET', hash, field, value) -- first, so that a server that is out of memory refuses the whole script
+  call('HSET', hash, field, value) -- first, so that an out-of-memory server refuses the whole script
   if old_value then
     call('ZREM', by_time, member_of(field, old_value))
   end

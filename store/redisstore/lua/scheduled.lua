@@ -1,23 +1,26 @@
--- Helpers for scheduled events, which wait outside the log until they are due. An event key and a name identify such an event, so that it can be replaced
--- or cancelled. Its version tells it from a replacement. Each partition has two Redis keys for them:
---   hash     field: key NUL name. Value: sort key NUL event
---   by_time  sorted set of: sort key NUL size of the value NUL field. All scores are 0, so Redis sorts the members as text
--- The sort key is the due time in µs with TIME_DIGITS digits, and then the version. So the sorted set is in the order in which the events are due.
+-- Helpers for scheduled events, which wait outside the log until they are due. A scheduled event is identified by its
+-- key and name, so that it can be replaced or cancelled, and its version distinguishes it from a replacement. Each
+-- partition has two Redis keys for these events, which must always change together:
+--   hash     key NUL name → sort key NUL event
+--   by_time  sorted set of: sort key NUL size of the hash value NUL hash field; all scores are 0
 --
--- A script must change both Redis keys together. The formats are stored, and must match schedule.go and schedule_list.go.
--- storekit.ScheduledPlace makes the sort key, and MongoDB stores it, too.
-local TIME_DIGITS = 18 -- as placeDigits in storekit/schedule.go
+-- The sort key is the due time in µs, padded to TIME_DIGITS digits, followed by the version, so by_time sorts by due
+-- time. The formats are stored, and must match schedule.go and schedule_list.go. The sort key comes from
+-- storekit.ScheduledPlace, which the MongoDB store also uses.
+local TIME_DIGITS = 18 -- must match placeDigits in storekit/schedule.go
 
 local function sort_key_of(value)
   return string.sub(value, 1, string.find(value, '\0', 1, true) - 1)
 end
 
--- member_of includes the size, so that a listing can keep to its limit in bytes before it reads the events.
+-- member_of returns an event's member in by_time. The member includes the size, so that a listing can apply its byte
+-- limit before reading the events.
 local function member_of(field, value)
   return sort_key_of(value) .. '\0' .. #value .. '\0' .. field
 end
 
--- find_scheduled returns the value of a field if the event has this version, and otherwise nil. The version '' matches all.
+-- find_scheduled returns an event's hash value, or nil if the event is missing or has a different version. An empty
+-- version matches any.
 local function find_scheduled(hash, field, version)
   local value = call('HGET', hash, field)
   if not value then

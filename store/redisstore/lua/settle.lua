@@ -1,28 +1,29 @@
--- Ends leases in one partition, and stores what the consumer did with each event. Package ledger and pgstore have the same rules:
+-- Ends leases in one partition, and stores the outcome of each event. Package ledger and pgstore have the same rules:
 --
---   outcome      the event                                                          its strikes (expired leases; see strikes.lua)
+--   outcome      the event                                                          its strikes (strikes.lua)
 --   acknowledge  is finished                                                        are cleared
---   reject       becomes a dead letter                                              are cleared
---   retry        waits for the delay, or is a dead letter after its last attempt    are cleared
---   continue     waits for the delay with a new reason; the attempt does not count  are cleared
---   release      waits for the delay; the attempt does not count                    stay
+--   reject       is dead-lettered                                                   are cleared
+--   retry        waits for the delay, or is dead-lettered after its last attempt    are cleared
+--   continue     waits for the delay with a new reason; the attempt doesn't count   are cleared
+--   release      waits for the delay; the attempt doesn't count                     are kept
 --
--- "continue" is a release whose handler has done a part of its work. Events are held if a circuit breaker defers them. The table has three exceptions:
---   - If an operator gave the event up, an acknowledgement is refused, and any other outcome makes it a dead letter.
---   - If the event must follow one that is still pending, it is early, and keeps its lease.
+-- "continue" is a release by a handler that has done part of its work. There are three exceptions to the table:
+--   - If an operator gave the event up, an acknowledgement is refused, and any other outcome dead-letters the event.
+--   - If the event's predecessor is still pending, the event is "early" and keeps its lease.
 --   - A released suspect (possible poison message) waits for a fetch that asks for suspects.
 --
--- A lease is an entry (row) of the Redis pending list whose delivery count is token * ATTEMPTS + attempt (pending.lua). The token is the fencing
--- token of the fetch. If the row is gone or has another token, the lease is lost, and the script leaves the event alone.
--- A run is a range of sequences with one token and outcome: "acknowledge 10 to 13".
+-- A lease is a pending row whose delivery count contains the fetch's fencing token (pending.lua). If the row is gone or
+-- has a different token, the lease is lost, and the script leaves the event alone.
 --
 -- KEYS: log, the group's hash, reasons (last errors), dead letters, untouched batches, strikes
--- ARGV: group, time in tests, and the runs; see read_run
--- Returns the places of the lost, early and refused leases as three lists, or {} if all are empty. A place is a lease's index from 1, through all runs.
+-- ARGV: group, test clock, then the runs (see read_run). A run is a range of sequences with one token and one outcome.
+-- Returns three lists, of the lost, early and refused leases, or {} if all three are empty. The lists contain the
+-- leases' 1-based indexes, counted across all runs.
 --
--- An untouched batch is a range of new events from one fetch, whose leases have not changed since. A hash maps the fetch's token to the first and
--- last sequence. To acknowledge the beginning of such a batch, the script need not read the pending list (BenchmarkKeys). Every other change
--- of such a lease but a renewal, in any script, must remove the batch from the hash; untouched_batches_test.go checks that.
+-- An "untouched batch" is a range of new events from one fetch whose leases haven't changed since. A hash maps the
+-- fetch's token to that range, so that the start of the range can be acknowledged without reading the pending list
+-- (BenchmarkKeys). Any script that changes such a lease, other than by renewing it, must remove the batch from the
+-- hash. untouched_batches_test.go checks that.
 -- Includes: given_up.lua
 
 local log, state, reasons, dead, batches, strikes = unpack(KEYS)
@@ -31,35 +32,36 @@ local now = current_time(ARGV[2])
 local FIRST_RUN, RUN_ARGUMENTS = 3, 8
 
 local stored_position, stored_attempts, stored_waits = unpack(call('HMGET', state, 'position', 'attempts', 'waits'))
-if not stored_position then -- the sequence after which events are new to the group; each group has one
+if not stored_position then
   return missing_key('LOSTGROUP', state)
 end
 local max_attempts = tonumber(stored_attempts) -- 0 means no limit
 
--- The names above never change. What changes is in the table result, which each function gets as an argument.
+-- new_result returns the script's only mutable state, which is passed to each function.
 local function new_result()
   return {
-    lost = {},    -- the places of lost leases
-    early = {},   -- of events that must follow one that is still pending
-    refused = {}, -- of acknowledgements that do not count, because an operator gave the event up (given_up.lua)
-    marks = {},   -- fields and values for the hash of strikes, which also marks held events: "<strikes> held <until>"
-    next_retry = tonumber(stored_waits), -- no retry of the group is due before this time
+    lost = {},    -- the indexes of lost leases
+    early = {},   -- the indexes of events whose predecessor is still pending
+    refused = {}, -- the indexes of acknowledgements for events that an operator gave up (given_up.lua)
+    marks = {},   -- HSET arguments that mark events as held in the strikes hash (strikes.lua)
+    next_retry = tonumber(stored_waits), -- none of the group's retries is due before this time
     has_retried = false,
   }
 end
 
--- read_run returns the run whose arguments begin at ARGV[i].
+-- read_run parses the run whose arguments start at ARGV[i].
 local function read_run(i, leases_before)
   local token, first, last, outcome, delay, held, reason, afters = unpack(ARGV, i, i + RUN_ARGUMENTS - 1)
   return {
     token = token, first = tonumber(first), last = tonumber(last), outcome = outcome,
     delay = tonumber(delay), -- ms
-    is_held = held == '1',   -- a circuit breaker defers the events, and may wake them before the delay ends
+    is_held = held == '1',   -- a circuit breaker is deferring the events, and may wake them early
     reason = reason,
-    -- The predecessors: events that must be finished first, or '' if there are none. For the run 10 to 13, "4-7: 7 0 4 10" says that 10 follows 7,
-    -- 11 nothing, 12 follows 4, and 13 follows 10. "4-7:" is the range of the predecessors before the run, if any. formatAfters in settle.go writes it.
+    -- Each event's predecessor, which must be finished first, or '' if no event has one. For the run 10 to 13, "4-7: 7
+    -- 0 4 10" means that 10 follows 7, 11 has no predecessor, 12 follows 4, and 13 follows 10. The optional prefix
+    -- "4-7:" is the range of the predecessors that lie before the run. See formatAfters in settle.go.
     afters = afters,
-    leases_before = leases_before, -- in the earlier runs
+    leases_before = leases_before, -- the number of leases in the earlier runs
   }
 end
 
@@ -73,17 +75,17 @@ local function note_lost(result, run, first, last)
   end
 end
 
--- find_leased returns two event lists (pending.lua): the events of a run whose lease has its token, and those that were given up. It notes the others
--- as lost. For speed, its loop calls no function in the usual case.
+-- find_leased returns two event lists (pending.lua): the run's events that are still leased with its token, and those
+-- that were given up. It records the rest as lost. For speed, the loop calls no functions in the common case.
 local function find_leased(result, run)
   local token = tonumber(run.token)
   local token_base = token * ATTEMPTS
   local sequences, attempts, n, given_up = {}, {}, 0, new_event_list()
-  local expected = run.first -- the first sequence that is neither found nor noted as lost
+  local expected = run.first -- the first sequence not yet accounted for
   for from = run.first, run.last, PAGE do
     local to = min(run.last, from + PAGE - 1)
     local rows = call('XPENDING', log, group, from, to, to - from + 1)
-    local has_no_gap = #rows == to - from + 1 -- then the index says which sequence it is
+    local has_no_gap = #rows == to - from + 1 -- without gaps, the sequence follows from the index
     for i = 1, #rows do
       local row = rows[i]
       local attempt = row[COUNT] - token_base
@@ -107,21 +109,23 @@ local function find_leased(result, run)
   return {sequences = sequences, attempts = attempts}, given_up
 end
 
--- may_follow_pending returns whether a predecessor before the run may still be pending. It needs one command for the whole run.
+-- may_follow_pending reports whether any predecessor before the run may still be pending, using one command for the
+-- whole run.
 local function may_follow_pending(run)
   local lowest, highest = string.match(run.afters, '^(%d+)%-(%d+):')
   return lowest ~= nil and #call('XPENDING', log, group, lowest, highest, 1) > 0
 end
 
--- remove_early returns the events without those whose predecessor is still pending. That happens if a failover has lost the predecessor's
--- acknowledgement. The predecessor then comes again, and would be handled after its successor was finished.
+-- remove_early filters out the events whose predecessor is still pending, which happens when a failover loses the
+-- predecessor's acknowledgement. The predecessor will be redelivered, so finishing its successor now would break their
+-- order.
 local function remove_early(result, run, events)
   local finishes = run.outcome == 'acknowledge' or run.outcome == 'reject'
   local predecessors = {}
   for text in string.gmatch(run.afters, ' (%d+)') do
     predecessors[#predecessors + 1] = tonumber(text)
   end
-  local kept, is_finished = new_event_list(), {} -- by this run
+  local kept, is_finished = new_event_list(), {} -- is_finished holds the events that this run finishes
   for i, sequence in ipairs(events.sequences) do
     local predecessor = predecessors[sequence - run.first + 1]
     local is_next = predecessor == 0 or is_finished[predecessor] or #call('XPENDING', log, group, predecessor, predecessor, 1) == 0
@@ -135,7 +139,8 @@ local function remove_early(result, run, events)
   return kept
 end
 
--- acknowledge_untouched acknowledges a run if it is the beginning of an untouched batch, and returns whether it was.
+-- acknowledge_untouched acknowledges a run that is the start of an untouched batch, and returns false for any other
+-- run.
 local function acknowledge_untouched(run)
   local first, last = run.first, run.last
   local batch_first, batch_last = string.match(call('HGET', batches, run.token) or '', '^(%d+):(%d+)$')
@@ -147,7 +152,7 @@ local function acknowledge_untouched(run)
     sequences[i] = first + i - 1
   end
   if remove_pending(log, group, sequences) < #sequences then
-    return false -- somebody else has changed the pending list, so find_leased must look at it
+    return false -- something else changed the pending list, so fall back to find_leased
   end
   if tonumber(batch_last) == last then
     call('HDEL', batches, run.token)
@@ -163,7 +168,7 @@ local function acknowledge_events(events)
 end
 
 local function reject_events(events, reason)
-  remove_pending(log, group, events.sequences) -- first, because a server that is out of memory refuses a script that begins with ZADD
+  remove_pending(log, group, events.sequences) -- first, because an out-of-memory server refuses ZADD as the first write
   local letters = {}
   for i, sequence in ipairs(events.sequences) do
     letters[i] = {sequence = sequence, attempts = events.attempts[i], reason = reason}
@@ -172,7 +177,8 @@ local function reject_events(events, reason)
   remove_fields(reasons, events.sequences)
 end
 
--- end_given_up makes dead letters of events that were given up in flight, unless the consumer wants to acknowledge them.
+-- end_given_up settles events that an operator gave up while they were in flight. It refuses an acknowledgement, and
+-- dead-letters the events for any other outcome.
 local function end_given_up(result, run, events)
   for i, sequence in ipairs(events.sequences) do
     if run.outcome == 'acknowledge' then
@@ -184,7 +190,8 @@ local function end_given_up(result, run, events)
   end
 end
 
--- await_retry makes events wait for the delay of the run. It returns the sequences that the log no longer has: they are finished.
+-- await_retry makes events wait for the run's delay. It returns the sequences that are no longer in the log, which
+-- count as finished.
 local function await_retry(result, run, events)
   if #events.sequences == 0 then
     return {}
@@ -195,7 +202,8 @@ local function await_retry(result, run, events)
   return set_waiting(log, group, WAITING, events, due)
 end
 
--- mark_held notes the mark for the events of a held run that wait now. strike_fields has their strikes, which share the field with the mark.
+-- mark_held records the "held" mark for events that a circuit breaker is deferring. The mark shares a hash field with
+-- the event's strikes, so strike_fields supplies the counts to preserve.
 local function mark_held(result, run, sequences, missing, strike_fields)
   if not run.is_held or run.delay <= 0 then
     return
@@ -235,7 +243,7 @@ local function retry_events(result, run, events)
   end
   reject_events(exhausted, run.reason)
   local missing = await_retry(result, run, waiting)
-  mark_held(result, run, waiting.sequences, missing, {}) -- settle_run has cleared the strikes
+  mark_held(result, run, waiting.sequences, missing, {}) -- settle_run has already cleared the strikes
   save_reason(waiting.sequences, run.reason)
   remove_fields(reasons, missing)
 end
@@ -250,7 +258,8 @@ local function continue_events(result, run, events)
   remove_fields(reasons, missing)
 end
 
--- release_events hides suspects (possible poison messages) from ordinary fetches again, and makes the other events wait.
+-- release_events hides suspects (possible poison messages) from ordinary fetches again, and makes the other events wait
+-- for the run's delay.
 local function release_events(result, run, events)
   local waiting, suspects = new_event_list(), new_event_list()
   local strike_fields = load_fields(strikes, events.sequences)
@@ -263,7 +272,7 @@ local function release_events(result, run, events)
   remove_fields(reasons, missing)
   if #suspects.sequences > 0 then
     set_waiting(log, group, SUSPECT, suspects, NEVER)
-    local next_report = tonumber(call('HGET', state, 'suspects') or NEVER) -- when a fetch next tells its process to ask for suspects
+    local next_report = tonumber(call('HGET', state, 'suspects') or NEVER) -- when a fetch next reports suspects
     call('HSET', state, 'suspects', run.delay == 0 and AT_ONCE or min(next_report, now + run.delay))
   end
 end
@@ -276,7 +285,8 @@ local function settle_run(result, run)
 
   local events, given_up = find_leased(result, run)
   end_given_up(result, run, given_up)
-  -- may_follow_pending covers only predecessors before the run. One inside the run stays pending if its lease is lost.
+  -- may_follow_pending only covers predecessors before the run. A predecessor inside the run stays pending if its lease
+  -- was lost.
   local has_all_leases = #events.sequences == run.last - run.first + 1
   local is_surely_in_order = run.afters == '' or (acknowledges_in_order and has_all_leases)
   if not is_surely_in_order then
@@ -302,17 +312,17 @@ local function settle_run(result, run)
   end
 end
 
--- save_result writes the marks of held events, the time of the next retry ("waits") and the committed offset ("floor").
+-- save_result writes the "held" marks, the time of the next retry ("waits") and the committed offset ("floor").
 local function save_result(result, lease_count)
   call_in_pages('HSET', strikes, result.marks)
   if result.has_retried and result.next_retry > now and has_many_waiting(log, group) then
-    result.next_retry = AT_ONCE -- so that the next fetch indexes the waiting events; see lanes.lua
+    result.next_retry = AT_ONCE -- makes the next fetch park the waiting events (lanes.lua)
   end
   local may_have_changed = #result.lost + #result.early < lease_count
   if may_have_changed then
     call('HSET', state, 'waits', result.next_retry, 'floor', find_frontier(log, group, tonumber(stored_position)))
   else
-    require_master(state) -- a former master does not know the leases of the new one, and must not report them as lost
+    require_master(state) -- a demoted master doesn't know the new master's leases, and must not report them as lost
   end
 end
 
@@ -324,6 +334,6 @@ for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
 end
 save_result(result, lease_count)
 if #result.lost + #result.early + #result.refused == 0 then
-  return {} -- the usual case, and each list in a reply costs the server time
+  return {} -- the common case; even empty lists in a reply cost the server time
 end
 return {result.lost, result.early, result.refused}

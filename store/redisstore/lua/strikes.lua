@@ -1,29 +1,31 @@
--- The stored formats for events that go wrong: strikes and dead letters. Scripts also build and match these texts
--- without the helpers below. Package ledger and pgstore have the same rules.
+-- The stored formats of strikes and dead letters. Some scripts also build and match these strings without the helpers
+-- below. Package ledger and pgstore have the same rules.
 --
--- An event gets a strike when its lease expires, because it may have crashed its process. With SUSPECT_STRIKES it is a suspect: a possible poison
--- message, which is only handled alone. The group's hash "strikes" has a field for each such event, named by its sequence. The same field has the
--- mark of an event that a circuit breaker has deferred (held), until the next fetch of the event:
+-- An event gets a strike when its lease expires, because it may have crashed its process. At SUSPECT_STRIKES it becomes
+-- a suspect: a possible poison message, which is only handled in isolation. The group's hash "strikes" maps each such
+-- sequence to its count. The same field also marks an event that a circuit breaker deferred ("held"), until the event
+-- is next fetched:
 --
 --   "2"                      two strikes
---   "2 alone"                and the event is being handled alone
+--   "2 alone"                two strikes, and the event is being handled in isolation
 --   "0 held <due time, ms>"  no strikes, and the event is held
---   "0 woken"                it was held, and its wait was ended early
---   "15"                     GIVEN_UP_STRIKES: an operator gave the event up (no more retries) while it was leased (given_up.lua)
+--   "0 woken"                the event was held, but its wait was cut short
+--   "15"                     GIVEN_UP_STRIKES: an operator gave the event up while it was leased (given_up.lua)
 --
--- Older versions read only the number at the beginning, and remove the field with the event. So the formats and constants must not change.
+-- Older releases read only the leading number, and remove the field along with the event. The formats and constants
+-- must therefore not change.
 
 local SUSPECT_STRIKES = 2
-local GIVEN_UP_STRIKES = 15         -- more than an event can get otherwise, so it becomes a dead letter if its lease expires
-local GIVEN_UP = 'given up by hand' -- the reason of that dead letter, as ledger.ReasonGivenUp and in SQL
+local GIVEN_UP_STRIKES = 15         -- more than crashes can cause, so the event is dead-lettered if its lease expires
+local GIVEN_UP = 'given up by hand' -- that dead letter's reason; must match ledger.ReasonGivenUp and the SQL
 local ALONE = ' alone'
 
--- count_strikes returns the number in a field, which may be missing.
+-- count_strikes returns the count in a field of the strikes hash, or 0 if the field is missing.
 local function count_strikes(field)
   return tonumber(string.match(field or '0', '^%d+'))
 end
 
--- parse_mark returns 'held' and the due time, or 'woken', or nothing. The field may be missing.
+-- parse_mark returns a field's mark: 'held' and the due time, 'woken', or nothing. The field may be missing.
 local function parse_mark(field)
   local mark, due = string.match(field or '', '^%d+ (%l+) ?(%d*)$')
   if mark == 'held' or mark == 'woken' then
@@ -31,8 +33,8 @@ local function parse_mark(field)
   end
 end
 
--- add_dead_letters takes a list of tables with sequence, attempts and reason. A member of the sorted set "dead" is "sequence:attempts:time:reason",
--- and its score is the sequence. deadletters.go reads it.
+-- add_dead_letters stores a list of {sequence, attempts, reason}. Each becomes the member
+-- "sequence:attempts:time:reason" of the sorted set "dead", scored by sequence. deadletters.go parses this format.
 local function add_dead_letters(dead, letters, now)
   for_each_page(letters, function(page)
     local args = {}

@@ -1,18 +1,19 @@
--- Removes the oldest events of a partition, for retention. One call removes at most PAGE, so that it does not block the server, and trim.go repeats it.
--- KEYS: metadata, log, erased events, IDs of erased events, index by key, and the keys of each group (group_keys.lua)
--- ARGV: the last sequence to remove; 1 if the request has conditions (store.TrimRequest); the metadata's field "fence"
---       as the caller has read it; the groups whose cursors do not count, one on each line;
---       and the names of all groups
--- Returns how many events it has removed, and the first sequence of the partition. If the caller has left out groups, it changes nothing and returns
--- their names; see all_groups.lua.
+-- Removes a partition's oldest events, for retention. To avoid blocking the server, each call removes at most PAGE
+-- events, and trim.go repeats it.
+-- KEYS: metadata, log, tombstones, erased IDs, key index, each group's keys (group_keys.lua)
+-- ARGV: the last sequence to remove; 1 if the store.TrimRequest has conditions; the metadata's "fence" as the caller
+--       read it; the groups whose cursors to ignore, one per line; the names of all groups
+-- Returns the number of events removed and the partition's first sequence, or the names of any groups that the caller
+-- left out (all_groups.lua).
 --
--- Redis cannot deliver an event that is not in its stream. So if an event is a dead letter, or pending, its entry is
--- kept. For example, if event 7 waits for a retry, a trim through 10 sets the metadata's field "first" to 11, but keeps
--- the entry of 7. Entries before "first" no longer count as events of the partition. The field "kept" exists while
--- there are any. Its value is a sequence: the last call of each trim checks PAGE kept entries after it, and deletes
--- those that no group needs any more.
+-- Redis can only deliver entries that are in the stream, so the entries of pending events and dead letters are
+-- retained. For example, if event 7 is waiting for a retry, a trim through 10 sets the metadata's "first" to 11 but
+-- leaves entry 7 in place. Entries before "first" no longer count as part of the partition. While there are any, the
+-- field "kept" holds a sequence. The last call of each trim rechecks the next PAGE retained entries after that
+-- sequence, and deletes those that no group needs any more.
 --
--- A change must never delete an entry that a group needs: a fetch would count the event as lost. The group "retention" of package storetest checks that.
+-- Never delete an entry that a group needs, because a fetch would count the event as lost. storetest's "retention"
+-- tests check this.
 -- Includes: entries.lua, key_index.lua, all_groups.lua
 
 local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)
@@ -23,7 +24,7 @@ for name in string.gmatch(ARGV[4], '[^\n]+') do
   is_ignored[name] = true
 end
 
-local high, stored_first, stored_kept = unpack(call('HMGET', meta, 'high', 'first', 'kept')) -- high is the partition's last sequence
+local high, stored_first, stored_kept = unpack(call('HMGET', meta, 'high', 'first', 'kept'))
 if not high then
   return missing_key('LOSTMETA', meta)
 end
@@ -33,9 +34,9 @@ if #left_out > 0 then
 end
 local had_kept = stored_kept ~= false
 
--- find_allowed returns the last sequence that the present settings and cursors allow to remove.
+-- find_allowed returns the last sequence that the current settings and cursors allow this trim to remove.
 local function find_allowed()
-  -- "fence" counts changes of the stream's settings (fence_trims.lua). After one, the caller's plan is out of date.
+  -- If the stream's settings have changed (fence_trims.lua), the caller's plan is out of date.
   if (call('HGET', meta, 'fence') or '0') ~= known_fence then
     return 0
   end
@@ -49,8 +50,9 @@ local function find_allowed()
   return allowed
 end
 
--- make_replayed_pending protects the events of a range that wait for a replay: those after the group's position (where it reads on), up to its cursor
--- (the highest sequence that it has had). A fetch does not read new events before "first". So this makes them pending, and their entries are kept.
+-- make_replayed_pending protects the events in a range that are waiting to be replayed, which lie between the group's
+-- position and its cursor. A fetch doesn't read new events from the trimmed part of the log, so they have to become
+-- pending, which also retains their entries.
 local function make_replayed_pending(group, first, last)
   local position, cursor = unpack(call('HMGET', group.state, 'position', 'cursor'))
   if not position or not cursor then
@@ -63,19 +65,20 @@ local function make_replayed_pending(group, first, last)
   local new_position = sequences[#sequences]
   reopen_events(group, sequences)
   set_position(log, group.name, new_position)
-  -- No retry is due before "waits". "floor" is the committed offset, from which a destroyed Redis consumer group continues.
+  -- Make the next fetch scan for these events ("waits"), and update the committed offset ("floor").
   call('HSET', group.state, 'position', new_position, 'waits', AT_ONCE, 'floor', find_frontier(log, group.name, new_position))
-  call('UNLINK', group.batches) -- the leases that settle.lua acknowledges without a check
+  call('UNLINK', group.batches) -- make settle.lua check each lease again
 end
 
--- find_needed returns the set of the sequences in a range that a group needs. The log has at most PAGE entries in the range.
+-- find_needed returns the set of sequences in a range that some group still needs. The range must contain at most PAGE
+-- log entries.
 local function find_needed(first, last)
   local is_needed = {}
   for _, group in ipairs(groups) do
     for _, letter in ipairs(call('ZRANGEBYSCORE', group.dead, first, last)) do
-      is_needed[tonumber(string.match(letter, '^%d+'))] = true -- a dead letter begins with its sequence
+      is_needed[tonumber(string.match(letter, '^%d+'))] = true -- a dead letter starts with its sequence
     end
-    if group.has_pending_list then -- false if its Redis consumer group does not exist
+    if group.has_pending_list then
       for _, sequence in ipairs(list_pending(group, first, last, last - first + 1)) do
         is_needed[sequence] = true
       end
@@ -84,11 +87,11 @@ local function find_needed(first, last)
   return is_needed
 end
 
--- remove_events removes the first events of the partition, and returns whether the log has kept entries afterwards.
+-- remove_events trims the events from first to last, and returns whether the log has any retained entries afterwards.
 local function remove_events(first, last)
   for _, group in ipairs(groups) do
     if group.has_pending_list then
-      make_replayed_pending(group, first, last) -- before find_needed, which must see them
+      make_replayed_pending(group, first, last) -- must precede find_needed, which has to see these events
     end
   end
   local is_needed = find_needed(first, last)
@@ -96,7 +99,7 @@ local function remove_events(first, last)
   if call('EXISTS', by_key) == 1 then
     unindex_entries(by_key, call('XRANGE', log, first, last))
   end
-  if has_kept then -- XTRIM is faster, but removes all older entries
+  if has_kept then -- XTRIM would be faster, but would also remove the retained entries
     local unneeded = {}
     for sequence = first, last do
       if not is_needed[sequence] then
@@ -114,7 +117,7 @@ local function remove_events(first, last)
   return has_kept
 end
 
--- remove_tombstones removes what erase.lua has left of the events up to a sequence.
+-- remove_tombstones removes what erase.lua left of the events up to last.
 local function remove_tombstones(last)
   if call('EXISTS', erased) == 0 then
     return
@@ -125,7 +128,8 @@ local function remove_tombstones(last)
   call('ZREMRANGEBYSCORE', erased, '-inf', last)
 end
 
--- remove_unneeded checks up to PAGE kept entries after a sequence, and advances the field "kept". last is the end of the trimmed part of the log.
+-- remove_unneeded rechecks up to PAGE retained entries after a sequence, deletes those that no group needs, and
+-- advances the field "kept". last is the end of the trimmed part of the log.
 local function remove_unneeded(after, last)
   local entries = call('XRANGE', log, after + 1, last, 'COUNT', PAGE)
   local sequences = sequences_of(entries)
@@ -138,7 +142,7 @@ local function remove_unneeded(after, last)
   if #sequences == PAGE then
     call('HSET', meta, 'kept', sequences[PAGE])
   elseif #call('XRANGE', log, '-', last, 'COUNT', 1) > 0 then
-    call('HSET', meta, 'kept', 0) -- the next trim begins again with the first kept entry
+    call('HSET', meta, 'kept', 0) -- the next trim starts over at the first retained entry
   else
     call('HDEL', meta, 'kept')
   end

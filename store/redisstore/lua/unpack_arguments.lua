@@ -1,10 +1,10 @@
--- Begins a script whose arguments are too many for one request, because some managed servers limit their number. The caller has then packed several
--- arguments into one, each behind its length: "a", "", "order" became "1:a0:5:order". This text restores KEYS and ARGV in place, so the script itself
--- notices nothing. It must read what conn_pack.go writes.
+-- A preamble for calls that have more arguments than some managed servers allow. conn_pack.go then packs several
+-- length-prefixed arguments into one, so that "a", "", "order" becomes "1:a0:5:order". This code restores KEYS and ARGV
+-- in place, and the script that follows sees no difference.
 --
--- ARGV: how many of the packed values are further keys, which come first; and the packs
+-- ARGV: the number of packed values that are keys (these come first); then the packs
 --
--- All is inside a block, because the fetch script has few local names to spare.
+-- The code is wrapped in a block, because the fetch script has few local names to spare.
 do
   local key_count = #KEYS + tonumber(ARGV[1])
   local packs = {}

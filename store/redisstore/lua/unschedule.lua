@@ -1,13 +1,14 @@
--- Cancels scheduled events of a partition, which wait outside the log until they are due. With a version, it leaves an event alone that was replaced
--- since the caller read it. The hash and its index by due time must change together; scheduled.lua has their formats.
--- KEYS: metadata, and the hash and the sorted set of the scheduled events
--- ARGV: for each event, its field in the hash, and its version or ''
--- Returns the IDs of the events that it has removed.
+-- Cancels scheduled events in a partition. If a version is given, an event that was replaced after the caller read it
+-- is left alone.
+-- KEYS: metadata, the hash and the sorted set of scheduled events (scheduled.lua)
+-- ARGV: each event's hash field, and its version or ''
+-- Returns the IDs of the removed events.
 -- Includes: scheduled.lua
 
 local hash, by_time = KEYS[2], KEYS[3]
 
--- event_id_of returns the third part of a value, which begins with sort key, timestamp and ID, each followed by a zero byte.
+-- event_id_of extracts the ID from a hash value, which starts with the sort key, the timestamp and the ID, each
+-- followed by a zero byte.
 local function event_id_of(value)
   return string.match(value, '^[^%z]*%z[^%z]*%z([^%z]*)')
 end

@@ -1,17 +1,17 @@
--- Ends the wait of held events with certain keys, in one partition. A circuit breaker holds (defers) events while many like them fail.
--- This script makes such events due now (end_waits.lua). Events that wait for an ordinary retry stay as they are.
+-- Makes the events that a circuit breaker deferred ("held" events) due now, for the given event keys in one partition.
+-- Events that are waiting for an ordinary retry are left alone. See end_waits.lua.
 --
--- A waiting event is in one of two places. Usually it is only in the Redis pending list, under a made-up owner (pending.lua): WAITING if it waits for
--- a time, or BEHIND plus the digest (hash) of its key if it waits for other events of that key. If many wait, they are parked: indexed in a sorted set,
--- where the members of one key form a lane (lanes.lua). One call does limited work, so wake.go repeats it. Keep the order, first the pending list and
--- then the lanes: it also finds an event that is parked between two calls.
+-- A waiting event is normally only in the pending list, owned by WAITING or by BEHIND .. its key's digest
+-- (pending.lua). If many events are waiting, they are parked in per-key lanes instead (lanes.lua). Each call does a
+-- limited amount of work, and wake.go repeats it. The pending list must be searched before the lanes, so that an event
+-- that gets parked between two calls is still found.
 --
--- KEYS: metadata, log, and the keys of the group (group_keys.lua)
--- ARGV: group, time in tests, a cursor, and the digests of the keys, in order
--- Returns how many events it has changed, and the cursor for the next call. A cursor is one of:
---   a sequence          go on in the pending list, from there. The first call has 1
---   a member of a lane  go on in the lanes, after that member
---   ''                  all is done
+-- KEYS: metadata, log, the group's keys (group_keys.lua)
+-- ARGV: group, test clock, a cursor, and the sorted key digests
+-- Returns the number of events changed, and the cursor for the next call, which is one of:
+--   a sequence     continue in the pending list at this sequence; the first call passes 1
+--   a lane member  continue in the lanes after this member
+--   ''             done
 -- Includes: key_digest.lua, end_waits.lua
 
 local group = read_group(ARGV[1])
@@ -20,37 +20,38 @@ local digests = {unpack(ARGV, 4)}
 local DONE = ''
 
 local position, ranks, behind = unpack(call('HMGET', group.state, 'position', 'ranks', 'behind'))
-if not position then -- each group has this field; group_state.lua lists them all
+if not position then
   return missing_key('LOSTGROUP', group.state)
 end
-local lanes = lanes_of(ranks, group.lane_keys) -- nil if nothing is parked
-local has_behind = behind == '1' -- events may wait for their key
+local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
+local has_behind = behind == '1' -- events may be waiting for their key
 
 local is_wanted = {}
 for _, digest in ipairs(digests) do
   is_wanted[digest] = true
 end
 
--- choose_held is for events whose key is known to be wanted.
+-- choose_held is for events that are already known to have a wanted key.
 local function choose_held(_, is_held)
   return is_held
 end
 
--- choose_held_by_key reads the key from the log.
+-- choose_held_by_key chooses a held event if its key, which has to be read from the log, is wanted.
 local function choose_held_by_key(event, is_held)
   local entry = is_held and call('XRANGE', group.log, event.sequence, format_integer(event.sequence) .. '-0')[1]
   local digest = entry and key_of(event_of(entry))
   return digest and is_wanted[digest]
 end
 
--- wake_unparked wakes the events that are not parked, from a sequence on. It returns how many, and a cursor if there may be more.
+-- wake_unparked wakes unparked events from a sequence onwards. It returns their count, and a cursor if more may be
+-- left.
 local function wake_unparked(sequence)
   local rows = call('XPENDING', group.log, group.name, sequence, '+', PAGE, WAITING)
   local count = end_waits(group, lanes, now, describe_waiting(group, lanes, rows), choose_held_by_key)
   if #rows == PAGE then
     return count, format_integer(sequence_of(rows[PAGE][ID]) + 1)
   end
-  if has_behind then -- a held event stays held when it begins to wait for its key
+  if has_behind then -- a held event keeps its mark when it starts waiting for its key
     for _, digest in ipairs(digests) do
       rows = call('XPENDING', group.log, group.name, '-', '+', PAGE, BEHIND .. digest)
       count = count + end_waits(group, lanes, now, describe_waiting(group, lanes, rows), choose_held)
@@ -59,8 +60,8 @@ local function wake_unparked(sequence)
   return count, nil
 end
 
--- wake_lane wakes up to PAGE events of a lane, from a bound of ZRANGEBYLEX on. It returns how many, and the members that it has seen. A member that
--- changes gets an earlier time, so it does not come again.
+-- wake_lane wakes up to PAGE events of a lane, starting at the ZRANGEBYLEX bound "from". It returns their count and the
+-- members that it examined. A woken member gets an earlier due time, so the next page doesn't list it again.
 local function wake_lane(digest, from)
   local lane_end = '(' .. digest .. ':' -- only digits follow the digest in a member, and ':' sorts right after '9'
   local members = call('ZRANGEBYLEX', lanes.members, from, lane_end, 'LIMIT', 0, PAGE)
@@ -74,7 +75,8 @@ local function wake_lane(digest, from)
   return end_waits(group, lanes, now, events, choose_held), members
 end
 
--- wake_lanes wakes the lanes of all keys, after a member or, for nil, from the beginning. It returns how many events, and a cursor if there may be more.
+-- wake_lanes wakes the lanes of all the wanted keys, continuing after the member "after" unless that is nil. It returns
+-- the number of events, and a cursor if more may be left.
 local function wake_lanes(after)
   local after_lane = after and string.sub(after, 1, #NO_KEY)
   local first = 1
@@ -96,7 +98,7 @@ local function wake_lanes(after)
   return count, nil
 end
 
-local is_in_lanes = #cursor > #NO_KEY -- a member begins with the name of a lane, such as NO_KEY (16 characters), and a sequence is shorter
+local is_in_lanes = #cursor > #NO_KEY -- a lane member is longer than a lane's 16-character name, and a sequence isn't
 local count, next_cursor = 0, nil
 if not is_in_lanes then
   count, next_cursor = wake_unparked(tonumber(cursor))
@@ -107,6 +109,6 @@ if lanes and not next_cursor then
   count = count + woken
 end
 if count > 0 then
-  request_scan(group) -- makes the next fetch look for due events
+  request_scan(group)
 end
 return {count, next_cursor or DONE}
