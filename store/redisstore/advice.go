@@ -12,14 +12,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Whether Redis keeps an event depends on how the server is set up, and a server that is set up as a cache loses events
-// silently.
-//
-// This file reads the server's settings and puts the dangerous ones into sentences:
+// A Redis server that is configured as a cache loses events silently, so this file reads the server's settings and
+// warns about the dangerous ones. For example:
 //
 //	maxmemory-policy is allkeys-lru: Redis may delete events or their IDs when memory runs short; set noeviction
 //
-// It only reads. Managed servers often refuse CONFIG GET, so a new check must work without it, or say that it could not look.
+// Managed servers often refuse CONFIG GET, so a new check must either work without it or say that it couldn't check.
 
 // Advise checks the settings of the server, or of every master in a cluster, and returns a message for each one
 // that could cause events to be lost. Call it at startup and log the messages, if there are any.
@@ -27,7 +25,8 @@ import (
 // It needs permission to run INFO, and can check more settings if it may also run CONFIG GET.
 func (s *Store) Advise(ctx context.Context) ([]string, error) { return s.own.askMasters(ctx, adviseOn) }
 
-// askMasters returns the sentences that ask finds for the server, or for each master of a cluster. They begin with the prefix.
+// askMasters collects the messages that ask returns for the server, or for each master of a cluster. In a cluster,
+// prefix names the master.
 func (rs *redisStore) askMasters(
 	ctx context.Context, ask func(ctx context.Context, c *redis.Client, prefix string) ([]string, error),
 ) ([]string, error) {
@@ -52,7 +51,7 @@ func (rs *redisStore) askMasters(
 	})
 }
 
-// adviseOn returns the advice for one server. Each sentence begins with prefix.
+// adviseOn returns the advice for one server, with prefix before each message.
 func adviseOn(ctx context.Context, c *redis.Client, prefix string) (advice []string, err error) {
 	text, err := c.Info(ctx).Result()
 	if err != nil {
@@ -65,7 +64,7 @@ func adviseOn(ctx context.Context, c *redis.Client, prefix string) (advice []str
 	if eviction := adviseOnEviction(info); eviction != "" {
 		advice = append(advice, prefix+eviction)
 	}
-	_, requiresReplicas := info["min_slaves_good_slaves"] // INFO has it only if min-replicas-to-write is set
+	_, requiresReplicas := info["min_slaves_good_slaves"] // present only if min-replicas-to-write is set
 	hasReplicas := info["role"] == "master" && info["connected_slaves"] != "0"
 	if hasReplicas && !requiresReplicas {
 		advice = append(advice, prefix+"min-replicas-to-write is 0: a master that has lost its replicas confirms events that a failover loses; set 1")
@@ -84,7 +83,8 @@ func adviseOnEviction(info map[string]string) string {
 	return ""
 }
 
-// findBadSettings returns the advice about eviction, for servers with a maxmemory. If the user may not run INFO, it returns nothing.
+// findBadSettings reports the servers that have a maxmemory and may evict keys. It reports nothing if the user isn't
+// allowed to run INFO.
 func (rs *redisStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
 	texts, err := rs.askMasters(ctx, func(ctx context.Context, c *redis.Client, prefix string) ([]string, error) {
 		text, err := c.Info(ctx, "memory").Result()
@@ -114,7 +114,7 @@ func adviseOnPersistence(ctx context.Context, c *redis.Client, appendOnly bool) 
 	snapshots, errSave := c.ConfigGet(ctx, "save").Result()
 	if err = errors.Join(err, errSave); err != nil {
 		switch {
-		case errorCode(err) == "": // it is no refusal of the server
+		case errorCode(err) == "": // a network error rather than a refusal by the server
 			return "", err
 		case !appendOnly:
 			return "the append-only file is off: a crash loses events; set appendonly yes", nil
@@ -132,7 +132,7 @@ func adviseOnPersistence(ctx context.Context, c *redis.Client, appendOnly bool) 
 	return "", nil
 }
 
-// parseInfo reads the reply of INFO, which has lines with name:value.
+// parseInfo parses the "name:value" lines of an INFO reply.
 func parseInfo(text string) map[string]string {
 	info := make(map[string]string)
 	for line := range strings.Lines(text) {

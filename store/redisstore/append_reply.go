@@ -6,20 +6,21 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reads the reply of append.lua, which is the partition's last sequence before the append, and then one of:
+// This file parses the reply of append.lua, and must change together with that script. The reply is the partition's
+// last sequence before the append, followed by one of:
 //
-//	duplicates      the other events were appended, and have the next sequences
-//	duplicates, 1   nothing was appended, because a duplicate has other bytes than the stored event
-//	nil             nothing was appended, because the partition does not end at the expected sequence
+//	duplicates      the other events were appended, with consecutive sequences
+//	duplicates, 1   nothing was appended, because a duplicate's bytes differ from the stored event's
+//	nil             nothing was appended, because the partition doesn't end at the expected sequence
 //
-// A duplicate is an event whose ID the partition already has. That is no error if the content is the same, so that a producer can
-// repeat a call. The script cannot compare JSON, so this file decides that. Change it together with the script.
+// A duplicate is an event whose ID is already in the partition. Producers must be able to retry, so a duplicate is an
+// error only if its content differs. The script can't compare JSON by value, so this file makes that decision.
 
-// duplicate is an item of the list in the reply. The list is sorted by place.
+// duplicate is one element of the reply's list of duplicates, which is sorted by index.
 type duplicate struct {
 	place    int   // the index in partitionAppend.indexes
-	sequence int64 // of the stored event
-	entry    any   // as XRANGE returns it, or nil if somebody has removed it from the log
+	sequence int64 // the stored event's sequence
+	entry    any   // the stored XRANGE entry, or nil if it was removed from the log
 }
 
 func parseDuplicate(item any) duplicate {
@@ -33,14 +34,14 @@ func parseDuplicate(item any) duplicate {
 	return d
 }
 
-// hasDifferentBytes reports whether the reply is the second one above.
+// hasDifferentBytes reports whether the script refused the append because a duplicate's bytes differ.
 func hasDifferentBytes(reply any) bool {
 	list, _ := reply.([]any)
 	return len(list) == 3
 }
 
-// useStoredTexts handles that reply. It returns [rheo.ErrConflict] if a duplicate really differs. Otherwise it puts the stored texts into the
-// arguments of the call, so that the script finds the same bytes when the call is repeated.
+// useStoredTexts handles duplicates whose bytes differ from the stored events. It returns [rheo.ErrConflict] if their
+// content really differs. Otherwise it substitutes the stored bytes in the call's arguments, so that a retry succeeds.
 func (a *partitionAppend) useStoredTexts(c *call, events []rheo.Event) error {
 	duplicates, _ := c.reply.([]any)[1].([]any)
 	texts := c.args[len(c.args)-len(a.indexes):] // the events are the last arguments
@@ -55,7 +56,7 @@ func (a *partitionAppend) useStoredTexts(c *call, events []rheo.Event) error {
 	return nil
 }
 
-// readReply completes the events of one partition as they are stored, and returns how many of them were duplicates.
+// readReply updates this partition's events in stored to match what Redis has, and returns the number of duplicates.
 func (a *partitionAppend) readReply(r store.AppendRequest, reply any, stored []rheo.Event) (int, error) {
 	pair, _ := reply.([]any)
 	if len(pair) != 2 {
@@ -87,7 +88,8 @@ func (a *partitionAppend) readReply(r store.AppendRequest, reply any, stored []r
 	return count, nil
 }
 
-// readDuplicate replaces an event by the stored one, and returns [rheo.ErrConflict] if they differ. Without an entry, it only sets the sequence.
+// readDuplicate overwrites e with the stored event, and returns [rheo.ErrConflict] if they differ. If the stored entry
+// is gone, it only sets the sequence.
 func (a *partitionAppend) readDuplicate(d duplicate, e *rheo.Event) error {
 	if d.entry == nil {
 		e.Sequence = d.sequence

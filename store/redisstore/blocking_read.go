@@ -10,28 +10,30 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// A blocking read is an XREAD that waits until one of some partitions gets an event. It then wakes the consumers of that stream with
-// a notification (hint), and waits again. It delivers no events itself. watch.go starts the reads, and starts them again if one returns.
+// A blocking read is an XREAD that waits until any of several partitions gets an event. It then notifies that stream's
+// consumers and waits again, without delivering any events itself. watch.go starts and restarts the reads.
 //
-// A read blocks its connection, so the reads have a client of their own. A lost hint only delays events until the next poll. But a
-// read must never wait forever on a dead connection or a deleted stream, so each wait has a timeout.
+// Each read blocks a connection, so the reads use a separate client. A lost notification only delays events until the
+// next poll. However, a read must not wait forever on a dead connection or a deleted stream, so every wait has a
+// timeout.
 
-// blockingRead waits for new events in some partitions, on one connection.
+// blockingRead waits on one connection for new events in a set of partitions.
 type blockingRead struct {
 	parts []part
-	last  []int64 // last known sequences of the partitions
+	last  []int64 // each partition's last known sequence
 }
 
-// newBlockingReads divides the partitions among connections. On a cluster each partition needs its own, because a command cannot wait in two
-// slots. On a single server they share one. But each event makes it name them all again, so many partitions get several.
+// newBlockingReads distributes the partitions over connections. In a cluster, each partition needs its own, because one
+// command can't span hash slots. On a single server, partitions can share a connection, but every event causes an XREAD
+// that lists all of them again, so a large number is split up.
 func (rs *redisStore) newBlockingReads(parts []part, last []int64) (reads []*blockingRead) {
 	const (
-		shared          = 256 // partitions on one connection, unless that takes more than mostConnections
+		shared          = 256 // partitions per connection, unless that would exceed mostConnections
 		mostConnections = 16
 	)
 	size := 1
 	if _, single := rs.client.(*redis.Client); single {
-		size = min(max(shared, len(parts)/mostConnections+1), maxKeys/2) // each has a key and a position
+		size = min(max(shared, len(parts)/mostConnections+1), maxKeys/2) // each partition takes two arguments
 	}
 	for from := 0; from < len(parts); from += size {
 		to := min(from+size, len(parts))
@@ -40,8 +42,8 @@ func (rs *redisStore) newBlockingReads(parts []part, last []int64) (reads []*blo
 	return reads
 }
 
-// newBlockingClient returns a client with the options of your client, but with its own connections. It does not repeat commands,
-// so that a lost connection is noticed at once.
+// newBlockingClient returns a client with the same options as the user's, but with its own connection pool. The
+// single-server client doesn't retry commands, so that a lost connection is noticed at once.
 func (rs *redisStore) newBlockingClient(connections int) redis.UniversalClient {
 	connections = max(connections, 1)
 	disabled := &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
@@ -67,11 +69,14 @@ func (rs *redisStore) newBlockingClient(connections int) redis.UniversalClient {
 	return redis.NewClient(&o)
 }
 
-// run sends hints about new events until the connection is lost or a stream was replaced. In the second case it returns nil.
+// run notifies consumers of new events until the connection fails. It returns nil if a stream was deleted and
+// recreated.
 func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.UniversalClient) error {
 	const (
-		hintDelay    = 5 * time.Millisecond // between reads, because a busy stream does not need a hint for each event
-		foreignDelay = time.Second          // after an entry of another program, which Redis reports again until the next append
+		// The pause between reads, since a busy stream doesn't need a notification for every event.
+		hintDelay = 5 * time.Millisecond
+		// The pause after another program's entry, which XREAD keeps returning until the next append.
+		foreignDelay = time.Second
 	)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -79,8 +84,8 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 	for {
 		found, err := b.awaitEvents(ctx, client)
 		if err != nil {
-			if ctx.Err() == nil { // or the listener has closed the connection itself
-				rs.renewConnections() // if this one is dead, the others may be, too
+			if ctx.Err() == nil { // otherwise the listener closed the connection on purpose
+				rs.renewConnections() // if this connection is dead, the pooled ones may be too
 			}
 			return err
 		}
@@ -113,16 +118,16 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 	}
 }
 
-// blockTime is how long one read waits. Each costs two commands.
+// blockTime is how long one XREAD waits. A wait that times out costs two commands: the XREAD and isAnyReplaced.
 const blockTime = 3 * time.Second
 
-// newEntries says that a read has found entries in a partition.
+// newEntries identifies a partition in which XREAD found entries.
 type newEntries struct {
-	index      int  // in parts
-	isNextOnly bool // it has found the next event and no other, so it knows the end of the partition
+	index      int  // the index in blockingRead.parts
+	isNextOnly bool // XREAD found exactly the next event, so the partition's end is known
 }
 
-// awaitEvents waits for new events. It returns nothing if there were none for a while.
+// awaitEvents waits for new entries, and returns none if blockTime passes first.
 func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalClient) (found []newEntries, err error) {
 	ctx, cancel := context.WithTimeout(ctx, blockTime+replyTimeout)
 	defer cancel()
@@ -139,7 +144,7 @@ func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalCl
 	return found, err
 }
 
-// wakeGrown sends hints for those of the partitions that have new events.
+// wakeGrown notifies the consumers of each partition whose last sequence has increased.
 func (b *blockingRead) wakeGrown(ctx context.Context, rs *redisStore, found []newEntries) (hasGrown bool, err error) {
 	lasts, err := b.findLasts(ctx, rs, found)
 	for i, last := range lasts {
@@ -153,7 +158,7 @@ func (b *blockingRead) wakeGrown(ctx context.Context, rs *redisStore, found []ne
 	return hasGrown, err
 }
 
-// findLasts returns the last sequences of the partitions. A single event needs no round trip.
+// findLasts returns the partitions' last sequences. It saves the round trip if there was just one new event.
 func (b *blockingRead) findLasts(ctx context.Context, rs *redisStore, found []newEntries) ([]int64, error) {
 	if len(found) == 1 && found[0].isNextOnly {
 		return []int64{b.last[found[0].index] + 1}, nil
@@ -167,7 +172,7 @@ func (b *blockingRead) findLasts(ctx context.Context, rs *redisStore, found []ne
 	return rs.readLast(ctx, parts)
 }
 
-// isAnyReplaced reports whether a partition has become shorter, because its stream was deleted and created again.
+// isAnyReplaced reports whether any partition has shrunk, as happens when its stream is deleted and recreated.
 func (b *blockingRead) isAnyReplaced(ctx context.Context, rs *redisStore) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
@@ -181,7 +186,7 @@ func (b *blockingRead) isAnyReplaced(ctx context.Context, rs *redisStore) (bool,
 }
 
 func (b *blockingRead) xreadArgs(block time.Duration) *redis.XReadArgs {
-	args := &redis.XReadArgs{Count: 2, Block: block} // the second entry shows that there are more
+	args := &redis.XReadArgs{Count: 2, Block: block} // a second entry reveals that there is more than one
 	for _, p := range b.parts {
 		args.Streams = append(args.Streams, p.keys().log)
 	}

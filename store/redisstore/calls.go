@@ -9,19 +9,19 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// This file sends scripts to Redis: first by their hash, and with their text if the server lacks them. Calls that are sent together
-// share a round trip, but each is atomic only by itself, and has its own reply and error.
+// This file sends scripts to Redis, first by hash and then in full if the server doesn't have them. Calls that are sent
+// together share a round trip, but aren't atomic as a group, and each has its own reply and error.
 //
-// A change must keep two rules, which go-redis does not keep by itself:
+// It enforces two rules that go-redis doesn't:
 //
-//   - A script is never sent again if its reply was lost, because it would run twice. See command.
-//   - A call returns when its context is cancelled. See runUntilDone.
+//   - A script is never resent after a lost reply, because it could run twice. See command.
+//   - A call returns as soon as its context is cancelled. See runUntilDone.
 
-// call is one run of a script.
+// call is one invocation of a script.
 type call struct {
 	script *script
-	args   []any // of the command EVALSHA
-	keys   int   // how many of them are keys
+	args   []any // the complete EVALSHA command
+	keys   int   // the number of keys in args
 	reply  any
 	err    error
 }
@@ -35,15 +35,14 @@ func newCall(s *script, keys []string, args ...any) *call {
 	return &call{script: s, args: append(all, args...), keys: len(keys)}
 }
 
-// runScript runs one script and returns its reply.
 func (rs *redisStore) runScript(ctx context.Context, e effect, s *script, keys []string, args ...any) (any, error) {
 	c := newCall(s, keys, args...)
 	_, err := rs.runCalls(ctx, e, c)
 	return c.reply, err
 }
 
-// runCalls runs scripts in one round trip, or in one for each server of a cluster. Each call gets its own reply and error.
-// RunCalls returns the first error, and how many calls have succeeded.
+// runCalls runs scripts in one round trip (per server, in a cluster), and sets each call's reply and error. It returns
+// the number of calls that succeeded, and the first error.
 func (rs *redisStore) runCalls(ctx context.Context, e effect, calls ...*call) (succeeded int, err error) {
 	results, err := runUntilDone(ctx, rs, e, func() []result { return rs.sendCalls(ctx, calls) })
 	if err != nil {
@@ -64,7 +63,7 @@ func (rs *redisStore) runCalls(ctx context.Context, e effect, calls ...*call) (s
 	return succeeded, err
 }
 
-// runSteps is runCalls for changes that take several steps. It repeats each call while the script asks for that; destroy.lua explains it.
+// runSteps is like runCalls, but repeats each call for as long as the script replies "again" (see destroy.lua).
 func (rs *redisStore) runSteps(ctx context.Context, calls []*call) (succeeded int, err error) {
 	for len(calls) > 0 && err == nil {
 		var n int
@@ -75,13 +74,14 @@ func (rs *redisStore) runSteps(ctx context.Context, calls []*call) (succeeded in
 	return succeeded, err
 }
 
-// result is the result of a call. It is apart from the call, because the caller may have left when Redis replies.
+// result is a call's outcome. It is separate from call because a cancelled caller may already have returned by the time
+// Redis replies.
 type result struct {
 	reply any
 	err   error
 }
 
-// sendCalls sends the calls. If the server does not know a script yet, it sends the call again with the text of the script.
+// sendCalls sends the calls by script hash, and resends those that fail with NOSCRIPT with the script's full text.
 func (rs *redisStore) sendCalls(ctx context.Context, calls []*call) []result {
 	commands := make([]command, len(calls))
 	scripts := make([]*script, len(calls))
@@ -114,8 +114,8 @@ func (rs *redisStore) sendCalls(ctx context.Context, calls []*call) []result {
 	return results
 }
 
-// command is a command that go-redis does not repeat if the reply was lost. If it did, a settle that had succeeded would return
-// that its lease is stale.
+// command is a command that go-redis won't retry after a lost reply. Otherwise, retrying a successful settlement would
+// wrongly report a stale lease.
 type command struct{ *redis.Cmd }
 
 // NoRetry implements [redis.Cmder].
@@ -123,26 +123,26 @@ func (command) NoRetry() bool { return true }
 
 var errNoReply = errors.New("a command received no reply")
 
-// sendCommands sends commands together. Each has a reply or an error afterwards.
+// sendCommands sends commands in one pipeline, and leaves each with either a reply or an error.
 func (rs *redisStore) sendCommands(ctx context.Context, commands []command) {
 	if len(commands) == 1 {
-		_ = rs.client.Process(ctx, commands[0]) // the command has the error
+		_ = rs.client.Process(ctx, commands[0]) // the error is also stored in the command
 		return
 	}
 	pipeline := rs.client.Pipeline()
 	for _, c := range commands {
-		_ = pipeline.Process(ctx, c) // this only puts it into the pipeline
+		_ = pipeline.Process(ctx, c) // only queues the command
 	}
 	_, err := pipeline.Exec(ctx)
 	for _, c := range commands {
-		if c.Err() == nil && c.Val() == nil { // if the server refuses a new connection, only Exec has the error
+		if c.Err() == nil && c.Val() == nil { // if the server refused the connection, only Exec reports the error
 			c.SetErr(cmp.Or(err, errNoReply))
 		}
 	}
 }
 
-// runUntilDone runs f and returns when it is done or ctx has ended. It needs a goroutine, because go-redis does not look at ctx
-// while it waits for a reply.
+// runUntilDone runs f, and returns when f finishes or ctx is cancelled. It needs a goroutine, because go-redis ignores
+// cancellation while it waits for a reply.
 func runUntilDone[T any](ctx context.Context, rs *redisStore, e effect, f func() T) (value T, err error) {
 	if ctx.Done() == nil {
 		return f(), nil
@@ -157,12 +157,12 @@ func runUntilDone[T any](ctx context.Context, rs *redisStore, e effect, f func()
 	}
 }
 
-// runReads runs f, which sends commands that only read. Go-redis may repeat them.
+// runReads runs f, which must send only read commands, since go-redis may retry them.
 func runReads[T any](ctx context.Context, rs *redisStore, f func() (T, error)) (T, error) {
 	return runCommands(ctx, rs, readOnly, f)
 }
 
-// runCommands runs f, whose commands must be safe to repeat.
+// runCommands runs f, whose commands must be safe for go-redis to retry.
 func runCommands[T any](ctx context.Context, rs *redisStore, e effect, f func() (T, error)) (T, error) {
 	type answer struct {
 		value T
@@ -178,7 +178,7 @@ func runCommands[T any](ctx context.Context, rs *redisStore, e effect, f func() 
 	return a.value, rs.translateError(a.err, e)
 }
 
-// runPipeline sends n commands that only read, in one round trip.
+// runPipeline sends n read commands in one round trip.
 func runPipeline[C redis.Cmder](ctx context.Context, rs *redisStore, n int, queue func(redis.Pipeliner, int) C) ([]C, error) {
 	return runReads(ctx, rs, func() ([]C, error) {
 		pipeline := rs.client.Pipeline()

@@ -8,21 +8,22 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// go-redis keeps pooled connections that are dead, or that lead to a master which a failover has made a replica. Each would
-// cost one call an error. So the first such error, of a call or of the listener (watch.go), starts a cleanup:
+// go-redis keeps connections in its pool even if they are dead, or lead to a master that a failover has demoted. Each
+// such connection would fail one call. The first such error, whether from a call or from the listener in watch.go,
+// therefore triggers a cleanup:
 //
-//	no reply    renewConnections   sends a PING on each idle connection
-//	READONLY    leaveReplica       sends a write that changes nothing on each
+//	no reply    renewConnections   sends a PING on every idle connection
+//	READONLY    leaveReplica       sends a no-op write on every idle connection
 //
-// go-redis closes the connections on which that fails. Both run in the background, on goroutines that Close waits for. The client
-// belongs to the user, so they must never close it or change its options.
+// go-redis closes the connections on which that command fails. Both cleanups run on background goroutines that Close
+// waits for. The client belongs to the user, so they must never close it or change its options.
 
-// renewConnections looks after the connections of your client when a call has got no reply. It returns at once.
+// renewConnections starts weeding out the client's dead connections, after a call got no reply.
 //
-// If the network has failed silently, all idle connections are dead, and each would cost one call its time. So
-// renewConnections sends a PING on all of them at the same time, and go-redis closes those without a reply. Other calls get new
-// connections meanwhile. A cluster client also asks which server has which partitions. It does so by itself only before it
-// repeats a command, and it must not repeat ours.
+// If the network has failed silently, every idle connection is dead and would cost one call a timeout. renewConnections
+// pings them all concurrently, so that go-redis closes those that don't reply, and other calls get new connections in
+// the meantime. It also makes a cluster client reload its slot map. go-redis only does that by itself before retrying a
+// command, and our scripts are never retried.
 func (rs *redisStore) renewConnections() {
 	ctx := rs.life.Context()
 	if ctx.Err() != nil || !rs.renewing.CompareAndSwap(false, true) {
@@ -35,12 +36,12 @@ func (rs *redisStore) renewConnections() {
 			_ = pingIdleConnections(ctx, client)
 		case *redis.ClusterClient:
 			client.ReloadState(ctx)
-			_ = client.ForEachMaster(ctx, pingIdleConnections) // it returns no error of the PINGs
+			_ = client.ForEachMaster(ctx, pingIdleConnections)
 		}
 	})
 }
 
-// leaveReplica closes the connections that lead to a former master, and restarts the listener. It returns at once.
+// leaveReplica restarts the listener, and starts moving the client off a master that was demoted. It doesn't block.
 func (rs *redisStore) leaveReplica() {
 	if !rs.resets.Allow() {
 		return
@@ -55,8 +56,8 @@ func (rs *redisStore) leaveReplica() {
 	}
 }
 
-// closeReplicaConnections closes the idle connections that lead to a replica. It can try several times, a second apart, because a read may
-// be using one at the moment.
+// closeReplicaConnections closes, in the background, the idle connections that lead to a replica. It can make several
+// passes a second apart, because a connection may be busy with a read during any one pass.
 func (rs *redisStore) closeReplicaConnections(client *redis.Client, tries int) {
 	ctx := rs.life.Context()
 	rs.life.Go(func() {
@@ -64,7 +65,7 @@ func (rs *redisStore) closeReplicaConnections(client *redis.Client, tries int) {
 		for range tries {
 			select {
 			case <-time.After(delay):
-				sendOnIdleConnections(ctx, client, "hdel", rs.streamsKey(), "") // no stream has this name
+				sendOnIdleConnections(ctx, client, "hdel", rs.streamsKey(), "") // a no-op: no stream has an empty name
 				delay = time.Second
 			case <-ctx.Done():
 				return
@@ -78,13 +79,13 @@ func pingIdleConnections(ctx context.Context, client *redis.Client) error {
 	return nil
 }
 
-// sendOnIdleConnections sends a command on each idle connection.
-// It keeps each until all have answered. Otherwise it may get one from the pool twice, and miss another.
+// sendOnIdleConnections sends a command on every idle connection. It holds on to each connection until all have
+// replied, because the pool could otherwise hand out one connection twice and another not at all.
 func sendOnIdleConnections(ctx context.Context, client *redis.Client, args ...any) {
 	const timeout = time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	impatient := client.WithTimeout(timeout) // it shares the connections
+	impatient := client.WithTimeout(timeout) // shares the client's pool
 	var conns []*redis.Conn
 	var running sync.WaitGroup
 	for range client.PoolStats().IdleConns {
@@ -94,6 +95,6 @@ func sendOnIdleConnections(ctx context.Context, client *redis.Client, args ...an
 	}
 	running.Wait()
 	for _, conn := range conns {
-		_ = conn.Close() // it goes back to the pool, unless it has failed
+		_ = conn.Close() // returns the connection to the pool, unless it failed
 	}
 }

@@ -7,21 +7,21 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Some questions concern many partitions, such as "which of these 1,000 groups have something due?". One command for
-// each partition would keep the server busy. So one run of a script handles up to maxKeys keys, unless a cluster has the
-// partitions in different slots.
+// Some questions involve many partitions, such as "which of these 1,000 groups have something due?". Sending a command
+// per partition would keep the server busy, so runForEach passes up to maxKeys keys to a single script call.
 //
-// A script for runForEach must reply with a list that has one value for each item, in their order.
+// A script for runForEach must reply with a list of one value per item, in order.
 
-// scriptItem is the work that a script does in one partition.
+// scriptItem is a script's input for one partition.
 type scriptItem struct {
-	slot string // the base of the partition's keys; items with the same one may share a command in a cluster
+	slot string // the partition's key prefix; in a cluster, only items with the same prefix can share a call
 	keys []string
 	args []any
 }
 
-// runForEach runs a script for many items with one command, and returns the reply for each item. In a cluster it sends one command for each
-// partition, because a script cannot use keys of several slots. The script gets the time in tests, and then the arguments of all items.
+// runForEach runs a script for many items in as few calls as possible, and returns each item's reply. A cluster needs a
+// call per partition, because a script can't span hash slots. The script's ARGV is the test clock's time, followed by
+// the arguments of all the items.
 func (rs *redisStore) runForEach(ctx context.Context, e effect, s *script, items []scriptItem) ([]any, error) {
 	if len(items) == 0 {
 		return nil, nil
@@ -60,7 +60,7 @@ func (rs *redisStore) runForEach(ctx context.Context, e effect, s *script, items
 	return replies, nil
 }
 
-// divideItems returns the indexes of the items for each command.
+// divideItems groups the items into calls, and returns their indexes.
 func divideItems(items []scriptItem, hasSlots bool) (batches [][]int) {
 	keysOfItem := 1
 	bySlot := make(map[string][]int)

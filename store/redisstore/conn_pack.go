@@ -6,23 +6,24 @@ import (
 	"strconv"
 )
 
-// ElastiCache Serverless refuses a request with more than 3,999 arguments, and an append of 10,000 events has one for
-// each event. To split the request would cost its atomicity. So a call with too many arguments packs several into one,
-// each behind its length, and a variant of its script unpacks them first:
+// ElastiCache Serverless refuses requests with more than 3,999 arguments, but an append needs one argument per event,
+// and splitting it up would make it non-atomic. A call with too many arguments therefore packs several into one, each
+// prefixed by its length, and runs a variant of its script that unpacks them first:
 //
 //	"a", "", "order"  becomes  "1:a0:5:order"
 //
-// unpack_arguments.lua must read what this file writes. Nothing of it is stored.
+// The format must match unpack_arguments.lua. It is never stored.
 
 const (
-	// maxArguments limits the length of a request, including the name of its command.
+	// maxArguments limits the length of a request, including the command name.
 	maxArguments = 3999
-	// maxKeys leaves room for the packs. Further keys are packed, too, which works if they have the same slot as the others.
+	// maxKeys leaves room for the packs. Any further keys are packed too, which works as long as they are in the same
+	// hash slot as the declared keys.
 	maxKeys  = 2900
 	maxPacks = 1000
 )
 
-// fitRequest returns the script and the command EVALSHA that carry out the call.
+// fitRequest returns the script and the EVALSHA command for the call, packing the arguments if there are too many.
 func (c *call) fitRequest() (*script, []any) {
 	if len(c.args) <= maxArguments {
 		return c.script, c.args
@@ -31,7 +32,7 @@ func (c *call) fitRequest() (*script, []any) {
 	declared := min(c.keys, maxKeys)
 	args := []any{"evalsha", c.script.unpacking.hash, declared}
 	args = append(args, c.args[head:head+declared]...)
-	args = append(args, c.keys-declared) // how many of the packed values are keys
+	args = append(args, c.keys-declared) // the number of packed values that are keys
 	packed := c.args[head+declared:]
 	for some := range slices.Chunk(packed, len(packed)/maxPacks+1) {
 		args = append(args, packArguments(some))
@@ -49,7 +50,7 @@ func packArguments(args []any) (pack []byte) {
 	return pack
 }
 
-// formatArgument returns the text that go-redis would send.
+// formatArgument formats an argument the way go-redis would.
 func formatArgument(arg any) string {
 	switch arg := arg.(type) {
 	case string:

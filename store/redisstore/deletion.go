@@ -9,15 +9,17 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A deletion begins with a note in the record of the stream or the group. From then on, all calls return that it does not exist. Then its keys
-// are removed, and at last its record. If the process dies meanwhile, another one finds the note and continues.
+// Deleting a stream or group starts by flagging its record, after which all calls report that it doesn't exist. Its
+// keys are removed next, and its record last. If the process dies partway through, another process finds the flag and
+// continues.
 //
-// So each step must be safe to repeat, even after a new stream has got the name. Each therefore leaves a mark, a key with the name of the
-// deletion, and delete_keys.lua skips a step whose mark exists. If you add a key to keys.go, remove it here, too.
+// Every step must therefore be safe to repeat, even after a new stream has taken the same name. Each step leaves a
+// marker key that contains the deletion's random name, and delete_keys.lua skips any step whose marker exists. If you
+// add a key to keys.go, delete it here too.
 
 var deleteKeysScript = loadScript("delete_keys")
 
-// newDeletion returns the name of a deletion. It is part of the keys that delete_keys.lua leaves as marks.
+// newDeletion returns a random name for a deletion, for use in its marker keys.
 func newDeletion() string { return strconv.FormatUint(newToken(), 16) }
 
 // DeleteStream implements [rheo.Store].
@@ -36,7 +38,7 @@ func (rs *redisStore) DeleteStream(ctx context.Context, name string) error {
 		if s.deletion != "" {
 			return rs.completeDeletion(ctx, s)
 		}
-		_, _ = rs.noteDeletion(ctx, name) // this only helps to find the deletion later
+		_, _ = rs.noteDeletion(ctx, name) // best effort: it only helps others to find the deletion
 		s.deletion = newDeletion()
 		swapped, err := rs.replaceField(ctx, rs.streamsKey(), name, encoded, s.record())
 		if err != nil {
@@ -48,12 +50,12 @@ func (rs *redisStore) DeleteStream(ctx context.Context, name string) error {
 	}
 }
 
-// noteDeletion adds a stream to the hash in which continueDeletions looks.
+// noteDeletion adds a stream to the hash that continueDeletions checks.
 func (rs *redisStore) noteDeletion(ctx context.Context, name string) (int64, error) {
 	return runCommands(ctx, rs, housekeeping, func() (int64, error) { return rs.client.HSet(ctx, rs.deletionsKey(), name, 1).Result() })
 }
 
-// continueDeletions completes the deletions of streams that other processes have begun and not completed, except for one stream.
+// continueDeletions finishes the interrupted deletions of all streams other than except.
 func (rs *redisStore) continueDeletions(ctx context.Context, except string) error {
 	names, err := runReads(ctx, rs, func() ([]string, error) { return rs.client.HKeys(ctx, rs.deletionsKey()).Result() })
 	for _, name := range names {
@@ -77,19 +79,20 @@ func (rs *redisStore) forgetDeletion(ctx context.Context, name string) error {
 	return err
 }
 
-// newDeleteCall returns one step of a deletion, which removes keys and sets the mark. Unless group is "", it also removes that Redis
-// consumer group from the log. All keys must have the same slot.
+// newDeleteCall returns one step of a deletion, which removes keys and sets the marker. If group isn't empty, the step
+// also destroys that Redis consumer group. All keys must be in the same hash slot.
 func newDeleteCall(mark, log, group string, keys []string) *call {
 	return newCall(deleteKeysScript, append([]string{mark, log}, keys...), group)
 }
 
-// completeDeletion removes everything that belongs to a stream, and then its record.
+// completeDeletion removes all of a stream's keys, and then its record.
 func (rs *redisStore) completeDeletion(ctx context.Context, s *stream) error {
 	rs.streams.Delete(s.name)
 	defer rs.forgetStream(s.name)
-	defer rs.hubs.Stream(s.name).Wake() // so that consumers notice
+	defer rs.hubs.Stream(s.name).Wake() // so that consumers notice the deletion
 
-	// The partitions come first: without their metadata, no other process can create a group. So deleteGroups finds all.
+	// Delete the partitions first. Without their metadata, no other process can create a group, so deleteGroups won't
+	// miss any.
 	if err := rs.deletePartitions(ctx, s); err != nil {
 		return err
 	}
@@ -97,7 +100,7 @@ func (rs *redisStore) completeDeletion(ctx context.Context, s *stream) error {
 		return err
 	}
 	current, encoded, err := rs.readStream(ctx, s.name)
-	if err == nil && current.deletion == s.deletion { // otherwise another process was faster
+	if err == nil && current.deletion == s.deletion { // otherwise another process finished first
 		_, err = rs.replaceField(ctx, rs.streamsKey(), s.name, encoded, nil)
 	}
 	if err := ignoreNotFound(err); err != nil {
@@ -118,7 +121,8 @@ func (rs *redisStore) deletePartitions(ctx context.Context, s *stream) error {
 	return err
 }
 
-// deleteGroups removes the keys of all groups of a stream whose logs are gone, and then the hash with their records.
+// deleteGroups removes the keys of all a stream's groups, and then the hash of their records. The logs must already
+// have been deleted.
 func (rs *redisStore) deleteGroups(ctx context.Context, s *stream) error {
 	const groupsInStep = 100
 	names, err := rs.listGroups(ctx, s)
@@ -143,7 +147,8 @@ func (rs *redisStore) deleteGroups(ctx context.Context, s *stream) error {
 		}
 	}
 	mark := rs.streamBase(s.name) + "deleted:" + s.deletion
-	_, err = rs.runCalls(ctx, mayChange, newDeleteCall(mark, mark, "", []string{rs.groupsKey(s.name)})) // this slot has no log, so the mark stands in
+	// This hash slot has no log, so the marker is passed as a placeholder.
+	_, err = rs.runCalls(ctx, mayChange, newDeleteCall(mark, mark, "", []string{rs.groupsKey(s.name)}))
 	return err
 }
 
@@ -179,10 +184,10 @@ func (rs *redisStore) DeleteGroup(ctx context.Context, streamName, name string) 
 	}
 }
 
-// completeGroupDeletion removes everything that belongs to a group, and then its record.
+// completeGroupDeletion removes all of a group's keys, and then its record.
 func (rs *redisStore) completeGroupDeletion(ctx context.Context, s *stream, name string, record groupRecord) error {
 	rs.groups.Delete(groupName{s.name, name})
-	defer rs.hubs.Stream(s.name).Wake() // so that consumers notice
+	defer rs.hubs.Stream(s.name).Wake() // so that consumers notice the deletion
 	calls := make([]*call, len(s.partitions))
 	for p := range s.partitions {
 		k := s.partitions[p].forGroup(name)

@@ -6,9 +6,9 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
-// editDocument changes the JSON document of a group in one atomic step, with the time of the store.
-// [storeparts.Documents] builds SaveHolds and ChangeHistory on it. No fetch depends on what they write. It changes only
-// the record of the group.
+// editDocument atomically edits a group's JSON document, passing the store's current time to edit.
+// [storeparts.Documents] builds SaveHolds and ChangeHistory on it. No fetch depends on what they write, so only the
+// group's record is updated, and not its partitions.
 func (rs *redisStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	if err := rs.beginCall(ctx); err != nil {
 		return err

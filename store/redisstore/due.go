@@ -10,10 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A process with many idle groups must not fetch from each of them all the time. The two calls here ask about many
-// groups with one command: which have an event that is due, and which have nothing unfinished at all.
+// A process with many idle groups can't afford to keep fetching from each of them. FindDue and FindQuiet check many
+// groups at once, to find those that have a due event and those that have no unfinished events at all.
 //
-// If in doubt, both must say that a group has work: that costs one fetch, but the opposite leaves events waiting.
+// When in doubt, both must report that a group has work. That mistake costs one fetch, whereas the opposite one leaves
+// events waiting.
 
 var (
 	findDueScript   = loadScript("find_due")
@@ -34,13 +35,13 @@ func (rs *redisStore) FindQuiet(ctx context.Context, groups []store.GroupName) (
 	return storeparts.WithoutGroups(groups, busy), rs.listener.isListening.Load(), nil
 }
 
-// selectGroups returns the groups that do not exist, and those with a partition for which the script returns 1.
+// selectGroups returns the groups for which the script returns 1 in any partition, along with those that don't exist.
 func (rs *redisStore) selectGroups(ctx context.Context, script *script, groups []store.GroupName) (selected []store.GroupName, err error) {
 	if err := rs.beginCall(ctx); err != nil {
 		return nil, err
 	}
 	var items []scriptItem
-	var names []store.GroupName // by item
+	var names []store.GroupName // the group of each item
 	for _, name := range groups {
 		g, err := rs.findGroup(ctx, name.Stream, name.Group)
 		if errors.Is(err, rheo.ErrNotFound) {
@@ -62,5 +63,5 @@ func (rs *redisStore) selectGroups(ctx context.Context, script *script, groups [
 			selected = append(selected, names[i])
 		}
 	}
-	return slices.Compact(selected), err // the partitions of a group are neighbors
+	return slices.Compact(selected), err // a group's partitions are adjacent
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// An entry of a Redis Stream cannot be changed, so Erase removes it from the log. What is left of the event, such as
-// its ID and its time, goes into a sorted set. Tools that copy a stream read that set here, so that the copy has the
-// same sequences.
+// Redis stream entries are immutable, so Erase deletes the entry and stores a tombstone with the event's ID, type and
+// timestamp in a sorted set. Tools that copy a stream read the tombstones here, so that the copy gets the same
+// sequences.
 
 // ReadErased implements [rheo.ErasedReader].
 func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {

@@ -12,19 +12,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A fetch leases events by running fetch.lua on one partition after the other, until it has enough. The script has the
-// rules of delivery.
+// A fetch runs fetch.lua on one partition after another until it has enough events. The script contains the delivery
+// rules, this file chooses the partitions, and fetch_reply.go turns the replies into deliveries. Each fetch starts at a
+// different partition. For example, fetching 10 events from 16 partitions might take:
 //
-// This file chooses the partitions, and fetch_reply.go turns the replies into deliveries.
+//	round trips 1 and 2   fetch.lua leases 3 events from partitions 5 and 6
+//	round trip 3          may_fetch.lua checks the other 14 partitions, and finds work only in 9
+//	round trip 4          fetch.lua leases 7 events from partition 9
 //
-//	a fetch of 10 events from 16 partitions; it begins at another partition each time
-//	round trips 1 and 2   fetch.lua on partitions 5 and 6 leases 3 events
-//	round trip 3          may_fetch.lua on the other 14 partitions finds that only 9 has work
-//	round trip 4          fetch.lua on partition 9 leases 7 events
+// A script can't evaluate a filter, so for a filtered group, select.go does that between two script calls.
 //
-// A script cannot apply a filter. For a group with a filter, select.go does that between two runs of the script.
-//
-// Each run leases its events at once, so a fetch must return them even if a later partition fails. trips_test.go counts the round trips.
+// Each call's leases take effect immediately, so a fetch must return them even if a later partition fails.
+// trips_test.go counts the round trips.
 
 var (
 	fetchScript      = loadScript("fetch")
@@ -32,14 +31,14 @@ var (
 	listLeasedScript = loadScript("list_leased")
 )
 
-// maxSequential is the number of partitions that a fetch tries one after the other. If it then still needs events, it first asks
-// all the other partitions at once which of them have any (TestIdlePartitionsShareARoundTrip).
+// maxSequential is how many partitions a fetch tries one at a time. If it still needs events after that, it asks all
+// the remaining partitions in one round trip whether they have any (TestIdlePartitionsShareARoundTrip).
 const maxSequential = 2
 
 // Fetch implements [rheo.Store].
 func (rs *redisStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	deliveries, report, err := rs.fetchEvents(ctx, r)
-	if r.GroupID == "" && errors.Is(err, rheo.ErrNotFound) { // the cached group was deleted, and the name may have a new one
+	if r.GroupID == "" && errors.Is(err, rheo.ErrNotFound) { // the cached group is gone, but may have been recreated
 		deliveries, report, err = rs.fetchEvents(ctx, r)
 	}
 	rs.hubs.NoteFetch(&r, len(deliveries), &report, err)
@@ -62,26 +61,26 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	err = f.run(ctx, order)
 	if f.hasChangedGroup() {
 		f.reportLeftOver(len(order))
-		f.report.Err = err // the caller must get what the fetch has changed
+		f.report.Err = err // report the error here, so that the caller still gets the partial result
 		err = nil
 	}
-	if len(f.deliveries) == 0 { // then it has seen all partitions
+	if len(f.deliveries) == 0 { // an empty fetch has visited every partition
 		rs.hubs.NoteCursors(r.Stream, r.Group, f.positions)
 	}
 	return f.deliveries, f.report, err
 }
 
-// fetch is a fetch under way.
+// fetch is the state of one call to Fetch.
 type fetch struct {
 	*redisStore
 	group       *group
 	request     store.FetchRequest
 	token       uint64
 	deliveries  []*rheo.Delivery
-	bytes       int // of the events, as Redis has them
+	bytes       int // the events' encoded size
 	report      store.FetchReport
-	positions   int64 // the sum of the group's positions in the partitions that the fetch is done with; see NoteCursors
-	unreachable error // of a partition that the fetch has postponed
+	positions   int64 // the sum of the group's positions in the finished partitions, for NoteCursors
+	unreachable error // the error from a partition that this fetch postponed
 	left        leftOver
 }
 
@@ -94,10 +93,11 @@ func (f *fetch) isFull() bool {
 	return len(f.deliveries) >= f.request.Max || (hasByteLimit && f.bytes >= f.request.MaxBytes)
 }
 
-// bytesLeft returns what a fetch that is not full has left of its limit in bytes, or 0 if there is none.
+// bytesLeft returns how much of the byte limit remains, or 0 if there is no limit. The fetch must not be full.
 func (f *fetch) bytesLeft() int { return max(0, f.request.MaxBytes-f.bytes) }
 
-// run fetches from the partitions in this order, except that it leaves the postponed ones for last.
+// run fetches from the partitions in the given order. Postponed partitions (see unreachable.go) are tried only if the
+// others yield nothing.
 func (f *fetch) run(ctx context.Context, order []int) error {
 	first, postponed := f.splitPostponed(order)
 	err := f.fetchInOrder(ctx, first)
@@ -112,7 +112,7 @@ func (f *fetch) fetchInOrder(ctx context.Context, order []int) error {
 	if err != nil {
 		return err
 	}
-	if len(order) <= 2*maxSequential { // asking first would save few round trips
+	if len(order) <= 2*maxSequential { // with so few partitions, checking first would save little
 		return f.fetchFrom(ctx, order)
 	}
 	err = f.fetchFrom(ctx, order[:maxSequential])
@@ -126,7 +126,8 @@ func (f *fetch) fetchInOrder(ctx context.Context, order []int) error {
 	return f.fetchFrom(ctx, withEvents)
 }
 
-// releaseUnreturned releases the leases of earlier fetches whose reply was lost. It returns the reachable partitions.
+// releaseUnreturned releases the leases of earlier fetches whose reply was lost. It returns the partitions that are
+// reachable.
 func (f *fetch) releaseUnreturned(ctx context.Context, partitions []int) ([]int, error) {
 	settle := func(ctx context.Context, releases []store.Settlement) ([]error, error) {
 		return f.Settle(ctx, store.SettleRequest{Stream: f.request.Stream, Group: f.request.Group, Settlements: releases})
@@ -144,7 +145,7 @@ func (f *fetch) releaseUnreturned(ctx context.Context, partitions []int) ([]int,
 	return reachable, nil
 }
 
-// fetchFrom goes from partition to partition until the fetch has as many events as it needs.
+// fetchFrom fetches from each partition in turn until the fetch is full.
 func (f *fetch) fetchFrom(ctx context.Context, partitions []int) error {
 	for _, p := range partitions {
 		if f.isFull() {
@@ -173,11 +174,12 @@ func (f *fetch) fetchPartition(ctx context.Context, partition int) error {
 	return err
 }
 
-// leaseEvents leases events of one partition. Selected has the new events that the filter of the group selects, if the group has a filter. If
-// they are not known yet, or another process has passed them meanwhile, leaseEvents returns which events to compare with the filter.
+// leaseEvents runs fetch.lua on one partition. For a filtered group, selected holds the new events that match the
+// filter. If the script needs a selection, because there is none yet or another process has overtaken it, leaseEvents
+// returns the range of events to filter.
 func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *selection) (next *newRange, err error) {
 	r := &f.request
-	args := []any{ // in the order of read_request in fetch_state.lua
+	args := []any{ // the order must match read_request in fetch_state.lua
 		r.Group, r.Consumer, f.token, r.Max - len(f.deliveries), ceilMillis(r.LeaseDuration), f.testTime(), formatBool(r.Alone),
 		formatBool(len(storekit.FilterOf(*r, f.group.where)) > 0), f.group.identity, f.group.filter, f.bytesLeft(), formatBool(r.OpenFirst),
 		formatTurns(r),
@@ -202,7 +204,8 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 		return nil, err
 	}
 	f.addToReport(partition, &reply)
-	// A partition can become shorter in a failover or a restore. Of several fetches that see it, only the one that wins the swap reports it.
+	// A partition can shrink in a failover or a restore. If several fetches notice, only the one that wins the swap
+	// reports it.
 	swapped := f.group.stream.lasts[partition].CompareAndSwap(knownLast, reply.last)
 	if swapped && reply.last < knownLast {
 		f.report.Shortened = append(f.report.Shortened, partition)
@@ -215,8 +218,8 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	return next, f.addDeliveries(partition, &reply, selected)
 }
 
-// noteLostReply lets a later fetch release what a run of the script may have leased. An earlier run in the same
-// partition has the same token, and the caller gets its events.
+// noteLostReply arranges for a later fetch to release whatever the failed script call may have leased. Earlier calls
+// for this partition used the same token, but their events are being returned to the caller, so they are excluded.
 func (f *fetch) noteLostReply(partition int) {
 	isReturned := make(map[string]bool)
 	for _, d := range f.deliveries {
@@ -254,7 +257,7 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 			continue
 		}
 		position, _ := c.reply.(int64)
-		if c.err != nil || position < 0 { // the script's MAY_FETCH; a fetch explains any other error
+		if c.err != nil || position < 0 { // negative means MAY_FETCH; after an error, let the fetch explain it
 			found = append(found, partitions[i])
 		} else {
 			f.positions += position
@@ -264,7 +267,7 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 	return found, nil
 }
 
-// formatTurns returns the argument of fetch.lua for [store.Turns]: New, PerKey, and the digest and the time in ms of each closed key.
+// formatTurns encodes [store.Turns] for fetch.lua: New, PerKey, and then "digest:ms" for each closed key.
 func formatTurns(r *store.FetchRequest) string {
 	if r.Turns == nil || r.Alone {
 		return ""

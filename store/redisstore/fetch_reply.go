@@ -10,49 +10,52 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file turns the reply of fetch.lua into deliveries and a report. The reply is a list of names and values, in any order:
+// This file turns the reply of fetch.lua into deliveries and a report. The reply is a list of names and values, in any
+// order:
 //
 //	last 400  position 30  expires 1700000015000  ordering key  first 21  new [ten events]
 //
-// The reply is not stored, so it may change, together with the script. This is the path of every event: keep it free of further allocations.
+// The reply isn't stored, so you can change it along with the script. Every event passes through this code, so avoid
+// adding allocations.
 
-// fetchReply has the parts of that reply, under their names. The script leaves out those that are zero.
+// fetchReply is the parsed reply. The script omits zero values.
 type fetchReply struct {
-	last     int64  // the sequence of the partition's last event
-	position int64  // of the group, after the fetch
-	limits   string // the field of the group's hash
-	// These two are set if the script has leased events.
-	expires  int64  // in ms
+	last     int64  // the partition's last sequence
+	position int64  // the group's position after the fetch
+	limits   string // the group's store.Limits as JSON
+	// These two fields are set only if the script leased events.
+	expires  int64  // the leases' expiry in Unix ms
 	ordering string // the field "ordered" of the group's hash
 
-	again []any // attempt, reason, sequence, event and mark of each event that comes again
-	// New has the new events, unless the script had a selection. If their sequences are in a row, first is the lowest. Otherwise sequences has them all.
+	again []any // the attempt, last error, sequence, event and mark of each redelivered event
+	// new holds the new events, unless the script was given a selection. If their sequences are consecutive, first is
+	// the lowest. Otherwise, sequences lists them all.
 	new       []any
 	first     int64
 	sequences []int64
-	dead      []int64 // sequence, attempts, and 1 if it was given up, of each event that has become a dead letter
+	dead      []int64 // for each new dead letter: the sequence, the attempts, and 1 if an operator gave it up
 
 	// See [store.FetchReport].
 	suspectDue, keyWaits     bool
 	skipped, missed, deleted int64
 
-	// parkedSoFar is how many events the script has parked, if it has left others for the next fetch to park.
+	// parkedSoFar is how many events the script parked (see lanes.lua), if it left more for the next fetch to park.
 	parkedSoFar int64
 
-	// compare is set if Rheo must compare new events with the filter: the sequence after which they begin, the group's cursor, 1 if the process
-	// has the right filter, and the group's fence.
+	// compare is set if the script needs us to filter new events. It holds the sequence to start after, the group's
+	// cursor, 1 if our cached filter is current, and the group's fencing token.
 	compare []int64
-	entries []any // all the log entries to compare, if they are few
+	entries []any // the log entries to filter, if there are only a few
 }
 
-// The numbers of values that describe one thing in a list of a fetchReply.
+// The number of values per element in fetchReply's flat lists.
 const (
 	againFields   = 5
 	deadFields    = 3
 	compareFields = 4
 )
 
-// parseFetchReply returns false if the script never gives such a reply.
+// parseFetchReply returns false if the reply is malformed.
 func parseFetchReply(reply any) (r fetchReply, ok bool) {
 	list, isList := reply.([]any)
 	if !isList || len(list)%2 != 0 {
@@ -113,7 +116,7 @@ func (r *fetchReply) setPart(name, value any) bool {
 	return true
 }
 
-// findUncompared returns the events that Rheo must compare with the filter, or nil.
+// findUncompared returns the range of events that the script needs filtered, or nil.
 func (r *fetchReply) findUncompared() *newRange {
 	if r.compare == nil {
 		return nil
@@ -121,7 +124,8 @@ func (r *fetchReply) findUncompared() *newRange {
 	return &newRange{after: r.compare[0], cursor: r.compare[1], last: r.last, isFilterKnown: r.compare[2] == 1, fence: r.compare[3], entries: r.entries}
 }
 
-// addDeliveries adds the deliveries of one partition. It leaves out events that it cannot read. Their leases expire, so in the end they become dead letters.
+// addDeliveries adds one partition's deliveries to the fetch. It omits unreadable events, whose leases then keep
+// expiring until they are dead-lettered.
 func (f *fetch) addDeliveries(partition int, r *fetchReply, selected *selection) error {
 	events := r.new
 	if selected != nil {
@@ -157,13 +161,12 @@ func (f *fetch) addDeliveries(partition int, r *fetchReply, selected *selection)
 	return d.err
 }
 
-// addToReport adds what a fetch has found in one partition.
 func (f *fetch) addToReport(partition int, r *fetchReply) {
 	if r.ordering != "" {
 		f.report.Ordering = stricterOrdering(f.report.Ordering, r.ordering)
 	}
 	f.report.SuspectDue = f.report.SuspectDue || r.suspectDue
-	f.report.Skipped += r.skipped + r.parkedSoFar // so the consumer fetches again at once
+	f.report.Skipped += r.skipped + r.parkedSoFar // counting parked events makes the consumer fetch again at once
 	f.report.Missed += r.missed
 	f.report.Deleted += r.deleted
 	f.report.KeyWaits = f.report.KeyWaits || r.keyWaits
@@ -179,7 +182,7 @@ func (f *fetch) addToReport(partition int, r *fetchReply) {
 	}
 }
 
-// appendDead appends a range, or extends the last one if the new one continues it.
+// appendDead appends next to ranges, merging it into the last range if possible.
 func appendDead(ranges []store.DeadRange, next store.DeadRange) []store.DeadRange {
 	if len(ranges) == 0 {
 		return append(ranges, next)
@@ -193,7 +196,7 @@ func appendDead(ranges []store.DeadRange, next store.DeadRange) []store.DeadRang
 	return ranges
 }
 
-// partitionDeliveries are the deliveries that a fetch has got from one partition.
+// partitionDeliveries builds the deliveries from one partition's reply.
 type partitionDeliveries struct {
 	partition int
 	request   *store.FetchRequest
@@ -201,11 +204,12 @@ type partitionDeliveries struct {
 	expires   time.Time
 	all       []rheo.Delivery
 	bytes     int
-	log       string // key
-	err       error  // of the last event that cannot be read
+	log       string // the log's Redis key
+	err       error  // the error for the last unreadable event
 }
 
-// add adds a delivery, unless it cannot read the event. Mark is "held" or "woken" if a circuit breaker had deferred the event.
+// add appends a delivery, or sets p.err if the event is unreadable. mark is "held" or "woken" if a circuit breaker had
+// deferred the event.
 func (p *partitionDeliveries) add(sequence int64, event any, attempt int, lastError, mark string) {
 	p.all = append(p.all, rheo.Delivery{Group: p.request.Group, Attempt: attempt, LastError: lastError})
 	d := &p.all[len(p.all)-1]
@@ -224,7 +228,7 @@ func (p *partitionDeliveries) add(sequence int64, event any, attempt int, lastEr
 	}
 }
 
-// addLimits adds to the report the field "limits" of a group's hash.
+// addLimits parses the field "limits" of the group's hash into the report.
 func (f *fetch) addLimits(text string) error {
 	if text == "" {
 		return nil

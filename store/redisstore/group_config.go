@@ -13,21 +13,23 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates groups and changes their configuration. That is stored twice: whole in the group's record, which is a field of
-// the stream's hash of groups, and, as far as fetches need it, in the group's hash in each partition.
+// This file creates groups and changes their configuration. The configuration is stored twice: in full in the group's
+// record, which is a field of the stream's hash of groups, and in part in each partition's hash for the group, where
+// fetches read it.
 //
-// In a cluster these can be on different servers, so no script can change them together. Instead, each change takes its
-// steps in an order that the next call can complete if the process dies in between. Keep that order:
+// In a cluster, these hashes can be on different servers, so no script can change them together. Instead, the steps are
+// ordered so that the next call can complete them if the process dies partway through:
 //
-//	create   add the record, create the hash in each partition, mark the record as ready (openGroup does the last two)
-//	change   write the settings to each partition, then replace the record with a compare-and-swap; on a conflict, begin again
+//	create   add the record, create each partition's hash, mark the record as ready (openGroup does the last two)
+//	change   write each partition's hash, then compare-and-swap the record; on a conflict, start over
 //
-// So a change reaches the partitions even if another one has overtaken it. It must not bring back the filter or the
-// ordering that it has read, or a fetch could skip events before the change begins again.
+// A change therefore reaches the partitions even if a concurrent change has overtaken it. It must not write back the
+// stale filter or ordering that it read, or a fetch could skip events before the change starts over.
 
 var configureScript = loadScript("configure_group")
 
-// changedFields says what a call has changed in any of its tries. It leaves the others as the partitions have them.
+// changedFields records whether any attempt of a call has changed the filter or the ordering. If not, the partitions
+// keep their current value.
 type changedFields struct{ filter, order bool }
 
 // EnsureGroup implements [rheo.Store].
@@ -39,7 +41,7 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 	if err != nil {
 		return err
 	}
-	writes := 0 // after one, an error is ambiguous
+	writes := 0 // once we have written something, errors are ambiguous
 	hadConflict := false
 	var changed changedFields
 	for {
@@ -69,7 +71,8 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 		if err != nil {
 			return err
 		}
-		// After a conflict, the partitions may have what this call has written, so they need the write even if the record does not.
+		// After a conflict, the partitions may still hold our previous attempt's values, so they must be rewritten even
+		// if the record needs no change.
 		if config.Document() == g.record.Config.Document() && !hadConflict {
 			return nil
 		}
@@ -81,7 +84,8 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 	}
 }
 
-// createGroup registers a group, and returns its record. If another process was faster, that is the record of the other process.
+// createGroup registers a group and returns its record. If another process got there first, it returns that process's
+// record.
 func (rs *redisStore) createGroup(
 	ctx context.Context, s *stream, name string, wanted rheo.GroupConfig, after []int64,
 ) (record groupRecord, encoded string, isNew bool, err error) {
@@ -107,7 +111,8 @@ func (rs *redisStore) SetOrdering(ctx context.Context, stream, name string, orde
 	return rs.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering), changedFields{order: true})
 }
 
-// editGroup changes the document of a group. It always writes the partitions, because an earlier call may have been cut off.
+// editGroup edits a group's document. It writes the partitions even if nothing changes, because an earlier call may
+// have been interrupted.
 func (rs *redisStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit, changed changedFields) error {
 	s, err := rs.loadStream(ctx, stream, "")
 	if err != nil {
@@ -133,7 +138,8 @@ func (rs *redisStore) editGroup(ctx context.Context, stream, name string, edit s
 	}
 }
 
-// replaceConfig writes a configuration to the partitions and then to the record. It returns false if the record is no longer encoded.
+// replaceConfig writes a configuration to the partitions and then to the record. It returns false if the stored record
+// no longer equals encoded.
 func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config settings.Group, encoded string, changed *changedFields) (bool, error) {
 	c := &config.GroupConfig
 	changed.filter = changed.filter || digestFilter(&c.Filter) != g.filter
@@ -155,7 +161,8 @@ func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config settin
 	return swapped, errorAfter(len(calls), err)
 }
 
-// editRecord changes the document of a group in a way that no fetch needs to know of.
+// editRecord edits a group's document without updating the partitions, so it is only for changes that don't affect
+// fetches.
 func (rs *redisStore) editRecord(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	s, err := rs.loadStream(ctx, stream, "")
 	if err != nil {
@@ -178,11 +185,11 @@ func (rs *redisStore) editRecord(ctx context.Context, stream, name string, edit 
 	}
 }
 
-// formatAttempts, digestFilter and formatOrder return fields of the group in each partition; group_state.lua explains them.
+// formatAttempts, digestFilter and formatOrder encode fields of the group's hash, which group_state.lua documents.
 func formatAttempts(c *rheo.GroupConfig) string { return "+" + strconv.Itoa(max(0, c.MaxAttempts)) }
 
 func digestFilter(f *rheo.Filter) string {
-	where, _ := f.Predicates() // a filter was checked before it was stored
+	where, _ := f.Predicates() // filters are validated before they are stored
 	if len(where) == 0 {
 		return ""
 	}
@@ -200,7 +207,8 @@ func formatOrder(c *rheo.GroupConfig) string {
 	return formatBool(c.Ordering == rheo.OrderingPartition)
 }
 
-// stricterOrdering returns the ordering of the field "ordered", unless the known one is stricter. The partitions differ while the ordering changes.
+// stricterOrdering returns the stricter of known and the ordering that a partition's "ordered" field encodes.
+// Partitions can disagree while the ordering is being changed.
 func stricterOrdering(known, field string) string {
 	switch {
 	case field == "1" || known == string(rheo.OrderingPartition):
@@ -211,7 +219,7 @@ func stricterOrdering(known, field string) string {
 	return string(rheo.OrderingNone)
 }
 
-// formatLimits returns the field "limits" of the group in each partition.
+// formatLimits encodes the field "limits" of the group's hash.
 func formatLimits(config *settings.Group) string {
 	if limits := config.Limits(); limits != (store.Limits{}) {
 		return string(rheo.JSON(limits))

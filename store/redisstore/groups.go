@@ -17,35 +17,37 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A group has a record in the stream's hash of groups, with its configuration, and a state in each partition, with its
-// progress. This file reads the record and caches it, so that a fetch needs no round trip for it. A read can also write: see openGroup.
+// A group's configuration is a record in the stream's hash of groups, and its progress is a separate hash in each
+// partition. This file reads and caches the record, which saves each fetch a round trip. Note that reading a group can
+// also write: see openGroup.
 //
-// The cache can be stale, because another process may have deleted the group or changed its filter. A call that must not miss that
-// uses reloadGroup. Fetches use findGroup, and their script notices it; see identity.go.
+// The cache goes stale when another process deletes the group or changes its filter. Calls that can't tolerate that use
+// reloadGroup. Fetches use findGroup, and rely on their script to detect a stale cache (see identity.go).
 //
-// Records of all releases must stay readable, and a rewritten record must keep the fields that this release does not know.
+// Records from every release must stay readable, and rewriting a record must preserve fields that this release doesn't
+// know.
 
 var (
 	createGroupScript = loadScript("create_group")
 	keepAliveScript   = loadScript("keep_alive")
 )
 
-// group is a cached group. Only the record can change: it is as it was when the group was read.
+// group is a cached group. record is a snapshot, and may be stale.
 type group struct {
 	stream   *stream
 	name     string
 	identity string
 	record   groupRecord
-	filter   string // digest of the filter in the record
+	filter   string // the digest of the record's filter
 	where    []store.Predicate
-	keys     []groupKeys // by partition
+	keys     []groupKeys // indexed by partition
 	fetches  *fetchMemory
 }
 
-// fetchMemory has what a process remembers of a group's fetches. It outlasts a reload of the group.
+// fetchMemory is what a process remembers between a group's fetches. It survives reloading the group.
 type fetchMemory struct {
-	count      atomic.Uint64 // says at which partition the next fetch begins
-	eventBytes atomic.Int64  // the highest mean size of the events in a page that the last selection has read
+	count      atomic.Uint64 // determines the next fetch's first partition
+	eventBytes atomic.Int64  // the largest per-page average event size in the last selection (select.go)
 	partitions []partitionMemory
 }
 
@@ -56,29 +58,30 @@ type partitionMemory struct {
 
 type groupName struct{ stream, group string }
 
-// groupRecord is a group as Redis keeps it, in JSON.
+// groupRecord is a group's stored JSON.
 type groupRecord struct {
 	Config    settings.Group `json:"config"`
-	Starts    []int64        `json:"starts"`     // the sequence after which the group began, by partition
+	Starts    []int64        `json:"starts"`     // for each partition, the sequence that the group started after
 	CreatedAt int64          `json:"created_at"` // in microseconds
-	Ready     bool           `json:"ready"`      // whether the group exists in all partitions
-	// Deletion names the deletion of the group, if one has begun; see deletion.go.
+	Ready     bool           `json:"ready"`      // the group has been created in all partitions
+	// Deletion is the deletion's name if the group is being deleted. See deletion.go.
 	Deletion string `json:"deletion,omitempty"`
 
-	stored string // the JSON that the record was read from, unless that has the old form
+	stored string // the JSON that the record was read from; empty if that was an oldGroupRecord
 }
 
-// rewrite returns the record with the stored fields that this release does not know.
+// rewrite returns the record for storing, including any stored fields that this release doesn't know.
 func (r groupRecord) rewrite() json.Marshaler { return rewritten[groupRecord]{r.stored, r} }
 
-// oldGroupRecord has the fields of a groupRecord from before there was Config. Such a group read only some partitions.
+// oldGroupRecord has the fields that records used before Config existed. Such a group could read a subset of the
+// partitions.
 type oldGroupRecord struct {
 	Partitions  []int         `json:"partitions"`
 	MaxAttempts int           `json:"max_attempts"`
 	Ordering    rheo.Ordering `json:"ordering"`
 }
 
-// decodeGroupRecord reads the record of a group, in the present or the old form.
+// decodeGroupRecord decodes a record in either the current or the old format.
 func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded string) (record groupRecord, err error) {
 	var old oldGroupRecord
 	if err := errors.Join(json.Unmarshal([]byte(encoded), &record), json.Unmarshal([]byte(encoded), &old)); err != nil {
@@ -87,7 +90,7 @@ func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded 
 	if old.Partitions != nil {
 		return rs.upgradeGroupRecord(ctx, s, record, old)
 	}
-	if len(record.Starts) != len(s.partitions) { // the group belongs to a later stream with this name
+	if len(record.Starts) != len(s.partitions) { // the cached stream is stale: it was recreated with other partitions
 		rs.streams.CompareAndDelete(s.name, s)
 		return record, storekit.ErrNoStream
 	}
@@ -95,7 +98,8 @@ func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded 
 	return record, nil
 }
 
-// upgradeGroupRecord completes a record from its old fields. If it lacks a partition, the group reads the new events of that partition from now on.
+// upgradeGroupRecord fills in a record from its old fields. In any partition that the group didn't read before, it
+// starts at the current end.
 func (rs *redisStore) upgradeGroupRecord(ctx context.Context, s *stream, record groupRecord, old oldGroupRecord) (groupRecord, error) {
 	if len(old.Partitions) < len(s.partitions) {
 		starts, err := rs.readLast(ctx, s.parts())
@@ -113,7 +117,7 @@ func (rs *redisStore) upgradeGroupRecord(ctx context.Context, s *stream, record 
 	return record, err
 }
 
-// findGroup returns a group. It asks Redis only the first time.
+// findGroup returns a group from the cache, loading it if necessary.
 func (rs *redisStore) findGroup(ctx context.Context, streamName, name string) (*group, error) {
 	s, err := rs.findStream(ctx, streamName)
 	if err != nil {
@@ -125,7 +129,8 @@ func (rs *redisStore) findGroup(ctx context.Context, streamName, name string) (*
 	return rs.reloadGroup(ctx, streamName, name, "")
 }
 
-// reloadGroup asks Redis for a group and its stream. It returns an error if the group has another ID than the caller relies on. The ID "" matches all.
+// reloadGroup reads a group and its stream from Redis, bypassing the cache. If id isn't empty, it returns an error
+// unless the group has that ID.
 func (rs *redisStore) reloadGroup(ctx context.Context, streamName, name, id string) (*group, error) {
 	s, err := rs.loadStream(ctx, streamName, "")
 	if err != nil {
@@ -138,7 +143,6 @@ func (rs *redisStore) reloadGroup(ctx context.Context, streamName, name, id stri
 	return g, storekit.CheckGroupID(id, g.identity)
 }
 
-// loadGroup reads a group from Redis.
 func (rs *redisStore) loadGroup(ctx context.Context, s *stream, name string) (*group, error) {
 	record, encoded, err := rs.readGroup(ctx, s, name)
 	if err != nil {
@@ -147,7 +151,7 @@ func (rs *redisStore) loadGroup(ctx context.Context, s *stream, name string) (*g
 	return rs.openGroup(ctx, s, name, record, encoded)
 }
 
-// readGroup reads the record of a group. Encoded is its text.
+// readGroup returns a group's record, both decoded and as stored.
 func (rs *redisStore) readGroup(ctx context.Context, s *stream, name string) (record groupRecord, encoded string, err error) {
 	encoded, err = rs.readField(ctx, rs.groupsKey(s.name), name)
 	if err != nil {
@@ -155,7 +159,7 @@ func (rs *redisStore) readGroup(ctx context.Context, s *stream, name string) (re
 	}
 	if encoded == "" {
 		if _, err := rs.readLast(ctx, s.parts()); err != nil {
-			return record, "", err // the stream does not exist either
+			return record, "", err // for example, the stream doesn't exist either
 		}
 		return record, "", storekit.ErrNoGroup
 	}
@@ -163,8 +167,8 @@ func (rs *redisStore) readGroup(ctx context.Context, s *stream, name string) (re
 	return record, encoded, err
 }
 
-// openGroup returns the group of a record. If the process that created the group died before it was ready, openGroup completes
-// it.
+// openGroup builds and caches the group for a record. If the record isn't ready, for example because its creator died,
+// openGroup finishes creating the group.
 func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, record groupRecord, encoded string) (*group, error) {
 	if record.Deletion != "" {
 		return nil, storekit.ErrNoGroup
@@ -177,7 +181,7 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 	if g.where, err = record.Config.Filter.Predicates(); err != nil {
 		return nil, err
 	}
-	g.fetches.count.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
+	g.fetches.count.Store(rand.Uint64N(1 << 32)) // so that processes don't all start at the same partition
 	if cached, ok := rs.groups.Load(groupName{s.name, name}); ok && len(cached.(*group).keys) == len(g.keys) {
 		g.fetches = cached.(*group).fetches
 	}
@@ -193,7 +197,7 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 	return g, nil
 }
 
-// completeGroup creates the group in each partition where it does not exist, and notes that it is ready.
+// completeGroup creates the group in every partition that lacks it, and marks the record as ready.
 func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded string) error {
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
@@ -204,17 +208,18 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		err = rs.explainLoss(ctx, g.stream, g.name, err)
-		if errors.Is(err, storekit.ErrNoStream) { // it was deleted, and a new stream must not get this group
+		if errors.Is(err, storekit.ErrNoStream) { // the stream was deleted, and a new one must not inherit this group
 			_, _ = rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, nil)
 		}
 		return err
 	}
 	g.record.Ready = true
-	_, err := rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, g.record.rewrite()) // or another process has done it
+	// Losing this swap is fine, because another process has then updated the record.
+	_, err := rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, g.record.rewrite())
 	return err
 }
 
-// groupArgs returns the arguments of the scripts that set the group to a position of a partition.
+// groupArgs returns the leading arguments that create_group.lua and seek_group.lua share.
 func (rs *redisStore) groupArgs(g *group, position int64) []any {
 	c := &g.record.Config.GroupConfig
 	return []any{
@@ -222,7 +227,7 @@ func (rs *redisStore) groupArgs(g *group, position int64) []any {
 	}
 }
 
-// openRecord is openGroup for a record that is not decoded yet.
+// openRecord decodes a record and calls openGroup.
 func (rs *redisStore) openRecord(ctx context.Context, s *stream, name, encoded string) (*group, error) {
 	record, err := rs.decodeGroupRecord(ctx, s, encoded)
 	if err != nil {
@@ -251,7 +256,7 @@ func (rs *redisStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 	return err
 }
 
-// listGroups returns the names of all groups of a stream, sorted. It includes groups that are being deleted.
+// listGroups returns the sorted names of a stream's groups, including those that are being deleted.
 func (rs *redisStore) listGroups(ctx context.Context, s *stream) ([]string, error) {
 	names, err := runReads(ctx, rs, func() ([]string, error) { return rs.client.HKeys(ctx, rs.groupsKey(s.name)).Result() })
 	slices.Sort(names)

@@ -9,8 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each process saves a heartbeat now and then, so that tools can list the processes. All are in one hash, as "<time in ms> <value>".
-// heartbeats.lua adds the server's time and removes old ones. Processes of other releases read that text, so its format must not change.
+// Each process periodically saves a heartbeat, so that tools can list the running processes. All heartbeats are in one
+// hash, as "<time in ms> <value>". heartbeats.lua adds the server's time and removes expired heartbeats. Other releases
+// read the same hash, so the format must not change.
 
 var heartbeatsScript = loadScript("heartbeats")
 

@@ -8,20 +8,22 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A stream or group that is created again has the same keys as before. So the metadata of each partition and the state of a group in it
-// have the field "id", and append.lua, fetch.lua and limits.lua compare it with the ID of what this process has cached. The hashes of
-// streams and of groups are the source of truth. The scripts of due.go only report such a group as having work.
+// A stream or group that is deleted and recreated reuses the same Redis keys. To tell the two apart, each partition's
+// metadata and each group's hash have a field "id", which append.lua, fetch.lua and limits.lua compare with the ID that
+// this process has cached. (The scripts in due.go just report a mismatched group as having work.)
 //
-// If the IDs differ, the script changes nothing and fails with "OTHERID <its ID> <key>". The functions here then read the record again:
+// If the IDs differ, the script changes nothing and fails with "OTHERID <stored ID> <key>". The functions here then
+// reread the stream's or group's record, which is the source of truth:
 //
-//	the record has another ID than the cache   the cache was stale, and the caller gets an error
-//	the record has the cached ID               the partition is wrong, so correctID sets it, and the caller repeats its call
+//	the record doesn't have the cached ID   the cache was stale, and the caller gets an error
+//	the record has the cached ID            the partition is wrong, so correctID fixes it and the caller retries
 
-// identityOf returns the ID of a stream or group. It has no random part, because older versions drop unknown fields from a record.
+// identityOf returns a stream's or group's ID. The ID can't have a random part, because older releases would drop that
+// field from the record.
 func identityOf(createdAt int64) string { return storekit.Identity(time.UnixMicro(createdAt), "") }
 
-// correctID sets the ID that a script has refused to the registered one. They differ if two processes have created a stream at the same time,
-// or if Redis has lost only the record.
+// correctID overwrites the ID in the hash that an OTHERID error names with the registered ID. The two can differ if two
+// processes created a stream concurrently, or if Redis lost only the record.
 func (rs *redisStore) correctID(ctx context.Context, refusal error, id string) error {
 	_, message := splitServerError(refusal)
 	found, key, _ := strings.Cut(message, " ")
@@ -29,7 +31,7 @@ func (rs *redisStore) correctID(ctx context.Context, refusal error, id string) e
 	return err
 }
 
-// confirmStream returns nil if an append whose script has found another ID can run again.
+// confirmStream handles an append's OTHERID error, and returns nil if the append can be retried.
 func (rs *redisStore) confirmStream(ctx context.Context, s *stream, refusal error) error {
 	if _, err := rs.loadStream(ctx, s.name, s.identity); err != nil {
 		return err
@@ -37,7 +39,7 @@ func (rs *redisStore) confirmStream(ctx context.Context, s *stream, refusal erro
 	return rs.correctID(ctx, refusal, s.identity)
 }
 
-// confirmGroup is like confirmStream, for a script that runOnGroup runs.
+// confirmGroup is like confirmStream, but for a group's scripts.
 func (rs *redisStore) confirmGroup(ctx context.Context, g *group, refusal error) error {
 	if _, err := rs.reloadGroup(ctx, g.stream.name, g.name, g.identity); err != nil {
 		return err

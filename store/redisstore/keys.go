@@ -5,50 +5,48 @@ import (
 	"strings"
 )
 
-// This file has the names of the keys in Redis. With the prefix "rheo", the stream "orders" and its group "mailer",
-// some of them are:
+// This file names the Redis keys. For the prefix "rheo", the stream "orders" and the group "mailer", they include:
 //
 //	rheo:streams                  the records of all streams
 //	rheo:{orders}:groups          the records of the stream's groups
 //	rheo:{orders:0}:log           the events of partition 0
-//	rheo:{orders:0}:g:mailer      the progress of the group in partition 0
-//	rheo:{orders:0}:dead:mailer   its dead letters there
+//	rheo:{orders:0}:g:mailer      the group's progress in partition 0
+//	rheo:{orders:0}:dead:mailer   the group's dead letters in partition 0
 //
-// The names are stored, so they must not change. A new key also needs its line in deletion.go,
-// which names its own temporary keys.
+// The names are stored, so they must not change. If you add a key, also delete it in deletion.go. That file names its
+// own temporary keys.
 
-// escapeName makes a name usable as a part of a key: it replaces the characters that separate parts or have a meaning in a
-// cluster.
+// escapeName escapes the characters that would act as separators or cluster hash tags in a key.
 var escapeName = strings.NewReplacer("%", "%25", "{", "%7B", "}", "%7D", ":", "%3A").Replace
 
-// streamsKey is the key of a hash with all streams: name → streamRecord.
+// streamsKey names the hash of stream name → streamRecord.
 func (rs *redisStore) streamsKey() string { return rs.options.Prefix + ":streams" }
 
-// deletionsKey is the key of a hash with the names of streams whose deletion may not be complete.
+// deletionsKey names the hash of streams whose deletion may be incomplete.
 func (rs *redisStore) deletionsKey() string { return rs.options.Prefix + ":deletions" }
 
-// groupsKey is the key of a hash with all groups of a stream: name → groupRecord.
+// groupsKey names a stream's hash of group name → groupRecord.
 func (rs *redisStore) groupsKey(stream string) string {
 	return rs.streamBase(stream) + "groups"
 }
 
-// streamBase returns the beginning of the keys of a stream that do not belong to a partition.
+// streamBase returns the prefix of a stream's keys that don't belong to any partition.
 func (rs *redisStore) streamBase(stream string) string {
 	return rs.options.Prefix + ":{" + escapeName(stream) + "}:"
 }
 
-// partitionKeys are the keys of one partition. The part in braces puts them, and those of its groups, into the same slot of a
-// cluster, so that one script can use them together.
+// partitionKeys are one partition's keys. They share a hash tag with the keys of the partition's groups, so that a
+// script can use them all together in a cluster.
 type partitionKeys struct {
 	base      string
-	meta      string    // hash: last sequence and other metadata
-	log       string    // stream of all events
-	late      string    // sorted set: late batches of IDs
+	meta      string    // hash: the last sequence and other metadata (prelude.lua)
+	log       string    // stream: the events
+	late      string    // sorted set: batches of out-of-order IDs (append.lua)
 	ids       [2]string // hashes: ID → sequence
-	foreign   string    // stream of entries that others had added to the log
-	erased    string    // sorted set: what is left of erased events, by sequence
-	erasedIDs string    // hash: ID of an erased event → sequence
-	byKey     string    // sorted set: the index by key; key_index.lua explains it
+	foreign   string    // stream: entries that other programs added to the log
+	erased    string    // sorted set: the tombstones of erased events, by sequence
+	erasedIDs string    // hash: an erased event's ID → sequence
+	byKey     string    // sorted set: the key index (key_index.lua)
 }
 
 func (rs *redisStore) partitionKeys(stream string, partition int) partitionKeys {
@@ -59,7 +57,7 @@ func (rs *redisStore) partitionKeys(stream string, partition int) partitionKeys 
 	}
 }
 
-// withGroups returns the keys that scripts need which remove events: all_groups.lua explains it.
+// withGroups returns the KEYS for trim.lua and erase.lua, which need the keys of every group (see all_groups.lua).
 func (p *partitionKeys) withGroups(names []string) []string {
 	keys := []string{p.meta, p.log, p.erased, p.erasedIDs, p.byKey}
 	for _, name := range names {
@@ -69,16 +67,16 @@ func (p *partitionKeys) withGroups(names []string) []string {
 	return keys
 }
 
-// groupKeys are the keys of a group in one partition.
+// groupKeys are a group's keys in one partition.
 type groupKeys struct {
 	*partitionKeys
-	state   string // hash: position and other progress; group_state.lua lists the fields
-	reasons string // hash: sequence → error of the last attempt, for events that are not finished
+	state   string // hash: progress and settings (group_state.lua)
+	reasons string // hash: sequence → an unfinished event's last error
 	dead    string // sorted set: dead letters by sequence
-	batches string // hash: token → first and last sequence of an untouched batch; settle.lua explains it
-	strikes string // hash: sequence → strikes, and the mark of a held event; strikes.lua explains them
-	keys    string // scripts call it last_leased. Hash: key → sequences of the events that were leased last with it; fetch_keys_stored.lua explains it
-	// These find the events that are parked; lanes.lua explains them.
+	batches string // hash: token → the range of an untouched batch (settle.lua)
+	strikes string // hash: sequence → strikes and circuit breaker mark (strikes.lua)
+	keys    string // hash: key digest → recently leased sequences; last_leased in fetch_keys_stored.lua
+	// The index of parked events (lanes.lua).
 	parked, lanes, turns string
 }
 
@@ -100,31 +98,32 @@ func (p *partitionKeys) forGroup(group string) groupKeys {
 
 func (g *groupKeys) all() []string { return append([]string{g.meta, g.log}, g.own()...) }
 
-// own returns the keys that belong to the group alone. group_keys.lua and fetch_state.lua read them in this order.
+// own returns the group's own keys, without the partition's. group_keys.lua and fetch_state.lua depend on this order.
 func (g *groupKeys) own() []string {
 	return []string{g.state, g.reasons, g.dead, g.batches, g.strikes, g.keys, g.parked, g.lanes, g.turns}
 }
 
-// maxSequence is the largest sequence that a number in a Lua script represents exactly.
+// maxSequence is the limit up to which a Lua number represents every integer exactly.
 const maxSequence = 1 << 53
 
-// heartbeatsKey is the key of the hash that heartbeats.lua explains.
+// heartbeatsKey names the hash for heartbeats.lua.
 func (rs *redisStore) heartbeatsKey() string { return rs.options.Prefix + ":heartbeats" }
 
-// limitKeys returns the keys that limits.lua explains. Only those of the first partition exist.
+// limitKeys returns a group's keys for limits.lua. They only exist in the first partition.
 func (p *partitionKeys) limitKeys(group string) []string {
 	name := escapeName(group)
 	return []string{p.base + "limits:" + name, p.base + "expiries:" + name}
 }
 
-// limitKeysOfNoGroup returns keys whose hash tag no stream can have.
+// limitKeysOfNoGroup returns the keys for limit records that don't belong to a group. Their hash tag can't collide with
+// any stream's.
 func (rs *redisStore) limitKeysOfNoGroup() []string {
 	base := rs.options.Prefix + ":{:records}:"
 	return []string{base + "limits", base + "expiries"}
 }
 
-// timeMarksKey is the key of a sorted set; read_marks.lua explains it. An earlier release leaves it behind when it deletes the stream. So it
-// has the ID of the stream, and no new stream finds it.
+// timeMarksKey names the sorted set for read_marks.lua. Older releases leave this key behind when they delete a stream,
+// so the name includes the stream's ID to keep a new stream from inheriting it.
 func (s *stream) timeMarksKey(partition int) string {
 	return s.partitions[partition].base + "times:" + s.identity
 }

@@ -13,28 +13,27 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A settle or a renewal must prove that it comes from the fetch that has the event now. So the ID of a lease has a
-// token, which the scripts compare with the one in Redis:
+// A settlement or renewal must prove that it comes from the fetch that currently holds the event. A lease ID therefore
+// contains a fencing token, which the scripts compare with the stored one:
 //
 //	0a41f09c3-2-117     token 0a41f09c3, partition 2, sequence 117
 //
-// This file makes these IDs and reads them. It also joins neighbors into runs, so that 100 acknowledgements in a row
-// reach the script as one.
+// This file formats and parses lease IDs. It also merges consecutive leases into runs, so that 100 consecutive
+// acknowledgements reach the script as a single range.
 //
-// A process of another release may settle a lease that this one has fetched, so the format of an ID must not change.
+// A process of another release may settle a lease that this one fetched, so the ID format must not change.
 
-// All leases of a fetch have the same token. It is random and not counted: a server that loses its last writes in a crash would
-// count to the same number again. Together with the number of attempts it fits into the 53 bits that a Lua script has for
-// integers.
+// All the leases from one fetch share a token. Tokens are random, because a counter would repeat itself after a crash
+// that loses the server's last writes. A token and an attempt count together fit in the 53 bits of a Lua integer.
 const (
 	tokenBits   = 33
 	tokenDigits = 9 // hexadecimal
 )
 
-// newToken returns a token that is not 0. Events without a lease have 0.
+// newToken never returns 0, which is the token of events that aren't leased.
 func newToken() uint64 { return 1 + rand.Uint64N(1<<tokenBits-1) }
 
-// leaseID returns the token, the partition and the sequence, joined by dashes. The part after the token is the receipt.
+// leaseID returns a lease's ID and its receipt, which is the ID without the token.
 func leaseID(token uint64, partition int, sequence int64) (id, receipt string) {
 	buf := make([]byte, 0, tokenDigits+16)
 	digits := strconv.FormatUint(token, 16)
@@ -47,9 +46,8 @@ func leaseID(token uint64, partition int, sequence int64) (id, receipt string) {
 	return id, id[tokenDigits+1:]
 }
 
-// parsedLease has the parts of a lease ID.
 type parsedLease struct {
-	item      int // index in the request
+	item      int // the index in the request
 	partition int
 	token     uint64
 	sequence  int64
@@ -64,7 +62,7 @@ func parseLease(l *store.Lease, partitions int) (parsedLease, error) {
 	isToken := len(digits) == tokenDigits && errToken == nil && token > 0 && token <= 1<<tokenBits
 	isPartition := errPartition == nil && partition >= 0 && partition < partitions
 	isSequence := errSequence == nil && sequence >= 1 && sequence < maxSequence
-	if !isToken || !isPartition || !isSequence { // no fetch of this group has made the ID
+	if !isToken || !isPartition || !isSequence { // no fetch of this group could have issued the ID
 		return parsedLease{}, storekit.ErrLeaseLost
 	}
 	if l.Receipt != receipt {
@@ -73,13 +71,14 @@ func parseLease(l *store.Lease, partitions int) (parsedLease, error) {
 	return parsedLease{partition: partition, token: token, sequence: sequence}, nil
 }
 
-// partitionLeases are the leases of a request in one partition, by sequence.
+// partitionLeases are a request's leases in one partition, sorted by sequence.
 type partitionLeases struct {
 	partition int
 	leases    []parsedLease
 }
 
-// splitLeases splits n leases by partition. It sets the results of those that cannot belong to the group.
+// splitLeases groups n leases by partition. It omits leases with an invalid ID or receipt, and stores their errors in
+// results.
 func (g *group) splitLeases(n int, lease func(item int) *store.Lease, results []error) []partitionLeases {
 	all := make([]parsedLease, 0, n)
 	for item := range n {
@@ -105,7 +104,7 @@ func (g *group) splitLeases(n int, lease func(item int) *store.Lease, results []
 	return split
 }
 
-// eachRun calls f for each run: leases with consecutive sequences and the same token, whose items are alike.
+// eachRun calls f for each run of leases that have consecutive sequences and the same token, and that alike accepts.
 func (p *partitionLeases) eachRun(alike func(a, b int) bool, f func(run []parsedLease)) {
 	start := 0
 	for i, l := range p.leases {
@@ -120,12 +119,12 @@ func (p *partitionLeases) eachRun(alike func(a, b int) bool, f func(run []parsed
 	}
 }
 
-// readRefusals sets the results of the leases that settle.lua or renew.lua has refused. The reply has a list for each reason, with
-// indexes into p.leases that count from 1. It returns false if the script never gives such a reply.
+// readRefusals stores an error in results for each lease that settle.lua or renew.lua refused. The reply has one list
+// per reason, of 1-based indexes into p.leases. It returns false if the reply is malformed.
 func (p *partitionLeases) readRefusals(reply any, results []error) bool {
 	reasons := [...]error{storekit.ErrLeaseLost, storekit.ErrEarlierOpen, storekit.ErrGivenUp}
 	lists, isList := reply.([]any)
-	if isList && len(lists) == 0 { // none was refused
+	if isList && len(lists) == 0 { // nothing was refused
 		return true
 	}
 	if len(lists) != len(reasons) {

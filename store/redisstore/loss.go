@@ -8,22 +8,23 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Keys can vanish from Redis: through eviction, a restart without persistence, or somebody's DEL. A script that misses
-// a key does not know why. This file finds out, so that a loss never looks like an empty stream:
+// Keys can vanish from Redis through eviction, a restart without persistence, or a stray DEL. A script can't tell why a
+// key is missing, so this file investigates, which keeps data loss from looking like an empty stream:
 //
-//	the stream or the group was deleted through Rheo     rheo.ErrNotFound
-//	only the Redis consumer group is gone                it is created again, with a warning
-//	the events or the progress of a group are gone       rheo.ErrRefused, with the name of the key
+//	the stream or group was deleted through Rheo     rheo.ErrNotFound
+//	only the Redis consumer group is gone            it is recreated, with a warning
+//	the events or a group's progress are gone        rheo.ErrRefused, naming the key
 //
-// So run each script on a group with runOnGroup, or pass its error through explainLoss.
+// Run every group script through runOnGroup, or pass its error to explainLoss.
 
 var (
 	restoreGroupScript = loadScript("restore_group")
 	moveForeignScript  = loadScript("move_foreign")
 )
 
-// runOnGroup runs scripts on partitions of a group: calls[i] works on partitions[i]. If somebody has destroyed the Redis consumer
-// group of a partition, runOnGroup creates it again and repeats the call. It does the same after it has corrected an ID.
+// runOnGroup runs a group's scripts, where calls[i] works on partitions[i]. If a call fails because the Redis consumer
+// group was destroyed, or because the partition has the wrong group ID, runOnGroup repairs that and retries the call
+// once.
 func (rs *redisStore) runOnGroup(
 	ctx context.Context, e effect, g *group, partitions []int, calls ...*call,
 ) (succeeded int, err error) {
@@ -51,7 +52,7 @@ func (rs *redisStore) runOnGroup(
 	return succeeded, rs.explainLoss(ctx, g.stream, g.name, err)
 }
 
-// restoreGroup creates the Redis consumer group of a partition again.
+// restoreGroup recreates a partition's destroyed Redis consumer group.
 func (rs *redisStore) restoreGroup(ctx context.Context, g *group, partition int) error {
 	keys := &g.keys[partition]
 	reply, err := rs.runScript(ctx, mayChange, restoreGroupScript, keys.all(), g.name)
@@ -59,15 +60,15 @@ func (rs *redisStore) restoreGroup(ctx context.Context, g *group, partition int)
 		return rs.explainLoss(ctx, g.stream, g.name, err)
 	}
 	var created, after int64
-	if scanReply(reply, &created, &after) && created == 1 { // otherwise another process was faster
+	if scanReply(reply, &created, &after) && created == 1 { // otherwise another process got there first
 		const text = "a Redis consumer group was destroyed; Rheo has created it again, and some events will be delivered twice"
 		rs.options.Logger.WarnContext(ctx, text, "key", keys.log, "group", g.name, "after", after)
 	}
 	return nil
 }
 
-// moveForeignEntries moves entries that somebody else has added to the end of a log to another key. Rheo can append nothing after
-// them.
+// moveForeignEntries moves the entries that another program appended to a log to a separate key, because they block all
+// of Rheo's appends.
 func (rs *redisStore) moveForeignEntries(ctx context.Context, keys *partitionKeys) error {
 	reply, err := rs.runScript(ctx, mayChange, moveForeignScript, []string{keys.meta, keys.log, keys.foreign})
 	if err != nil {
@@ -81,8 +82,8 @@ func (rs *redisStore) moveForeignEntries(ctx context.Context, keys *partitionKey
 	return nil
 }
 
-// explainLoss explains an error about a missing key. All other errors stay as they are. Group is "" if the call was not about a
-// group.
+// explainLoss replaces a script's missing-key error with an explanation, and returns other errors unchanged. group is
+// empty if the call didn't involve a group.
 func (rs *redisStore) explainLoss(ctx context.Context, s *stream, group string, err error) error {
 	code, key := splitServerError(err)
 	switch code {
@@ -96,8 +97,8 @@ func (rs *redisStore) explainLoss(ctx context.Context, s *stream, group string, 
 	return err
 }
 
-// explainLostPartition explains why the metadata of a partition are missing. If the stream is not registered either, it does not
-// exist.
+// explainLostPartition determines whether a partition's metadata is missing because the stream was deleted, or because
+// Redis lost it.
 func (rs *redisStore) explainLostPartition(ctx context.Context, s *stream, key string, cause error) error {
 	rs.streams.CompareAndDelete(s.name, s)
 	registered, _, err := rs.readStream(ctx, s.name)
@@ -110,7 +111,8 @@ func (rs *redisStore) explainLostPartition(ctx context.Context, s *stream, key s
 	return lostKey("a partition", key, "restore it from a backup", cause)
 }
 
-// explainLostGroup explains why the progress of a group is missing in a partition.
+// explainLostGroup determines whether a group's hash is missing because the group or its stream was deleted, or because
+// Redis lost it.
 func (rs *redisStore) explainLostGroup(ctx context.Context, s *stream, group, key string, cause error) error {
 	rs.groups.Delete(groupName{s.name, group})
 	registered, _, err := rs.readGroup(ctx, s, group)
@@ -120,18 +122,19 @@ func (rs *redisStore) explainLostGroup(ctx context.Context, s *stream, group, ke
 	if registered.Deletion != "" {
 		return storekit.ErrNoGroup
 	}
-	if _, err := rs.loadStream(ctx, s.name, s.identity); err != nil { // the deletion of a stream removes the records of its groups last
+	// Check the stream too, because deleting a stream removes its groups' hashes before their records.
+	if _, err := rs.loadStream(ctx, s.name, s.identity); err != nil {
 		return err
 	}
 	return lostKey("the progress of the group", key, "restore it from a backup, or move the group with Seek", cause)
 }
 
-// lostLog returns the error for a partition whose metadata exist, but whose events do not.
+// lostLog returns the error for a partition that still has its metadata but has lost its events.
 func lostLog(key string, cause error) error {
 	return lostKey("the events of a partition", key, "restore it from a backup, and set maxmemory-policy noeviction", cause)
 }
 
-// lostKey returns the error for a missing key. Cause is nil if no script has reported it.
+// lostKey returns the error for a missing key. cause is nil if the loss wasn't reported by a script.
 func lostKey(what, key, advice string, cause error) error {
 	err := fmt.Errorf("%w: Redis has lost %s: the key %s is missing; %s", rheo.ErrRefused, what, key, advice)
 	if cause == nil {

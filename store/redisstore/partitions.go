@@ -9,10 +9,11 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The metadata of a partition, a Redis hash, says where it begins and ends. This file reads that, for any number of partitions in one
-// round trip. The log itself cannot tell: it may be empty, have older entries that a group still needs, or have entries of other programs.
+// This file reads where partitions start and end, in one round trip for any number of them. The bounds come from each
+// partition's metadata hash. The log itself is no guide, because it may be empty, or contain retained entries or other
+// programs' entries.
 //
-// A partition without metadata must be an error, and never look empty; see loss.go.
+// Missing metadata must be an error, and must never look like an empty partition. See loss.go.
 
 var readEndsScript = loadScript("read_ends")
 
@@ -32,14 +33,13 @@ func (s *stream) parts() []part {
 	return parts
 }
 
-// partitionEnds says where a partition begins and ends.
 type partitionEnds struct {
 	first, last int64
-	hasKept     bool  // whether the log has older entries that a group needs
+	hasKept     bool  // the log has trimmed entries that were retained for a group
 	fence       int64 // see fenceTrims
 }
 
-// readLast returns the last sequence of each partition.
+// readLast returns each partition's last sequence.
 func (rs *redisStore) readLast(ctx context.Context, parts []part) ([]int64, error) {
 	ends, err := rs.readEnds(ctx, parts)
 	if err != nil {
@@ -52,7 +52,7 @@ func (rs *redisStore) readLast(ctx context.Context, parts []part) ([]int64, erro
 	return last, nil
 }
 
-// readEnds returns where each partition begins and ends.
+// readEnds returns where each partition starts and ends.
 func (rs *redisStore) readEnds(ctx context.Context, parts []part) ([]partitionEnds, error) {
 	replies, err := rs.readEachMeta(ctx, parts)
 	if err != nil {
@@ -70,7 +70,7 @@ func (rs *redisStore) readEnds(ctx context.Context, parts []part) ([]partitionEn
 	return ends, nil
 }
 
-// readEachMeta returns what readMeta does, for many partitions with one command.
+// readEachMeta returns readMeta's reply for each partition, batching them into as few commands as possible.
 func (rs *redisStore) readEachMeta(ctx context.Context, parts []part) ([]any, error) {
 	if len(parts) == 1 {
 		fields, err := runReads(ctx, rs, func() ([]any, error) { return readMeta(ctx, rs.client, parts[0]).Result() })
@@ -83,25 +83,26 @@ func (rs *redisStore) readEachMeta(ctx context.Context, parts []part) ([]any, er
 	return rs.runForEach(ctx, readOnly, readEndsScript, items)
 }
 
-// readMeta must ask for the same fields as read_ends.lua.
+// readMeta must request the same fields as read_ends.lua.
 func readMeta(ctx context.Context, from redis.Cmdable, p part) *redis.SliceCmd {
 	return from.HMGet(ctx, p.keys().meta, "first", "high", "kept", "fence")
 }
 
-// decodeMeta reads the reply to the command of readMeta. It returns false if the partition has no metadata.
+// decodeMeta decodes readMeta's reply. It returns false if the partition has no metadata.
 func decodeMeta(reply []any) (e partitionEnds, exists bool) {
 	const fields = 4
 	if len(reply) != fields {
 		return e, false
 	}
-	first, high, kept, fence := reply[0], reply[1], reply[2], reply[3] // nil if the field is missing, as "first" is until the first trim
+	// A missing field is nil. For example, "first" is missing until the first trim.
+	first, high, kept, fence := reply[0], reply[1], reply[2], reply[3]
 	if high == nil {
 		return e, false
 	}
 	return partitionEnds{first: max(1, parseInt(first)), last: parseInt(high), hasKept: kept != nil, fence: parseInt(fence)}, true
 }
 
-// findParts returns the partitions of those streams that exist.
+// findParts returns the partitions of the named streams, skipping streams that don't exist.
 func (rs *redisStore) findParts(ctx context.Context, names []string) (parts []part, isAnyMissing bool, err error) {
 	for _, name := range names {
 		s, err := rs.findStream(ctx, name)

@@ -7,11 +7,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A pause is two fields of the group's hash in each partition, which every fetch reads. describe.go reports it.
+// A pause is stored in two fields of the group's hash, which every fetch reads anyway. describe.go reports it.
 
 var pauseGroupScript = loadScript("pause_group")
 
-// PauseGroup implements [rheo.Store]. Each partition gets the pause, because a fetch reads only the keys of its partition.
+// PauseGroup implements [rheo.Store]. It writes the pause to every partition, because a fetch reads only its own
+// partition's keys.
 func (rs *redisStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
 	g, err := rs.reloadGroup(ctx, stream, name, "")
 	if err != nil {

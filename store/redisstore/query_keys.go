@@ -13,26 +13,27 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A query for one key would have to read the whole stream. With StreamConfig.IndexKeys, each partition has a sorted set
-// whose members are a key and a sequence, so the events of a key are neighbors:
+// Without an index, a query for one key has to read the whole stream. With StreamConfig.IndexKeys, each partition has a
+// sorted set whose members are a key and a sequence, so each key's events are adjacent:
 //
 //	order-7 0000000000000003
 //	order-7 0000000000000250
 //	order-8 0000000000000004
 //
-// The query takes the sequences from there, and reads only those events. It only reads: key_index.lua keeps the index, and its format
-// is stored. An index is complete or missing, so on errNoIndex the query must read the log instead.
+// A query looks up the sequences there, and reads only those events. key_index.lua maintains the index. An index is
+// always either complete or missing, and on errNoIndex the query must fall back to reading the log.
 
-// errNoIndex means that Redis has lost the index by key of a partition, or that the stream was deleted.
+// errNoIndex means that Redis has lost a partition's key index, or that the stream was deleted.
 var errNoIndex = errors.New("there is no index by key")
 
 // keySource implements [storekit.KeySource] for one query.
 type keySource struct {
 	source
-	latest map[int][]int64 // by partition: the last sequence of each key that has events there
+	latest map[int][]int64 // partition → the last sequence of each queried key that occurs there
 }
 
-// queryKeys asks all partitions for the keys in one round trip. Then it reads only from the partitions that have events with these keys.
+// queryKeys looks up the keys in all partitions in one round trip, and then reads only the partitions that contain
+// them.
 func (s source) queryKeys(ctx context.Context, plan *storekit.QueryPlan) (events []rheo.Event, more bool, err error) {
 	keys := plan.Keys()
 	latest, err := s.readIndexes(ctx, plan.Partitions, &storekit.KeyLookup{Keys: keys, Last: maxSequence, Descending: true, Limit: 1})
@@ -42,7 +43,7 @@ func (s source) queryKeys(ctx context.Context, plan *storekit.QueryPlan) (events
 	return plan.Walk(ctx, storekit.OnlyKeys(keySource{s, latest}, keys))
 }
 
-// readIndexes returns the sequences that the lookup asks for, by partition. key_index.lua describes the members.
+// readIndexes runs a lookup on each partition's key index, and returns the sequences by partition.
 func (s source) readIndexes(ctx context.Context, partitions []int, lookup *storekit.KeyLookup) (map[int][]int64, error) {
 	type answer struct {
 		members []*redis.StringSliceCmd
@@ -89,7 +90,7 @@ func formatBound(key string, sequence int64) string {
 	return fmt.Sprintf("[%s%s%016d", key, separator, sequence)
 }
 
-// Last returns the last sequence that matters to the query.
+// Last returns the partition's last sequence that has one of the queried keys.
 func (s keySource) Last(_ context.Context, partition int) (int64, error) {
 	if len(s.latest[partition]) == 0 {
 		return 0, nil

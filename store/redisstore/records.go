@@ -11,17 +11,18 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// The record of a stream or group is JSON in a field of a Redis hash. Several processes may change it at once, so every change is a
-// compare-and-swap: read the text, compute the new record, and call replaceField with the old text. If that returns false, begin again.
+// A stream's or group's record is a JSON value in a Redis hash. Several processes may change it concurrently, so every
+// change is a compare-and-swap: read the value, compute the new record, and pass both to replaceField. If that returns
+// false, start over.
 //
-// Processes of a later release may have stored fields that this one does not know. A change must keep them; see rewritten.
+// A newer release may have stored fields that this one doesn't know, and a change must preserve them. See rewritten.
 
 var (
 	addFieldScript     = loadScript("add_field")
 	replaceFieldScript = loadScript("replace_field")
 )
 
-// rewritten is a record whose JSON keeps the other fields of the stored one.
+// rewritten marshals a record together with any unknown fields from its stored JSON.
 type rewritten[T streamRecord | groupRecord] struct {
 	stored string
 	record T
@@ -32,7 +33,7 @@ func (r rewritten[T]) MarshalJSON() ([]byte, error) {
 	return []byte(encoded), err
 }
 
-// readField returns a field of a hash, or "" if it does not exist.
+// readField returns a hash field, or "" if it doesn't exist.
 func (rs *redisStore) readField(ctx context.Context, key, field string) (string, error) {
 	return runReads(ctx, rs, func() (string, error) {
 		value, err := rs.client.HGet(ctx, key, field).Result()
@@ -43,7 +44,7 @@ func (rs *redisStore) readField(ctx context.Context, key, field string) (string,
 	})
 }
 
-// readFields returns the named fields of a hash, or all if there are no names. It leaves out fields that do not exist.
+// readFields returns the named hash fields that exist, or the whole hash if names is empty.
 func (rs *redisStore) readFields(ctx context.Context, key string, names []string) (map[string]string, error) {
 	return runReads(ctx, rs, func() (map[string]string, error) {
 		if len(names) == 0 {
@@ -65,7 +66,7 @@ func (rs *redisStore) readFields(ctx context.Context, key string, names []string
 	})
 }
 
-// addField adds a field with a record to a hash, and returns the field. If the field exists, it stays as it is.
+// addField stores a record in a hash field unless the field already exists, and returns the field's resulting value.
 func (rs *redisStore) addField(ctx context.Context, key, field string, record any) (value string, isNew bool, err error) {
 	encoded, err := json.Marshal(record)
 	if err != nil {
@@ -79,8 +80,8 @@ func (rs *redisStore) addField(ctx context.Context, key, field string, record an
 	return value, value == string(encoded), nil
 }
 
-// replaceField replaces a field of a hash by another record, or removes the field if record is nil. It returns false if the field has changed
-// since it was read.
+// replaceField replaces a hash field with record, or removes the field if record is nil. It returns false if the field
+// no longer equals old.
 func (rs *redisStore) replaceField(ctx context.Context, key, field, old string, record any) (bool, error) {
 	encoded := []byte{}
 	if record != nil {
@@ -92,7 +93,7 @@ func (rs *redisStore) replaceField(ctx context.Context, key, field, old string, 
 	return rs.swapField(ctx, mayChange, key, field, old, string(encoded))
 }
 
-// swapField is replaceField for a field of any hash, whose value need not be JSON. The value "" removes the field.
+// swapField is like replaceField, but takes a plain string. An empty value removes the field.
 func (rs *redisStore) swapField(ctx context.Context, e effect, key, field, old, value string) (bool, error) {
 	reply, err := rs.runScript(ctx, e, replaceFieldScript, []string{key}, field, old, value)
 	return reply == int64(1), err

@@ -37,31 +37,32 @@ package redisstore
 
 // # Terms in the source
 //
-// Each change of events or groups is a script in the directory lua. A script is joined from prelude.lua, which has call, PAGE, AT_ONCE and
-// NEVER, and from the files that the lines "Includes" name. These files share functions and constants.
-//
-//   - The position of a group is the sequence after which events are new. The cursor is its highest position so far,
-//     and so lies above the position during a replay.
-//   - An event is pending if its group has begun and not finished it. It then has a row in the Redis pending list. The
-//     owner of the row is the process with the lease, or says why the event waits (pending.lua).
-//   - A key rule keeps the order of each event key, or caps its leases. Fetches know a key by its digest: after a
-//     collision, two keys only wait for each other.
-//   - If many events wait, they are parked: indexed in a queue for each key, its lane (lanes.lua).
-//   - An event gets a strike when its lease expires. With two it is a suspect: a possible poison message.
-//   - An event is held while a circuit breaker defers it, and given up if an operator has ended its attempts.
-//   - A key, and so its lane, is closed while a rate limit or a pause blocks it.
-//   - A hint wakes consumers, so that they fetch. redisStore.hubs passes hints on within the process.
-//   - A selection has the new events that match a group's filter. Go code makes it.
-//   - A record is the JSON with the settings of a stream or a group (records.go). Limits and heartbeats have
-//     records of their own kind.
+//   - A group's position is the sequence after which events are new to it. Its cursor is the highest position that it
+//     has reached, so the cursor is above the position during a replay.
+//   - An event is pending if its group has reached but not finished it. It then has a row in the Redis pending list,
+//     whose owner is either the process that holds the lease or a reserved name that says why the event is waiting
+//     (pending.lua).
+//   - A key rule is per-key ordering or a per-key cap on leases. Fetches identify a key by its digest, and a collision
+//     merely makes two keys wait for each other.
+//   - When many events are waiting, they are parked: indexed in a queue per key, called a lane (lanes.lua).
+//   - An event gets a strike when its lease expires. Two strikes make it a suspect, a possible poison message.
+//   - An event is held while a circuit breaker defers it, and given up once an operator has ended its attempts.
+//   - A key's lane is closed while the key is rate-limited or paused.
+//   - A hint is a notification that wakes consumers. redisStore.hubs distributes them within the process.
+//   - A selection is the set of new events that match a group's filter (select.go).
+//   - A record is the JSON that holds a stream's or group's settings (records.go). Limits and heartbeats have their own
+//     kinds of record.
 //
 // # Changing the source
 //
-// keys.go names the keys, prelude.lua has the rules for all scripts, and group_state.lua the fields of a group. To find
-// the caller of lua/trim.lua, search for loadScript("trim"). Go passes KEYS and ARGV by position, so change both sides
-// together. Each release runs its own scripts, so arguments and replies may change, but nothing that is stored. A rule
-// of delivery also exists in Go and SQL; docs/design/rules.md lists the files. TestConformance checks the promises,
-// TestCutOff interrupted calls, and TestPairs concurrent ones.
+// Every change to events or groups is a script in the directory lua. Each script is assembled from prelude.lua, which
+// has the rules and helpers for all scripts, and the files on its "Includes" line. keys.go names the Redis keys, and
+// group_state.lua documents a group's fields. To find the caller of lua/trim.lua, search for loadScript("trim").
+//
+// Go passes KEYS and ARGV by position, so change both sides together. Each release runs its own scripts, so arguments
+// and replies may change, but stored data may not. Every delivery rule is also implemented in Go and in SQL, in the
+// files that docs/design/rules.md lists. TestConformance checks the guarantees, TestCutOff checks interrupted calls,
+// and TestPairs checks concurrent ones.
 
 import (
 	"cmp"
@@ -108,7 +109,7 @@ type Store struct {
 	own *redisStore
 }
 
-// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+// backend has the methods that only Rheo calls. Embedding them as an interface keeps them out of Store's documentation.
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
@@ -164,7 +165,7 @@ type redisStore struct {
 	storeparts.Documents
 	client  redis.UniversalClient
 	options Options
-	err     error // what is wrong with the arguments of New; each call returns it
+	err     error // set if New's arguments were invalid; every call returns it
 	life    storekit.Lifetime
 
 	streams  storeparts.Cache // name → *stream
@@ -173,8 +174,8 @@ type redisStore struct {
 	listener listener
 	resets   storekit.Throttle
 	settings storekit.SettingsCheck
-	renewing atomic.Bool // whether renewConnections is at work
-	hasSlots atomic.Bool // whether Redis has refused a script with keys of several partitions
+	renewing atomic.Bool // renewConnections is running
+	hasSlots atomic.Bool // the server has refused a script with CROSSSLOT, so it is really a cluster
 }
 
 func checkClient(client redis.UniversalClient) error {
@@ -235,7 +236,7 @@ func (rs *redisStore) Capabilities() store.Capabilities {
 	}
 }
 
-// beginCall returns why no call can begin, if so.
+// beginCall returns an error if the store is misconfigured or closed, or if ctx is done.
 func (rs *redisStore) beginCall(ctx context.Context) error {
 	if rs.err != nil {
 		return rs.err
@@ -243,7 +244,7 @@ func (rs *redisStore) beginCall(ctx context.Context) error {
 	return rs.life.Begin(ctx)
 }
 
-// readTime returns the time of the store's clock.
+// readTime returns the Redis server's time, or the test clock's if there is one.
 func (rs *redisStore) readTime(ctx context.Context) (time.Time, error) {
 	if rs.options.Clock != nil {
 		return rs.options.Clock.Now().UTC().Truncate(time.Microsecond), nil
@@ -252,7 +253,8 @@ func (rs *redisStore) readTime(ctx context.Context) (time.Time, error) {
 	return now.UTC(), err
 }
 
-// testTime returns the time that a test has set, as scripts take it. It is empty if they use the clock of the server.
+// testTime returns the test clock's time as a script argument. It is empty in production, where scripts use the
+// server's clock.
 func (rs *redisStore) testTime() string {
 	if rs.options.Clock == nil {
 		return ""

@@ -11,10 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Repair and Seek change a group from outside a fetch, for an operator, a circuit breaker or a limiter. Redis serves
-// nobody else while a script runs. So each run does a bounded part of the work and replies which sequences are left,
-// and this file runs it until none are. A large change is therefore not atomic: after an error, a part may be done, and the
-// caller must get rheo.ErrAmbiguous; see errorAfter.
+// Repair and Seek change a group from outside a fetch, on behalf of an operator, a circuit breaker or a limiter. A
+// script blocks all other Redis clients, so each call does a bounded amount of work and reports what is left, and this
+// file repeats the call until nothing is. A large change is therefore not atomic. If it fails partway through, the
+// caller must get rheo.ErrAmbiguous (see errorAfter).
 
 var (
 	replayScript        = loadScript("replay")
@@ -23,10 +23,10 @@ var (
 	seekGroupScript     = loadScript("seek_group")
 )
 
-// Repair implements [rheo.Store]. One run of a script changes a limited number of events, so a large repair needs several runs.
+// Repair implements [rheo.Store].
 func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
 	g, err := rs.findGroup(ctx, r.Stream, r.Group)
-	if err == nil && r.Ranges == nil { // it means all partitions of the stream that has the name now
+	if err == nil && r.Ranges == nil { // nil means all partitions, so the cached partition count won't do
 		g, err = rs.reloadGroup(ctx, r.Stream, r.Group, "")
 	}
 	if err != nil {
@@ -41,7 +41,7 @@ func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 	return rs.repairRanges(ctx, g, r)
 }
 
-// repairRanges runs the script of the action on all partitions together, until no range is left.
+// repairRanges runs the action's script on all the affected partitions together, and repeats until no range is left.
 func (rs *redisStore) repairRanges(ctx context.Context, g *group, r store.RepairRequest) (int64, error) {
 	left := make(map[int][]store.Range) // by partition
 	for _, p := range storekit.RepairPartitions(r, len(g.keys)) {
@@ -50,7 +50,7 @@ func (rs *redisStore) repairRanges(ctx context.Context, g *group, r store.Repair
 		}
 	}
 	var count int64
-	steps := 0 // that have succeeded
+	steps := 0 // the number of successful script calls
 	for len(left) > 0 {
 		partitions := slices.Sorted(maps.Keys(left))
 		calls := make([]*call, len(partitions))
@@ -84,9 +84,10 @@ func (rs *redisStore) repairRanges(ctx context.Context, g *group, r store.Repair
 	return count, nil
 }
 
-// newRepairCall returns a call for some of the ranges of a partition: the last ones for a replay, and else the first.
+// newRepairCall returns a call for a limited number of a partition's ranges. replay.lua works backwards and gets the
+// last ranges, and the other scripts get the first.
 func (rs *redisStore) newRepairCall(g *group, partition int, action store.RepairAction, ranges []store.Range) (*call, error) {
-	const most = 2000 // ranges, because other clients wait while the script runs
+	const most = 2000 // ranges per call, to avoid blocking the server
 	first := ranges[:min(most, len(ranges))]
 	last := ranges[max(0, len(ranges)-most):]
 	keys := &g.keys[partition]
@@ -101,7 +102,7 @@ func (rs *redisStore) newRepairCall(g *group, partition int, action store.Repair
 	return nil, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, action)
 }
 
-// appendRanges appends the first and last sequence of each range to the arguments of a script.
+// appendRanges appends each range's first and last sequence to args.
 func appendRanges(ranges []store.Range, args ...any) []any {
 	for _, r := range ranges {
 		args = append(args, formatInt(min(r.From, maxSequence)), formatInt(min(r.To, maxSequence-1)))
@@ -109,7 +110,7 @@ func appendRanges(ranges []store.Range, args ...any) []any {
 	return args
 }
 
-// clipRanges returns what the ranges have between two sequences. It changes the ranges.
+// clipRanges clips the ranges to [from, to] in place, and drops those that become empty.
 func clipRanges(ranges []store.Range, from, to int64) []store.Range {
 	clipped := ranges[:0]
 	for _, r := range ranges {
@@ -122,7 +123,8 @@ func clipRanges(ranges []store.Range, from, to int64) []store.Range {
 	return clipped
 }
 
-// Seek implements [rheo.Store]. If the progress of the group is lost, Seek creates it again, unless somebody has deleted the group.
+// Seek implements [rheo.Store]. If Redis has lost the group's progress, Seek recreates it, unless the group was
+// deleted.
 func (rs *redisStore) Seek(ctx context.Context, stream, group string, after []int64) error {
 	g, err := rs.findGroup(ctx, stream, group)
 	if err == nil {
@@ -144,7 +146,8 @@ func (rs *redisStore) Seek(ctx context.Context, stream, group string, after []in
 	return errorAfter(succeeded, rs.explainLoss(ctx, g.stream, group, err))
 }
 
-// moveGroup moves a group, and returns how many of its steps have succeeded. With mayCreate, it creates the progress where that is missing.
+// moveGroup runs seek_group.lua on every partition, and returns the number of successful calls. If mayCreate is true,
+// the script recreates the group in partitions that have lost it.
 func (rs *redisStore) moveGroup(ctx context.Context, g *group, after []int64, mayCreate bool) (succeeded int, err error) {
 	limits := formatLimits(&g.record.Config)
 	calls := make([]*call, len(g.keys))

@@ -12,11 +12,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A scheduled event waits outside the log until its time comes. Each partition has a hash with these events by key and
-// name, and a sorted set that orders them by time. When one is due, a single script removes it there and appends it to
-// the log. So it is appended once, even if several processes try at the same moment.
+// A scheduled event waits outside the log until it is due. Each partition has a hash of these events by key and name,
+// and a sorted set that indexes them by due time. When an event is due, a single script removes it from both and
+// appends it to the log, so it is appended only once even if several processes try at the same time.
 //
-// This file changes scheduled events, and schedule_list.go reads them. The formats are stored, and must match scheduled.lua.
+// This file changes scheduled events, and schedule_list.go reads them. The stored formats must match scheduled.lua.
 
 var (
 	scheduleScript        = loadScript("schedule")
@@ -24,10 +24,11 @@ var (
 	appendScheduledScript = loadScript("append_scheduled")
 )
 
-// fieldOf returns the field of an event in the hash.
+// fieldOf returns an event's field name in the hash of scheduled events.
 func fieldOf(e *rheo.ScheduledEvent) string { return e.Key + separator + e.Name }
 
-// changeScheduled runs a script in each partition that has some of the events. It gets the field of each event, and what value returns.
+// changeScheduled runs a script on each partition that the events belong to. For each event, the script receives its
+// hash field and the result of value.
 func (rs *redisStore) changeScheduled(
 	ctx context.Context, r store.ScheduleRequest, change *script, events []rheo.ScheduledEvent, value func(*rheo.ScheduledEvent) string,
 ) ([]*call, error) {
@@ -91,17 +92,18 @@ func (rs *redisStore) AppendScheduled(ctx context.Context, name string, events [
 	return n, err
 }
 
-// eventsAreGone begins the reply of append_scheduled.lua if some events were cancelled, replaced or appended meanwhile. Their places
-// in the call follow, counted from 1.
+// eventsAreGone starts the reply of append_scheduled.lua if some events have since been cancelled, replaced or
+// appended. Their 1-based indexes follow.
 const eventsAreGone int64 = -1
 
-// tryAppendScheduled appends nothing to a partition in which some of the events are gone. It returns the others of that partition as again.
+// tryAppendScheduled makes one attempt to append the events. If any of a partition's events is gone, nothing is
+// appended to that partition, and its remaining events are returned in again.
 func (rs *redisStore) tryAppendScheduled(
 	ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent,
 ) (appended int, again []rheo.ScheduledEvent, err error) {
 	events := storekit.EventsOf(scheduled)
 	if slices.ContainsFunc(events, func(e rheo.Event) bool { return e.Partition >= len(s.partitions) }) {
-		return 0, nil, storekit.ErrNoStream // it was created again with fewer partitions
+		return 0, nil, storekit.ErrNoStream // the stream was recreated with a different number of partitions
 	}
 	appends := splitEvents(s, events)
 	calls := make([]*call, len(appends))
@@ -138,7 +140,8 @@ func (rs *redisStore) tryAppendScheduled(
 	return appended, again, err
 }
 
-// FindIDs implements [rheo.Scheduler]. Only append.lua knows where IDs are kept, so it runs that in the mode "find", which appends nothing.
+// FindIDs implements [rheo.Scheduler]. Only append.lua knows how IDs are indexed, so FindIDs runs that script in its
+// "find" mode, which appends nothing.
 func (rs *redisStore) FindIDs(ctx context.Context, name string, ids map[int][]string) (found []rheo.Event, err error) {
 	s, err := rs.loadStream(ctx, name, "")
 	if err != nil {
@@ -170,7 +173,7 @@ func (rs *redisStore) FindIDs(ctx context.Context, name string, ids map[int][]st
 			d := parseDuplicate(item)
 			e := events[appends[i].indexes[d.place]]
 			err := appends[i].readDuplicate(d, &e)
-			if err != nil && !errors.Is(err, rheo.ErrConflict) { // the content differs, of course, because e had only the ID
+			if err != nil && !errors.Is(err, rheo.ErrConflict) { // a conflict is expected, because e has only an ID
 				return nil, err
 			}
 			found = append(found, e)

@@ -15,20 +15,20 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reads scheduled events, which wait outside the log until they are due. It changes nothing. Each partition has a hash with
-// these events, and a sorted set that is their index by due time; scheduled.lua has the formats.
+// This file reads scheduled events. Each partition has a hash of these events and a sorted set that indexes them by due
+// time (scheduled.lua).
 //
-// A listing takes two round trips: it merges the indexes of all partitions into one page, and then reads the events of that page.
-// Events can leave between the two. A page may therefore be short, but it is empty only at the end, and never skips an event.
+// A listing merges all the partitions' indexes into one page, and then reads that page's events in a second round trip.
+// Events can disappear in between, so a page may be short, but it is empty only at the end and never skips an event.
 
 var nextScheduledScript = loadScript("next_scheduled")
 
-// scheduledMember is a member of the sorted set of a partition.
+// scheduledMember is a parsed member of a partition's due-time index.
 type scheduledMember struct {
 	partition int
-	sortKey   string // due time and version; storekit calls it the place
-	field     string // in the hash
-	size      int    // of the value in the hash
+	sortKey   string // the due time and version, from storekit.ScheduledPlace
+	field     string // the event's hash field
+	size      int    // the size of the event's hash value
 }
 
 func parseScheduledMember(partition int, text string) scheduledMember {
@@ -44,7 +44,7 @@ func (rs *redisStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 		return nil, err
 	}
 	after, _ := storekit.PlacesOf(r)
-	for { // until an event of the page is still there
+	for { // repeat if all of a page's events have disappeared
 		members, err := rs.readMembers(ctx, s, r, after)
 		if len(members) == 0 {
 			return nil, err
@@ -57,12 +57,13 @@ func (rs *redisStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 	}
 }
 
-// readMembers returns the members of the page after a sort key.
+// readMembers returns the page of index members that follows the sort key in after.
 func (rs *redisStore) readMembers(ctx context.Context, s *stream, r store.ScheduledRequest, after string) ([]scheduledMember, error) {
-	// Each partition gives a little more than an equal share of the page. A whole page from each would be mostly wasted.
+	// Read slightly more than an equal share from each partition, since a full page from each would be mostly wasted.
 	share := min(r.Limit, r.Limit/len(s.partitions)*5/4+10)
 	_, before := storekit.PlacesOf(r)
-	// A zero byte follows the sort key in a member, so \x01 is above the member that has the sort key after.
+	// In a member, the sort key is followed by a zero byte, so appending \x01 excludes the member whose sort key is
+	// after.
 	between := &redis.ZRangeBy{Min: "[" + after + "\x01", Max: "(" + before, Count: int64(share)}
 	lists, err := runPipeline(ctx, rs, len(s.partitions), func(pipeline redis.Pipeliner, p int) *redis.StringSliceCmd {
 		return pipeline.ZRangeByLex(ctx, s.partitions[p].scheduledByTime(), between)
@@ -72,12 +73,12 @@ func (rs *redisStore) readMembers(ctx context.Context, s *stream, r store.Schedu
 	}
 
 	var members []scheduledMember
-	completeThrough := "\xff" // above all sort keys
+	completeThrough := "\xff" // above every sort key
 	for p, list := range lists {
 		for i, text := range list.Val() {
 			m := parseScheduledMember(p, text)
 			members = append(members, m)
-			if i == share-1 { // the partition may have more, so the page must end here at the latest
+			if i == share-1 { // this partition may have more members, so the page can't extend past this one
 				completeThrough = min(completeThrough, m.sortKey)
 			}
 		}
@@ -94,7 +95,7 @@ func (rs *redisStore) readMembers(ctx context.Context, s *stream, r store.Schedu
 	return members, nil
 }
 
-// readScheduled returns the events of those members that have not changed meanwhile.
+// readScheduled returns the members' events, omitting any that have since been removed or replaced.
 func (rs *redisStore) readScheduled(ctx context.Context, s *stream, members []scheduledMember) (events []rheo.ScheduledEvent, err error) {
 	values, err := runPipeline(ctx, rs, len(members), func(pipeline redis.Pipeliner, i int) *redis.SliceCmd {
 		return pipeline.HMGet(ctx, s.partitions[members[i].partition].scheduled(), members[i].field)
@@ -139,13 +140,13 @@ func (rs *redisStore) NextScheduled(ctx context.Context, streams []string) (next
 	replies, err := rs.runForEach(ctx, readOnly, nextScheduledScript, items)
 	next = make(map[string]time.Time)
 	for i, reply := range replies {
-		times := leadingIntegers(reply) // the server's time in ms, and the due time in µs if there is an event
+		times := leadingIntegers(reply) // the server's time in ms, then the due time in µs if there is an event
 		if len(times) == 0 {
 			return nil, time.Time{}, nextScheduledScript.unexpectedReply()
 		}
 		serverNow := time.UnixMilli(times[0]).UTC()
 		if i == 0 || serverNow.Before(now) {
-			now = serverNow // the earliest, so that no server of a cluster gets an event early
+			now = serverNow // use a cluster's slowest clock, so that no event is appended early
 		}
 		if len(times) == 1 {
 			continue

@@ -11,26 +11,27 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Every change of events or groups is a Lua script from the directory lua, because Redis runs a script as one atomic step. A script
-// cannot import anything, so this file joins each with the files that it needs. A file names these in one line of its header:
+// Every change to events or groups is a Lua script from the directory lua, because Redis runs a script atomically.
+// Scripts can't import anything, so this file concatenates each one with the files that it needs, which it lists in a
+// line of its header:
 //
 //	-- Includes: pending.lua, lanes.lua
 //
-// calls.go sends the scripts. Redis knows a script by the hash of its text, so processes of two releases each run their own.
+// calls.go sends the scripts. Redis identifies a script by the hash of its text, so processes of different releases
+// each run their own version.
 
 //go:embed lua
 var luaFiles embed.FS
 
-// script is a Lua script that runs on the server, in one atomic step.
 type script struct {
 	name, text, hash string
-	unpacking        *script // the same for packed arguments; see conn_pack.go
+	unpacking        *script // the variant that takes packed arguments; see conn_pack.go
 }
 
 func readLua(file string) string {
 	text, err := luaFiles.ReadFile("lua/" + file)
 	if err != nil {
-		panic(err) // the file is part of the program
+		panic(err) // the files are embedded, so this is a programming error
 	}
 	return string(text)
 }
@@ -40,16 +41,15 @@ func newScript(name, text string) *script {
 	return &script{name: name, text: text, hash: hex.EncodeToString(sum[:])}
 }
 
-// unexpectedReply returns the error for a reply that the script never gives.
 func (s *script) unexpectedReply() error {
 	return fmt.Errorf("%w: unexpected reply from the %s script", rheo.ErrRefused, s.name)
 }
 
-// loadScript joins prelude.lua, the files that a script includes, and the script.
+// loadScript concatenates prelude.lua, the script's includes and the script itself.
 func loadScript(name string) *script {
 	var text strings.Builder
 	for _, file := range addWithIncludes([]string{"prelude.lua"}, name+".lua") {
-		// "append.lua()" includes another script as the function append.
+		// An include such as "append.lua()" wraps that script in a function named append.
 		if other, isFunction := strings.CutSuffix(file, ".lua()"); isFunction {
 			fmt.Fprintf(&text, "local function %s(KEYS, ARGV)\n%s\nend\n", other, readLua(other+".lua"))
 		} else {
@@ -61,7 +61,7 @@ func loadScript(name string) *script {
 	return s
 }
 
-// addWithIncludes appends a file to a list that does not have it yet, after the files that it includes.
+// addWithIncludes appends a file's includes and then the file itself to files, skipping any that are already listed.
 func addWithIncludes(files []string, file string) []string {
 	if slices.Contains(files, file) {
 		return files

@@ -14,11 +14,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A search by time skips blocks of events whose timestamps are all outside its range. For that it needs a time mark for
-// each block: its oldest and newest timestamp. This file reads, measures and saves the marks in Redis.
+// A search by time skips blocks of events whose timestamps are all outside its range. To do so, it needs each block's
+// time mark: its oldest and newest timestamp. This file reads, measures and saves those marks, and
 // docs/design/search.md explains the search itself.
 //
-// Marks are a cache: a missing or too wide one costs time, but one that is too narrow hides events. Their text is stored; see read_marks.lua.
+// Marks are a cache. A missing or overly wide mark only costs time, but one that is too narrow hides events. See
+// read_marks.lua for the stored format.
 
 var (
 	readMarksScript   = loadScript("read_marks")
@@ -43,7 +44,7 @@ type searchLog struct {
 
 func (l searchLog) StreamID() string { return l.stream.identity }
 
-// MeasuresCheaply returns false, because a script reads an entry not much faster than it adds one.
+// MeasuresCheaply returns false, because reading an entry in a script costs almost as much as appending one.
 func (l searchLog) MeasuresCheaply() bool { return false }
 
 func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, error) {
@@ -51,7 +52,7 @@ func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, e
 	return l.stream.config.IndexKeys && plan.Keys() != nil, nil
 }
 
-// ReadMarks estimates missing marks: each entry has the latest timestamp up to there.
+// ReadMarks estimates missing marks from the log, where each entry records the latest timestamp so far.
 func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks []store.TimeMark, err error) {
 	const blocksInScript = 64
 	byPartition := make(map[int][]store.Block)
@@ -59,7 +60,7 @@ func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks [
 		byPartition[b.Partition] = append(byPartition[b.Partition], b)
 	}
 	var calls []*call
-	var asked [][]store.Block // by call
+	var asked [][]store.Block // the blocks of each call
 	for partition, own := range byPartition {
 		k := &l.stream.partitions[partition]
 		for some := range slices.Chunk(own, blocksInScript) {
@@ -88,9 +89,10 @@ func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks [
 	return marks, nil
 }
 
-// decodeMark reads what read_marks.lua returns for a block.
+// decodeMark parses the result of read_marks.lua for one block.
 func decodeMark(b store.Block, reply any) (mark store.TimeMark, ok bool) {
-	const memberFields = 4 // of a saved mark: first, last, oldest, newest. Otherwise the text is only an upper bound
+	// A saved mark is "first last oldest newest". Any other reply is just an upper bound.
+	const memberFields = 4
 	text, _ := reply.(string)
 	fields := strings.Fields(text)
 	if len(fields) == memberFields {
@@ -111,7 +113,7 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) (mark
 	}
 	for i, c := range calls {
 		times, isInLog := c.reply.([]any)
-		if !isInLog { // the block ends after the partition, so its mark could still change
+		if !isInLog { // the block extends past the end of the partition, so its mark could still change
 			continue
 		}
 		mark := store.EmptyMark(blocks[i])

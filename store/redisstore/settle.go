@@ -10,11 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Settle records how attempts have ended, and Renew extends leases. Both run one script for each partition that has
-// some of the leases.
+// Settle records the outcomes of attempts, and Renew extends leases. Both run one script for each partition that the
+// leases belong to. The scripts check each lease separately, so one lost lease doesn't fail the others.
 //
-// The script checks each lease by itself, so a lost lease does not fail the others. This file writes the arguments,
-// in the order that settle.lua and renew.lua read them. Its only rule is that a plain release gets no check of the order.
+// The rules are in settle.lua and renew.lua, and this file only encodes their arguments. The one exception is in
+// formatAfters, which exempts plain releases from the ordering check.
 
 var (
 	settleScript = loadScript("settle")
@@ -65,13 +65,13 @@ func formatOutcome(s *store.Settlement) string {
 	return string(s.Outcome)
 }
 
-// formatAfters returns for each lease of a run the event that must be finished first (its field After), or "" if none of them counts.
-// If some lie before the run, their range comes first.
-// For the events 10 to 13, "4-7: 7 0 4 10" says that 10 follows 7, 12 follows 4, and 13 follows 10.
+// formatAfters encodes each lease's predecessor (Settlement.After), the event that must be finished first. It returns
+// "" if there is nothing to check. If any predecessors lie before the run, their range comes first. For the events 10
+// to 13, "4-7: 7 0 4 10" means that 10 follows 7, 11 has no predecessor, 12 follows 4, and 13 follows 10.
 func formatAfters(run []parsedLease, settlements []store.Settlement) string {
 	hasAfter := func(l parsedLease) bool { return settlements[l.item].After != 0 }
 	first := &settlements[run[0].item]
-	onlyReturnsEvents := first.Outcome == store.Release && !first.Continues // that cannot break their order
+	onlyReturnsEvents := first.Outcome == store.Release && !first.Continues // handing events back can't reorder them
 	if onlyReturnsEvents || !slices.ContainsFunc(run, hasAfter) {
 		return ""
 	}
@@ -112,11 +112,11 @@ func (rs *redisStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 	if results == nil {
 		return nil, err
 	}
-	return results, nil // the leases on the reachable masters of a cluster were renewed
+	return results, nil // if part of a cluster is down, the affected leases have their errors in results
 }
 
-// changeLeases runs a script on each partition that has some of n leases, and returns a result for each lease. If only
-// some masters of a cluster are unreachable, it returns both the results and an error.
+// changeLeases runs a script on each partition that the n leases belong to, and returns a result per lease. If only
+// some of a cluster's masters are unreachable, it returns both the results and an error.
 func (rs *redisStore) changeLeases(
 	ctx context.Context, g *group, n int, lease func(item int) *store.Lease, newCall func(*partitionLeases) *call,
 ) ([]error, error) {

@@ -15,42 +15,41 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A stream has a record in the hash of all streams, with its configuration, and a set of keys for each partition.
+// A stream consists of a record with its configuration, in the hash of all streams, and a set of keys for each
+// partition. This file creates, reads and describes streams.
 //
-// This file creates, reads and describes streams. A process caches each record, so that an append needs only one round
-// trip.
-//
-// identity.go explains how it notices that a cached stream was deleted and created again.
+// Each process caches the records, so that an append takes only one round trip. identity.go explains how a process
+// notices that a cached stream was deleted and recreated.
 
 var (
 	checkServerScript     = loadScript("check_server")
 	createPartitionScript = loadScript("create_partition")
 )
 
-// stream is a cached stream. Config and deletion are as they were when it was read, and can be stale.
+// stream is a cached stream. config and deletion are snapshots, and may be stale.
 type stream struct {
 	name       string
 	identity   string
 	createdAt  time.Time
 	partitions []partitionKeys
-	lasts      []atomic.Int64 // the last sequence of each partition, as a fetch has seen it
+	lasts      []atomic.Int64 // each partition's last sequence, as last seen by a fetch
 	config     settings.Stream
-	deletion   string // if not empty, the stream is being deleted, and this names the deletion
+	deletion   string // the deletion's name if the stream is being deleted; see deletion.go
 }
 
-// streamRecord has the store's own fields of a stream. Redis keeps them in one JSON object with the settings.
+// streamRecord holds the store's own fields, which share one JSON object with the stream's settings.
 type streamRecord struct {
 	CreatedAt int64  `json:"created_at"` // in microseconds
 	Deletion  string `json:"deletion,omitempty"`
 }
 
-// record returns what Redis keeps of the stream.
+// record returns the stream's stored JSON.
 func (s *stream) record() json.Marshaler {
 	return rewritten[streamRecord]{s.config.Document(), streamRecord{s.createdAt.UnixMicro(), s.deletion}}
 }
 
-// EnsureStream implements [rheo.Store]. A new stream is registered after its partitions were created, so that a registered stream
-// is always complete.
+// EnsureStream implements [rheo.Store]. A new stream is registered only after its partitions have been created, so a
+// registered stream is always complete.
 func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
 	if err := rs.beginCall(ctx); err != nil {
 		return err
@@ -58,7 +57,7 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 	if err := rs.settings.Run(ctx); err != nil {
 		return err
 	}
-	for { // until no other process changes the record meanwhile
+	for { // retry if another process changes the record concurrently
 		var isNew bool
 		encoded, err := rs.readField(ctx, rs.streamsKey(), name)
 		if err == nil && encoded == "" {
@@ -91,7 +90,8 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 	}
 }
 
-// createStream creates a stream and returns its record. If another process was faster, that is the record of the other process.
+// createStream creates a stream and returns its record. If another process got there first, it returns that process's
+// record.
 func (rs *redisStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) (encoded string, isNew bool, err error) {
 	config, err := settings.NewStream(ctx, wanted)
 	if err != nil {
@@ -109,7 +109,7 @@ func (rs *redisStore) createStream(ctx context.Context, name string, wanted rheo
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return "", false, err
 	}
-	rs.streams.Delete(name) // Redis may have lost an earlier stream with this name
+	rs.streams.Delete(name) // the cache may hold an earlier stream that Redis has lost
 	created := stream{config: config, createdAt: now}
 	return rs.addField(ctx, rs.streamsKey(), name, created.record())
 }
@@ -133,7 +133,7 @@ func (rs *redisStore) decodeStream(name, encoded string) (*stream, error) {
 	return s, nil
 }
 
-// readStream reads a stream from Redis. Encoded is its record.
+// readStream reads a stream from Redis without using the cache, and also returns its stored record.
 func (rs *redisStore) readStream(ctx context.Context, name string) (s *stream, encoded string, err error) {
 	encoded, err = rs.readField(ctx, rs.streamsKey(), name)
 	if err != nil {
@@ -146,7 +146,7 @@ func (rs *redisStore) readStream(ctx context.Context, name string) (s *stream, e
 	return s, encoded, err
 }
 
-// findStream returns a stream. It asks Redis only the first time.
+// findStream returns a stream from the cache, loading it if necessary.
 func (rs *redisStore) findStream(ctx context.Context, name string) (*stream, error) {
 	if err := rs.beginCall(ctx); err != nil {
 		return nil, err
@@ -157,8 +157,9 @@ func (rs *redisStore) findStream(ctx context.Context, name string) (*stream, err
 	return rs.loadStream(ctx, name, "")
 }
 
-// loadStream asks Redis for a stream, and caches it. It returns an error if the stream has another ID than the caller relies on. The ID "" matches all.
-// The result can be the cached stream, with a stale config. readStream returns the present one.
+// loadStream reads a stream from Redis and caches it. If id isn't empty, it returns an error unless the stream has that
+// ID. If the same stream is already cached, the result is the cached value, whose config may be stale. Use readStream
+// for the current config.
 func (rs *redisStore) loadStream(ctx context.Context, name, id string) (*stream, error) {
 	if err := rs.beginCall(ctx); err != nil {
 		return nil, err
@@ -177,14 +178,15 @@ func (rs *redisStore) loadStream(ctx context.Context, name, id string) (*stream,
 	return rs.cacheStream(s), storekit.CheckStreamID(id, s.identity)
 }
 
-// forgetStream frees what this process knows about a stream that is gone.
+// forgetStream drops this process's cached state for a deleted stream.
 func (rs *redisStore) forgetStream(name string) {
 	rs.streams.Delete(name)
 	rs.groups.DeleteFunc(func(key any) bool { return key.(groupName).stream == name })
 	rs.listener.forgetUnwatched(name)
 }
 
-// cacheStream returns the cached stream if it is the same, because cached groups point to it.
+// cacheStream caches s and returns it. If a stream with the same ID is already cached, it keeps and returns that one
+// instead, because cached groups point to it.
 func (rs *redisStore) cacheStream(s *stream) *stream {
 	entry, _ := rs.streams.LoadOrStore(s.name, s)
 	cached := entry.(*stream)
@@ -206,13 +208,13 @@ func (rs *redisStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 			return nil, err
 		}
 		infos, err := rs.describeStreams(ctx, streams...)
-		if !errors.Is(err, rheo.ErrNotFound) { // if it is, somebody has just deleted one of the streams
+		if !errors.Is(err, rheo.ErrNotFound) { // ErrNotFound means that a stream was just deleted, so list them again
 			return infos, err
 		}
 	}
 }
 
-// readStreams reads the named streams, or all if there are no names, sorted by name. It leaves out names that do not exist.
+// readStreams returns the named streams that exist, or all streams if names is empty, sorted by name.
 func (rs *redisStore) readStreams(ctx context.Context, names []string) (streams []*stream, err error) {
 	records, err := rs.readFields(ctx, rs.streamsKey(), names)
 	if err != nil {
@@ -232,7 +234,7 @@ func (rs *redisStore) readStreams(ctx context.Context, names []string) (streams 
 	return streams, nil
 }
 
-// describeStreams reads where all partitions begin and end in one round trip.
+// describeStreams needs one round trip for any number of streams.
 func (rs *redisStore) describeStreams(ctx context.Context, streams ...*stream) ([]rheo.StreamInfo, error) {
 	var parts []part
 	for _, s := range streams {

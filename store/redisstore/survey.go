@@ -11,9 +11,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A dashboard or a metric describes all groups of all streams. One call for each group would take a round trip each.
-//
-// The calls here take the same few round trips for any number of groups, and a change must keep it so. describe.go reads the replies.
+// Dashboards and metrics describe every group of every stream, which would be slow with a round trip per group. The
+// calls in this file must take the same few round trips for any number of groups. describe.go parses the replies.
 
 // GroupsOf implements [rheo.Surveyor].
 func (rs *redisStore) GroupsOf(ctx context.Context, names ...string) (infos []rheo.GroupInfo, err error) {
@@ -26,12 +25,12 @@ func (rs *redisStore) GroupsOf(ctx context.Context, names ...string) (infos []rh
 	for i, g := range groups {
 		calls[i] = g.newDescribeCalls(testTime)
 	}
-	_, _ = rs.runCalls(ctx, readOnly, slices.Concat(calls...)...) // each call has its error
+	_, _ = rs.runCalls(ctx, readOnly, slices.Concat(calls...)...) // each call keeps its own error
 	for i, g := range groups {
 		var info rheo.GroupInfo
 		if firstError(calls[i]) == nil {
 			info, err = rs.readDescription(ctx, g, testTime, calls[i])
-		} else { // this restores the group, or explains what is wrong
+		} else { // describing the group on its own either restores it or explains the error
 			info, err = rs.describeGroup(ctx, g)
 		}
 		if errors.Is(err, rheo.ErrNotFound) {
@@ -45,7 +44,7 @@ func (rs *redisStore) GroupsOf(ctx context.Context, names ...string) (infos []rh
 	return infos, nil
 }
 
-// readGroupsOf reads all groups of the named streams, or of all streams, sorted by stream and name.
+// readGroupsOf returns the groups of the named streams, or of all streams if names is empty, sorted by stream and name.
 func (rs *redisStore) readGroupsOf(ctx context.Context, names []string) (groups []*group, err error) {
 	if err := rs.beginCall(ctx); err != nil {
 		return nil, err

@@ -10,17 +10,17 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// In a cluster, one master can be down while the others work. Every call to it costs a timeout, so a fetch postpones the
-// partitions that have recently failed: it tries them only if it has found nothing in the others.
+// In a cluster, one master can be down while the others keep working, and every call to it costs a timeout. A fetch
+// therefore postpones the partitions that failed recently, and tries them only if it finds nothing in the others.
 
-// A partition is postponed for postponeFactor times as long as its call took to fail, and at most for maxPostponement.
-// That keeps the failing calls to a small share of a busy consumer's time.
+// A partition is postponed for postponeFactor times as long as its call took to fail, up to maxPostponement. This
+// limits failing calls to a small share of a busy consumer's time.
 const (
 	postponeFactor  = 30
 	maxPostponement = 30 * time.Second
 )
 
-// splitPostponed divides partitions into those to try first and the postponed ones, and keeps their order.
+// splitPostponed separates the postponed partitions from the rest, preserving their order.
 func (f *fetch) splitPostponed(partitions []int) (first, postponed []int) {
 	now := time.Now()
 	first = make([]int, 0, len(partitions))
@@ -35,8 +35,8 @@ func (f *fetch) splitPostponed(partitions []int) (first, postponed []int) {
 	return first, postponed
 }
 
-// postponeIfUnreachable takes the error of a call for one partition, and reports whether the other partitions may
-// still work.
+// postponeIfUnreachable postpones a partition if err suggests that only its master is down. It returns whether it did,
+// in which case the fetch can continue with other partitions.
 func (f *fetch) postponeIfUnreachable(partition int, began time.Time, err error) bool {
 	if !f.isPartialOutage(err) {
 		return false
@@ -49,7 +49,7 @@ func (f *fetch) postponeIfUnreachable(partition int, began time.Time, err error)
 	return true
 }
 
-// isPartialOutage reports whether an error may concern only one master of a cluster.
+// isPartialOutage reports whether err could be limited to one master of a cluster.
 func (rs *redisStore) isPartialOutage(err error) bool {
 	_, isCluster := rs.client.(*redis.ClusterClient)
 	isUnreachable := errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous) || errors.Is(err, context.DeadlineExceeded)

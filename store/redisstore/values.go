@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// Redis knows only texts, integers and lists, and go-redis returns them as string, int64 and []any. The functions here convert
-// the arguments and replies of scripts.
+// Script replies consist of strings, integers and lists, which go-redis returns as string, int64 and []any. These
+// helpers convert script arguments and replies.
 
 func formatInt(n int64) string { return strconv.FormatInt(n, 10) }
 
-// formatBool returns a bool as scripts take it.
 func formatBool(b bool) string {
 	if b {
 		return "1"
@@ -18,17 +17,16 @@ func formatBool(b bool) string {
 	return "0"
 }
 
-// ceilMillis returns a duration in milliseconds, rounded up.
 func ceilMillis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
-// parseInt returns the integer in a text of Redis, or 0 if there is none.
+// parseInt parses a string from a Redis reply, and returns 0 if it is missing or not a number.
 func parseInt(text any) int64 {
 	s, _ := text.(string)
 	n, _ := strconv.ParseInt(s, 10, 64)
 	return n
 }
 
-// leadingIntegers returns the integers that a list begins with.
+// leadingIntegers returns a list's elements up to the first that isn't an integer.
 func leadingIntegers(reply any) []int64 {
 	list, _ := reply.([]any)
 	numbers := make([]int64, 0, len(list))
@@ -42,8 +40,8 @@ func leadingIntegers(reply any) []int64 {
 	return numbers
 }
 
-// scanReply copies the values of a list to targets, each of which is a *int64, a *string or a *[]any. It returns false if the list has
-// another length or other types.
+// scanReply copies a list's values to targets, each of which must be an *int64, a *string or a *[]any. It returns false
+// if the list's length or types don't match.
 func scanReply(reply any, targets ...any) bool {
 	values, _ := reply.([]any)
 	if len(values) != len(targets) {

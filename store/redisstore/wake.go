@@ -8,30 +8,29 @@ import (
 	"slices"
 )
 
-// Two repairs end the wait of the events with certain keys early:
+// Two repairs cut short the wait of the events with certain keys:
 //
-//	wakeKeys   a circuit breaker has deferred (held) the events of a key that fails, and the key works again
-//	openKeys   fetches skip a key that a rate limit or a pause blocks, and the block was lifted
+//	wakeKeys   a circuit breaker deferred ("held") a failing key's events, and the key has recovered
+//	openKeys   fetches were skipping a rate-limited or paused key, and that block has been lifted
 //
-// Each script does a bounded part of the work and replies where to go on.
-//
-// Redis finds the waiting events of a key by a digest of the key, which digestKey and key_digest.lua must compute
-// alike.
+// Each script call does a bounded amount of work and reports where to continue. The scripts identify a key by its
+// digest.
 
 var (
 	wakeKeysScript = loadScript("wake_keys")
 	openKeysScript = loadScript("open_keys")
 )
 
-// keysInCall is how many event keys one run of a script gets, because other clients wait meanwhile.
+// keysInCall limits the event keys per script call, to avoid blocking the server.
 const keysInCall = 1000
 
-// wakeKeys makes the held events of some keys due. Its work grows with the events of these keys, and not with the others that wait.
+// wakeKeys makes the given keys' held events due. Its cost grows with those keys' events, and not with the rest of the
+// backlog.
 func (rs *redisStore) wakeKeys(ctx context.Context, g *group, keys []string) (count int64, err error) {
-	const firstCursor, done = "1", "" // wake_keys.lua explains its cursor
-	steps := 0                        // that have succeeded
+	const firstCursor, done = "1", "" // see wake_keys.lua
+	steps := 0                        // the number of successful script calls
 	for digests := range slices.Chunk(digestKeys(keys), keysInCall) {
-		cursors := make(map[int]string) // of the partitions that are not done
+		cursors := make(map[int]string) // partition → cursor, for the unfinished partitions
 		for p := range g.keys {
 			cursors[p] = firstCursor
 		}
@@ -66,13 +65,13 @@ func (rs *redisStore) wakeKeys(ctx context.Context, g *group, keys []string) (co
 	return count, nil
 }
 
-// openKeys does [store.OpenKeys]. Without keys, it opens all.
+// openKeys implements [store.OpenKeys]. If keys is empty, it opens all keys.
 func (rs *redisStore) openKeys(ctx context.Context, g *group, keys []string) (count int64, err error) {
-	const done = -1 // in place of the offset for the next call
+	const done = -1 // the script returns this instead of the next offset
 	defer rs.hubs.Stream(g.stream.name).Wake()
 	pages := slices.Collect(slices.Chunk(digestKeys(keys), keysInCall))
 	if len(keys) == 0 {
-		pages = [][]any{nil} // the script takes no digests to mean all
+		pages = [][]any{nil} // one call without digests, which means all keys
 	}
 	for _, digests := range pages {
 		for p := range g.keys {
@@ -92,13 +91,13 @@ func (rs *redisStore) openKeys(ctx context.Context, g *group, keys []string) (co
 	return count, nil
 }
 
-// digestKey returns what key_digest.lua makes of a key.
+// digestKey must return the same digest as key_of in key_digest.lua.
 func digestKey(key string) string {
 	sum := sha1.Sum([]byte(key)) //nolint:gosec // it only finds a lane
 	return hex.EncodeToString(sum[:8])
 }
 
-// digestKeys returns the digests of the keys, in order, as arguments of a script.
+// digestKeys returns the keys' distinct digests, sorted, as script arguments.
 func digestKeys(keys []string) (digests []any) {
 	unique := make(map[string]bool)
 	for _, key := range keys {

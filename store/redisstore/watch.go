@@ -12,33 +12,33 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A consumer should hear of an event from another process at once, and not at its next poll. So the store keeps a
-// blocking XREAD open on the partitions that consumers wait for. When it returns, the store wakes them, and they fetch.
+// Consumers should learn of another process's events immediately, rather than at their next poll. The store therefore
+// keeps a blocking XREAD open on the partitions that consumers are waiting for, and wakes the consumers when it
+// returns. This file tracks which streams to listen to, and restarts the reads (blocking_read.go) when that set
+// changes.
 //
-// This file knows which streams to listen to, and restarts the reads if that changes. blocking_read.go has the reads.
-//
-// The wake-up notification (hint) is only an optimization: if the connection is lost, the consumers still poll, and no event is
-// missed. A needless hint costs one fetch. One goroutine listens for the whole store, and Close waits for it.
+// Notifications are only an optimization. If the connection is lost, consumers still poll and miss nothing, and a
+// spurious notification costs one fetch. One goroutine manages the reads for the whole store, and Close waits for it.
 
-// listener knows the streams whose new events consumers of this process wait for. It waits for events of other processes with
-// blocking reads, on connections of its own.
+// listener tracks the streams that this process's consumers are waiting on.
 type listener struct {
 	mu        sync.Mutex
 	streams   map[string]*watchedStream
-	isStarted bool          // the first stream starts the goroutine, and sets the other fields
-	restarts  chan struct{} // makes listenOnce return, so that it runs again with new connections and the present streams
+	isStarted bool          // set by the first watcher, which starts the goroutine and initializes the fields
+	restarts  chan struct{} // makes listenOnce return and run again, with new connections and streams
 
 	failures    *storekit.FailureLog
 	isListening atomic.Bool
-	metReplica  atomic.Bool // a connection has led to a replica since the listener last found the master
+	metReplica  atomic.Bool // a connection has reached a replica since the listener last found the master
 }
 
 type watchedStream struct {
 	watchers int
-	leftAt   time.Time // when a watcher has last left
+	leftAt   time.Time // when a watcher last left
 }
 
-// unwatchedGrace is how long we keep listening to a stream after its last watcher has left. Consumers often come back soon.
+// unwatchedGrace is how long we keep listening to a stream after its last watcher has left, since consumers often come
+// back soon.
 const unwatchedGrace = time.Minute
 
 // Notify implements [store.Notifier].
@@ -53,7 +53,7 @@ func (rs *redisStore) NotifyGroup(stream, group string) (hints <-chan struct{}, 
 	return hints, rs.listenTo(stream, unwatch)
 }
 
-// listenTo makes the listener wait for events of a stream until stop is called. Stop also calls unwatch.
+// listenTo makes the listener watch a stream until stop is called. stop also calls unwatch.
 func (rs *redisStore) listenTo(stream string, unwatch func()) (stop func()) {
 	if rs.options.WithoutBlockingReads || rs.beginCall(rs.life.Context()) != nil {
 		return unwatch
@@ -84,7 +84,7 @@ func (rs *redisStore) listenTo(stream string, unwatch func()) (stop func()) {
 	})
 }
 
-// forgetUnwatched ends the grace period of a stream.
+// forgetUnwatched drops a stream that has no watchers, without waiting for unwatchedGrace.
 func (l *listener) forgetUnwatched(stream string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -107,7 +107,7 @@ func (l *listener) restartLocked() {
 	}
 }
 
-// streamNames returns the streams to listen to, and forgets streams without watchers after a while.
+// streamNames returns the streams to listen to, and drops those that have had no watchers for unwatchedGrace.
 func (l *listener) streamNames() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,13 +122,13 @@ func (l *listener) streamNames() []string {
 	return names
 }
 
-// replyTimeout is how long the listener waits for a reply of Redis. Then it takes the connection for dead.
+// replyTimeout is how long the listener waits for a reply before it considers the connection dead.
 const replyTimeout = 3 * time.Second
 
-// missingStreamDelay is how long the listener waits before it looks again for a stream that does not exist yet.
+// missingStreamDelay is how long the listener waits before rechecking a stream that doesn't exist yet.
 const missingStreamDelay = 5 * time.Second
 
-// listenOnce waits for events until a connection is lost or there is another stream to listen to.
+// listenOnce runs the blocking reads until one of them ends or the listener has to restart.
 func (rs *redisStore) listenOnce(ctx context.Context) error {
 	connecting, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
@@ -160,7 +160,7 @@ func (rs *redisStore) listenOnce(ctx context.Context) error {
 	rs.listener.isListening.Store(true)
 	defer rs.listener.isListening.Store(false)
 	for _, name := range names {
-		rs.hubs.Stream(name).Wake() // because of events that came before we listened
+		rs.hubs.Stream(name).Wake() // events may have arrived while we weren't listening
 	}
 
 	select {
@@ -169,14 +169,15 @@ func (rs *redisStore) listenOnce(ctx context.Context) error {
 	case <-retryMissing:
 	case <-ctx.Done():
 	}
-	stopReading()                          // first, so that the reads do not take the closing for a failure
-	err = errors.Join(err, client.Close()) // this ends the other reads
+	stopReading()                          // first, so that the reads don't mistake the Close for a failure
+	err = errors.Join(err, client.Close()) // interrupts the remaining reads
 	running.Wait()
 	return err
 }
 
-// checkMaster fails if the listener's new connection leads to a former master, where a blocking read would wait forever. When the name
-// leads to a master again, it closes the connections that your client has opened to the former one meanwhile.
+// checkMaster fails if the listener's new connection leads to a demoted master, where a blocking read could wait
+// forever. Once the address leads to a master again, checkMaster closes any connections that the user's client opened
+// to the demoted one in the meantime.
 func (rs *redisStore) checkMaster(ctx context.Context, blocking redis.UniversalClient) error {
 	own, isSingle := rs.client.(*redis.Client)
 	if !isSingle {
@@ -190,5 +191,5 @@ func (rs *redisStore) checkMaster(ctx context.Context, blocking redis.UniversalC
 		const tries = 4
 		rs.closeReplicaConnections(own, tries)
 	}
-	return nil // the reads meet any other error, too
+	return nil // the reads will run into any other error themselves
 }
