@@ -152,7 +152,7 @@ func (a *appendCall) dropRepeated(part *appendPart) {
 		return
 	}
 	seen := make(map[string]int, len(part.items))
-	kept := part.items[:0]
+	unique := part.items[:0]
 	for _, i := range part.items {
 		id := a.events[i].ID
 		if first, repeated := seen[id]; repeated {
@@ -160,9 +160,9 @@ func (a *appendCall) dropRepeated(part *appendPart) {
 			continue
 		}
 		seen[id] = i
-		kept = append(kept, i)
+		unique = append(unique, i)
 	}
-	part.items = kept
+	part.items = unique
 }
 
 func (a *appendCall) copyRepeated() {
@@ -196,13 +196,13 @@ func (part *appendPart) copyIDs(events []rheo.Event) {
 // dropDuplicates removes the events that are already in the log from part, and puts the stored events in the result
 // instead. sequences has the sequence number for each of part's IDs, or 0 if the ID is new.
 func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []int64) error {
-	kept := 0
+	unique := 0
 	for at, i := range part.items {
 		sequence := sequences[at]
 		if sequence == 0 {
-			part.items[kept] = i
-			part.ids[kept] = part.ids[at]
-			kept++
+			part.items[unique] = i
+			part.ids[unique] = part.ids[at]
+			unique++
 			continue
 		}
 		stored, err := part.partition.readEvents(db, sequence, sequence)
@@ -210,9 +210,9 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 			return err
 		}
 		if len(stored) == 0 { // trimmed since the lookup, so the ID is free again
-			part.items[kept] = i
-			part.ids[kept] = part.ids[at]
-			kept++
+			part.items[unique] = i
+			part.ids[unique] = part.ids[at]
+			unique++
 			continue
 		}
 		if stored[0].ID != a.events[i].ID {
@@ -224,8 +224,8 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 		a.stored[i] = stored[0]
 		a.duplicates++
 	}
-	part.items = part.items[:kept]
-	part.ids = part.ids[:kept]
+	part.items = part.items[:unique]
+	part.ids = part.ids[:unique]
 	return nil
 }
 

@@ -119,16 +119,16 @@ func (b *block) sliceEvents(first, last int64) (blockPiece, error) {
 	return blockPiece{b.heads[from.head:to.head], b.payloads[from.payload:to.payload]}, nil
 }
 
-// decodeEvents decodes the events from first to last, which must all be in the block. It calls place to get the
+// decodeEvents decodes the events from first to last, which must all be in the block. It calls target to get the
 // destination for each event. The events share no memory with the block, so they outlive the transaction.
-func (b *block) decodeEvents(first, last int64, stream string, partition int, place func(sequence int64) *rheo.Event) error {
+func (b *block) decodeEvents(first, last int64, stream string, partition int, target func(sequence int64) *rheo.Event) error {
 	piece, err := b.sliceEvents(first, last)
 	if err != nil {
 		return err
 	}
 	r := eventReader{heads: string(piece.heads), payloads: bytes.Clone(piece.payloads)}
 	for sequence := first; sequence <= last; sequence++ {
-		e := place(sequence)
+		e := target(sequence)
 		*e = rheo.Event{Stream: stream, Partition: partition, Sequence: sequence}
 		r.readEvent(e)
 	}

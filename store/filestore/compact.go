@@ -58,12 +58,12 @@ func (d *directory) compactDatabase(always bool) error {
 	if mostlyFree, err := isMostlyFree(path); !always && (err != nil || !mostlyFree) {
 		return nil //nolint:nilerr // the old file is good
 	}
-	returnFiles(d.path) // do this now, in case the process is killed during the long copy
+	chownRootFiles(d.path) // do this now, in case the process is killed during the long copy
 	if err := d.copyDatabase(temporary); err != nil {
 		_ = os.Remove(temporary)
 		return d.db.checkWritable()
 	}
-	returnFiles(d.path)
+	chownRootFiles(d.path)
 	if err := d.db.close(); err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (f *fileStore) DeleteStream(ctx context.Context, name string) error {
 	}
 	defer f.endCall()
 	s, err := d.findStream(name)
-	return d.deleteFound(ctx, err, func(b *batch) error {
+	return d.runDeletion(ctx, err, func(b *batch) error {
 		if err := s.checkExists(); err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (f *fileStore) DeleteGroup(ctx context.Context, stream, name string) error 
 	}
 	defer f.endCall()
 	g, err := d.findGroup(stream, name)
-	return d.deleteFound(ctx, err, func(b *batch) error {
+	return d.runDeletion(ctx, err, func(b *batch) error {
 		if err := g.checkExists(); err != nil {
 			return err
 		}
@@ -55,10 +55,10 @@ func (f *fileStore) DeleteGroup(ctx context.Context, stream, name string) error 
 	})
 }
 
-// deleteFound commits stage, which removes a stream's or group's name, and then removes the data. notFound is the error
+// runDeletion commits stage, which removes a stream's or group's name, and then removes the data. notFound is the error
 // from looking up the name, or nil. Leftover data is removed even if the name was not found, because the caller may be
 // repeating an interrupted deletion.
-func (d *directory) deleteFound(ctx context.Context, notFound error, stage func(*batch) error) error {
+func (d *directory) runDeletion(ctx context.Context, notFound error, stage func(*batch) error) error {
 	err := notFound
 	if err == nil {
 		err = d.committer.commit(ctx, 0, stage)
@@ -158,7 +158,7 @@ func (d *directory) removeDeleted(ctx context.Context) error {
 	for d.hasDeleted.Load() {
 		err := d.committer.commit(ctx, 0, func(b *batch) error {
 			left := removalStep
-			if err := b.removeSome(&left); err != nil {
+			if err := b.removeDeletedEntries(&left); err != nil {
 				return b.failAll(err)
 			}
 			if left > 0 {
@@ -173,9 +173,9 @@ func (d *directory) removeDeleted(ctx context.Context) error {
 	return nil
 }
 
-// removeSome removes up to *left entries of deleted streams and groups, decrementing *left for each. If *left is still
-// positive afterwards, nothing remains to be removed.
-func (b *batch) removeSome(left *int) error {
+// removeDeletedEntries removes up to *left entries of deleted streams and groups, decrementing *left for each. If *left
+// is still positive afterwards, nothing remains to be removed.
+func (b *batch) removeDeletedEntries(left *int) error {
 	deletions, err := findBucket(b.tx, deletedBucket)
 	if err != nil {
 		return err
@@ -221,7 +221,7 @@ func (b *batch) removeGroupData(number uint32, left *int) error {
 }
 
 func (b *batch) removeStreamData(number uint32, partitions int, left *int) error {
-	if err := removeEntries(b.tx, keptBucket, binary.BigEndian.AppendUint32(nil, number), true, left); err != nil {
+	if err := removeEntries(b.tx, retainedBucket, binary.BigEndian.AppendUint32(nil, number), true, left); err != nil {
 		return err
 	}
 	for p := range partitions {

@@ -12,10 +12,10 @@ import (
 
 // checkIntact verifies the checksums of the blocks that contain the ranges.
 func (s *stream) checkIntact(db *database, ranges []delivery.Range) error {
-	goOn := func(*block, int64, int64) (bool, error) { return true, nil }
+	nextBlock := func(*block, int64, int64) (bool, error) { return true, nil }
 	for _, r := range ranges {
 		p := s.partitions[r.Partition]
-		if err := p.readBlocks(db, r.From, min(r.To, p.last.Load()), false, goOn); err != nil {
+		if err := p.readBlocks(db, r.From, min(r.To, p.last.Load()), false, nextBlock); err != nil {
 			return err
 		}
 	}
@@ -51,12 +51,12 @@ func (r *rangeReader) readRange(p *partition, next, last int64) error {
 				return false, nil
 			}
 			next = to + 1
-			return r.passOn(p, b, from, to)
+			return r.emitEvents(p, b, from, to)
 		})
 		if err != nil || !r.wantsMore || next > last {
 			return err
 		}
-		err = p.scanKept(r.db, next, lastRemoved, func(b *block) (bool, error) { return r.passOn(p, b, b.last, b.last) })
+		err = p.scanRetained(r.db, next, lastRemoved, func(b *block) (bool, error) { return r.emitEvents(p, b, b.last, b.last) })
 		if err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (r *rangeReader) readRange(p *partition, next, last int64) error {
 	return nil
 }
 
-func (r *rangeReader) passOn(p *partition, b *block, from, to int64) (wantsMore bool, err error) {
+func (r *rangeReader) emitEvents(p *partition, b *block, from, to int64) (wantsMore bool, err error) {
 	piece, err := b.sliceEvents(from, to)
 	if err != nil {
 		return false, err

@@ -25,11 +25,11 @@ var (
 // damageError returns the error for data that is damaged, or that a newer release has written. format and args describe
 // the data's location in the database.
 func (db *database) damageError(cause error, format string, args ...any) error {
-	place := fmt.Sprintf(format, args...)
+	location := fmt.Sprintf(format, args...)
 	if errors.Is(cause, errNewer) || errors.Is(cause, ledger.ErrVersion) {
-		return storekit.NewerVersionError(fmt.Errorf("%s, in %s: %w", db.path, place, cause))
+		return storekit.NewerVersionError(fmt.Errorf("%s, in %s: %w", db.path, location, cause))
 	}
-	return fmt.Errorf("%w: %s is damaged, in %s; restore the directory from a backup: %w", rheo.ErrRefused, db.path, place, cause)
+	return fmt.Errorf("%w: %s is damaged, in %s; restore the directory from a backup: %w", rheo.ErrRefused, db.path, location, cause)
 }
 
 func (p *partition) damageError(db *database, sequence int64, cause error) error {

@@ -97,7 +97,7 @@ func createMissingDatabase(path string) error {
 
 func createBuckets(tx *bbolt.Tx, id storeID) error {
 	for _, name := range [][]byte{
-		metaBucket, streamsBucket, groupsBucket, ledgersBucket, deadLettersBucket, keptBucket, deletedBucket,
+		metaBucket, streamsBucket, groupsBucket, ledgersBucket, deadLettersBucket, retainedBucket, deletedBucket,
 	} {
 		if _, err := tx.CreateBucket(name); err != nil {
 			return err

@@ -244,7 +244,7 @@ func (p *partition) removeFromIndex(bucket *bbolt.Bucket, ids [][]byte, first in
 		if nextKey == nil {
 			return nil
 		}
-		if err := p.replaceBefore(bucket, bytes.Clone(nextKey), next, leaf.before); err != nil {
+		if err := p.setPreviousKey(bucket, bytes.Clone(nextKey), next, leaf.before); err != nil {
 			return err
 		}
 		if err := bucket.Delete(key); err != nil {
@@ -254,7 +254,7 @@ func (p *partition) removeFromIndex(bucket *bbolt.Bucket, ids [][]byte, first in
 	return nil
 }
 
-func (p *partition) replaceBefore(bucket *bbolt.Bucket, key, checksummed, before []byte) error {
+func (p *partition) setPreviousKey(bucket *bbolt.Bucket, key, checksummed, before []byte) error {
 	leaf, err := openLeaf(p.index, key, checksummed)
 	if err != nil {
 		return err

@@ -203,22 +203,22 @@ func (j *joinedStore) noAnswerError(kind, cause error) error {
 }
 
 // Notify implements [store.Notifier].
-func (j *joinedStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
-	hints, unwatch := j.local.Notify(stream)
+func (j *joinedStore) Notify(stream string) (wakeups <-chan struct{}, stop func()) {
+	wakeups, unwatch := j.local.Notify(stream)
 	ctx, cancel := context.WithCancel(j.life.Context())
 	j.life.Go(func() {
 		failures := storekit.NewListenerLog(nil)
-		failures.Reconnect(ctx, func(ctx context.Context) error { return j.receiveHints(ctx, stream, failures) })
+		failures.Reconnect(ctx, func(ctx context.Context) error { return j.relayNotifications(ctx, stream, failures) })
 	})
-	return hints, func() {
+	return wakeups, func() {
 		cancel()
 		unwatch()
 	}
 }
 
-// receiveHints relays the owner's notifications to this process's watchers, until ctx is cancelled or the connection is
-// lost.
-func (j *joinedStore) receiveHints(ctx context.Context, stream string, failures *storekit.FailureLog) error {
+// relayNotifications relays the owner's notifications to this process's watchers, until ctx is cancelled or the
+// connection is lost.
+func (j *joinedStore) relayNotifications(ctx context.Context, stream string, failures *storekit.FailureLog) error {
 	conn, err := j.findOwner(ctx)
 	if err != nil {
 		return err
@@ -229,9 +229,9 @@ func (j *joinedStore) receiveHints(ctx context.Context, stream string, failures 
 	}
 	defer closeOnDone(ctx, conn)()
 	err = writeMessage(conn, &request{Method: "Notify", Stream: stream})
-	for hints := make([]byte, 512); err == nil; {
+	for buffer := make([]byte, 512); err == nil; {
 		failures.NoteSuccess(ctx)
-		_, err = conn.Read(hints)
+		_, err = conn.Read(buffer)
 		j.local.watchers.Stream(stream).Wake()
 	}
 	return err

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// returnFiles hands any files that root has created over to the service's user, who could not open them otherwise. We
-// take that user to be the owner of the database or, failing that, of the directory. Errors are ignored, because root
-// itself can carry on and there is nobody to report them to.
-func returnFiles(dir string) {
+// chownRootFiles hands any files that root has created over to the service's user, who could not open them otherwise.
+// We take that user to be the owner of the database or, failing that, of the directory. Errors are ignored, because
+// root itself can carry on and there is nobody to report them to.
+func chownRootFiles(dir string) {
 	var owner unix.Stat_t
 	if os.Geteuid() != 0 {
 		return

@@ -35,7 +35,7 @@ func (f *fileStore) serveSocket(d *directory) {
 	removeSocket := func() { _ = os.Remove(filepath.Join(d.path, socketFile)) }
 	removeSocket() // we hold the lock, so an existing socket was left by a dead process
 	l, err := listenOnSocket(ctx, d.path)
-	returnFiles(d.path)
+	chownRootFiles(d.path)
 	if err != nil {
 		_ = d.lock.writeOwner(fmt.Sprintf(", which cannot create %s (%v)", socketFile, err))
 		return
@@ -84,7 +84,7 @@ func (f *fileStore) serveCall(serving context.Context, conn connection) {
 		err = unknownRequestError(err)
 	case r.Method == "Notify":
 		defer context.AfterFunc(serving, cancel)()
-		f.sendHints(ctx, conn, r.Stream)
+		f.sendNotifications(ctx, conn, r.Stream)
 		return
 	default:
 		out, err = f.callMethod(ctx, r)
@@ -95,17 +95,17 @@ func (f *fileStore) serveCall(serving context.Context, conn connection) {
 	}
 }
 
-// sendHints writes one byte per notification. It sends the first byte immediately, because the caller may have missed
-// notifications while connecting.
-func (f *fileStore) sendHints(ctx context.Context, w io.Writer, stream string) {
-	hints, stop := f.Notify(stream)
+// sendNotifications writes one byte per notification. It sends the first byte immediately, because the caller may have
+// missed notifications while connecting.
+func (f *fileStore) sendNotifications(ctx context.Context, w io.Writer, stream string) {
+	wakeups, stop := f.Notify(stream)
 	defer stop()
 	for {
 		if _, err := io.WriteString(w, "\n"); err != nil {
 			return
 		}
 		select {
-		case <-hints:
+		case <-wakeups:
 		case <-ctx.Done():
 			return
 		}

@@ -43,7 +43,7 @@ var (
 	groupsBucket      = []byte("groups")
 	ledgersBucket     = []byte("ledgers")
 	deadLettersBucket = []byte("deadletters")
-	keptBucket        = []byte("kept")
+	retainedBucket    = []byte("kept")
 	deletedBucket     = []byte("deleted")
 )
 
@@ -68,16 +68,16 @@ func findBucket(tx *bbolt.Tx, name []byte) (*bbolt.Bucket, error) {
 }
 
 type stream struct {
-	number     uint32
-	name       string
-	identity   string
-	config     atomic.Pointer[settings.Stream]
-	createdAt  time.Time
-	partitions []*partition
-	groups     sync.Map // name → *group
-	watchers   *storekit.Hub
-	isDeleted  atomic.Bool // set as soon as the deletion is staged
-	keptAfter  []byte      // the last key that dropKept examined; only the committer uses it
+	number        uint32
+	name          string
+	identity      string
+	config        atomic.Pointer[settings.Stream]
+	createdAt     time.Time
+	partitions    []*partition
+	groups        sync.Map // name → *group
+	watchers      *storekit.Hub
+	isDeleted     atomic.Bool // set as soon as the deletion is staged
+	retainedAfter []byte      // the last key that dropRetained examined; only the committer uses it
 }
 
 // checkExists returns an error if the stream has been deleted since the caller looked it up. Call it in the committer

@@ -32,5 +32,5 @@ func isDiskFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL)
 }
 
-// returnFiles does nothing, because new files inherit their directory's permissions.
-func returnFiles(string) {}
+// chownRootFiles does nothing, because new files inherit their directory's permissions.
+func chownRootFiles(string) {}

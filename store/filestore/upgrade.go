@@ -46,7 +46,7 @@ func upgradeFormat2(tx *bbolt.Tx, now time.Time) error {
 	if err := tx.Bucket(metaBucket).SetSequence(last); err != nil {
 		return err
 	}
-	for _, name := range [][]byte{keptBucket, deletedBucket} {
+	for _, name := range [][]byte{retainedBucket, deletedBucket} {
 		if _, err := tx.CreateBucket(name); err != nil {
 			return err
 		}
