@@ -131,6 +131,6 @@ func (k *kvStore) Capabilities() store.Capabilities {
 
 // Notify implements [store.Notifier], but only for changes made by this process. Consumers find other processes'
 // changes by polling.
-func (k *kvStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+func (k *kvStore) Notify(stream string) (wakeups <-chan struct{}, stop func()) {
 	return k.hubs.Stream(stream).Watch()
 }
