@@ -100,7 +100,7 @@ func (m *memStore) Capabilities() store.Capabilities {
 }
 
 // Notify implements [store.Notifier].
-func (m *memStore) Notify(name string) (hints <-chan struct{}, stop func()) {
+func (m *memStore) Notify(name string) (wakeups <-chan struct{}, stop func()) {
 	s, ok := m.streams.Load(name)
 	if !ok {
 		return nil, func() {}

@@ -127,12 +127,12 @@ type partition struct {
 	chunks    [][]rheo.Event       // all but the last are full; a fully trimmed chunk is nil
 	sequences map[string]int64     // by event ID
 	keys      keyIndex             // nil without IndexKeys
-	kept      map[int64]rheo.Event // retained copies of trimmed events that a group still needs
+	retained  map[int64]rheo.Event // retained copies of trimmed events that a group still needs
 	marks     map[store.Block]store.TimeMark
 }
 
 func newPartition(number int, indexKeys bool) *partition {
-	p := &partition{number: number, first: 1, sequences: make(map[string]int64), kept: make(map[int64]rheo.Event)}
+	p := &partition{number: number, first: 1, sequences: make(map[string]int64), retained: make(map[int64]rheo.Event)}
 	if indexKeys {
 		p.keys = make(keyIndex)
 	}
@@ -195,6 +195,6 @@ func (p *partition) findEvent(v view, sequence int64) (e rheo.Event, ok bool) {
 	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	e, ok = p.kept[sequence]
+	e, ok = p.retained[sequence]
 	return storekit.CloneEvent(&e), ok
 }
