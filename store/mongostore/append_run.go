@@ -278,8 +278,8 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 			return err
 		}
 	}
+	// If the commits don't prove that the stream still exists, check its document.
 	if slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound }) ||
-		// The commits don't prove that the stream still exists, so check its document.
 		slices.ContainsFunc(found, func(c foundCommit) bool { return a.stream.isOther(c.Born) }) {
 		if _, err := a.store.findSameStream(ctx, a.stream.name, a.stream.identity); err != nil {
 			return err
