@@ -33,9 +33,9 @@ func (m *mongoStore) localTime() time.Time {
 	return time.Now()
 }
 
-// checkPlaces returns an error unless groups are certain to receive the newly added events. It clears the sequence
+// checkPositions returns an error unless groups are certain to receive the newly added events. It clears the sequence
 // numbers of doubtful events, so that their calls report ErrAmbiguous.
-func (a *appendRun) checkPlaces(ctx context.Context) error {
+func (a *appendRun) checkPositions(ctx context.Context) error {
 	if !slices.ContainsFunc(a.partitions, func(p *partitionAppend) bool { return len(p.addedEvents()) > 0 }) {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (a *appendRun) checkPlaces(ctx context.Context) error {
 		}
 		err := streamErr
 		if err == nil {
-			err = a.checkPlace(ctx, p, added[0].sequence, added[len(added)-1].sequence)
+			err = a.checkPosition(ctx, p, added[0].sequence, added[len(added)-1].sequence)
 		}
 		if err == nil {
 			continue
@@ -56,7 +56,7 @@ func (a *appendRun) checkPlaces(ctx context.Context) error {
 		for _, e := range added {
 			e.sequence = 0
 		}
-		a.unclear = true
+		a.isAmbiguous = true
 		failure = err
 	}
 	return failure
@@ -73,17 +73,17 @@ func (p *partitionAppend) addedEvents() []*stagedEvent {
 	return added
 }
 
-var errPassedByRetention = fmt.Errorf("%w: the append was so slow that retention has trimmed past its position in the log", rheo.ErrUnavailable)
+var errTrimmedPast = fmt.Errorf("%w: the append was so slow that retention has trimmed past its position in the log", rheo.ErrUnavailable)
 
-// checkPlace returns an error if retention may have trimmed past our commit, which spans first to last, before we
+// checkPosition returns an error if retention may have trimmed past our commit, which spans first to last, before we
 // inserted it.
-func (a *appendRun) checkPlace(ctx context.Context, p *partitionAppend, first, last int64) error {
-	logBegins := a.stream.first(p.partition)
-	if first >= logBegins {
+func (a *appendRun) checkPosition(ctx context.Context, p *partitionAppend, first, last int64) error {
+	logStart := a.stream.first(p.partition)
+	if first >= logStart {
 		return nil
 	}
-	if last < logBegins { // we can't tell whether the trim came before or after the insert
-		return errPassedByRetention
+	if last < logStart { // we can't tell whether the trim came before or after the insert
+		return errTrimmedPast
 	}
 	log := a.store.collections.log
 	overlapping, err := log.CountDocuments(ctx, bson.D{
@@ -100,5 +100,5 @@ func (a *appendRun) checkPlace(ctx context.Context, p *partitionAppend, first, l
 	if err != nil {
 		return a.store.writeError(ctx, err)
 	}
-	return errPassedByRetention
+	return errTrimmedPast
 }

@@ -28,7 +28,7 @@ const maxMergedBytes = 12 << 20
 
 // A partition counts as crowded once a writer is overtaken by this many commits, since plain inserts then rarely
 // succeed.
-const crowd = 3
+const crowdedOvertakers = 3
 
 // countOvertakers returns how many commits other writers added between this process's last read of a partition and its
 // write, taking the maximum over the partitions.
@@ -84,7 +84,7 @@ func untilGapEnds(now time.Time, roundTrip time.Duration) time.Duration {
 
 func (a *appendRun) awaitGap(ctx context.Context, partitions []*partitionAppend) error {
 	wait := untilGapEnds(time.Now(), a.roundTrip)
-	if wait == 0 || a.countOvertakers(partitions) < crowd {
+	if wait == 0 || a.countOvertakers(partitions) < crowdedOvertakers {
 		return nil
 	}
 	select {
@@ -138,7 +138,7 @@ func (a *appendRun) newMerge(partitions []*partitionAppend) mongo.Pipeline {
 		obstacles = append(obstacles, operate("$and", operate("$gt", "$last", partitions[0].last), hasKey))
 	}
 	first := operate("$add", "$last", 1)
-	place := bson.M{
+	position := bson.M{
 		"_id":   operate("$concat", "$commit._id", operate("$toString", first), "]"),
 		"first": first,
 		"last":  operate("$add", "$last", "$commit.last"),
@@ -151,7 +151,7 @@ func (a *appendRun) newMerge(partitions []*partitionAppend) mongo.Pipeline {
 		}}},
 		{{Key: "$match", Value: bson.M{"blocked": false, "hasSeenLast": true}}},
 		{{Key: "$set", Value: bson.M{"commit": operate("$arrayElemAt", literal(commits), operate("$indexOfArray", numbers, "$_id"))}}},
-		{{Key: "$replaceWith", Value: operate("$mergeObjects", "$commit", place)}},
+		{{Key: "$replaceWith", Value: operate("$mergeObjects", "$commit", position)}},
 		{{Key: "$merge", Value: bson.M{"into": a.store.collections.log.Name(), "whenMatched": "fail"}}},
 	}
 }

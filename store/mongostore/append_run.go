@@ -29,16 +29,16 @@ import (
 // insertCommits once, on a stream.copyForTx.
 //
 // Two rules must hold. The end and the IDs must come from the same read, so that the insert fails if either is stale.
-// And while a write's outcome is unknown, unclear or mayMergeLater must be set, so that errors are reported as
+// And while a write's outcome is unknown, isAmbiguous or mayMergeLater must be set, so that errors are reported as
 // ambiguous.
 
 // appendRun writes the events of one or more calls to the log, as one commit per partition.
 type appendRun struct {
-	store      *mongoStore
-	stream     *stream
-	partitions []*partitionAppend  // ascending
-	request    store.AppendRequest // only Expected and OnlyKey are used
-	unclear    bool                // a write may have stored events since we last read the log
+	store       *mongoStore
+	stream      *stream
+	partitions  []*partitionAppend  // ascending
+	request     store.AppendRequest // only Expected and OnlyKey are used
+	isAmbiguous bool                // a write may have stored events since we last read the log
 	// confirm, if set, is called between each read of the log and the write based on it. An error aborts the append.
 	confirm func(context.Context) error
 
@@ -64,7 +64,7 @@ func (m *mongoStore) runAppends(ctx context.Context, s *stream, calls []*appendC
 		return err
 	}
 	err = a.run(ctx)
-	return markAmbiguous(err, a.unclear || a.mayMergeLater)
+	return markAmbiguous(err, a.isAmbiguous || a.mayMergeLater)
 }
 
 // newAppendRun returns ErrConflict if two events have the same ID but different content. The calls must then be retried
@@ -101,7 +101,7 @@ func (a *appendRun) run(ctx context.Context) error {
 	if a.store.localTime().Sub(began) < lateAppend {
 		return err
 	}
-	return cmp.Or(err, a.checkPlaces(ctx))
+	return cmp.Or(err, a.checkPositions(ctx))
 }
 
 // addMissing alternates between reading the log and writing the events that it lacks, until all events are stored.
@@ -122,7 +122,7 @@ func (a *appendRun) addMissing(ctx context.Context) error {
 			a.hasMerged = false
 		}
 		if a.countOvertakers(missing) > 0 && a.canMerge(missing) {
-			if err := a.mergeUntilPlaced(ctx, missing); err != nil {
+			if err := a.retryMerge(ctx, missing); err != nil {
 				return err
 			}
 			continue
@@ -132,19 +132,19 @@ func (a *appendRun) addMissing(ctx context.Context) error {
 		case err == nil:
 			return nil
 		case onlyDuplicates(err): // another writer took one of our positions
-			a.unclear = len(missing) > 1 // our commits to the other partitions may be in the log
+			a.isAmbiguous = len(missing) > 1 // our commits to the other partitions may be in the log
 			for _, p := range missing {
 				a.stream.overtakers[p.partition].CompareAndSwap(0, 1)
 			}
-		case a.store.mayBeDone(ctx, err):
-			a.unclear = true
+		case a.store.mayHaveWritten(ctx, err):
+			a.isAmbiguous = true
 			lostReplies++
 			if lostReplies > maxLostReplies || hasConcernError(err) {
 				return a.store.writeError(ctx, err)
 			}
 		default:
 			// MongoDB may have refused one commit and inserted the others.
-			a.unclear = len(missing) > 1 && a.findEvents(ctx, missing) != nil
+			a.isAmbiguous = len(missing) > 1 && a.findEvents(ctx, missing) != nil
 			return a.store.writeError(ctx, err)
 		}
 		if err := delay.wait(ctx); err != nil {
@@ -153,9 +153,9 @@ func (a *appendRun) addMissing(ctx context.Context) error {
 	}
 }
 
-// mergeUntilPlaced retries a merge for as long as it loses the race for a position inside the server. It returns only
+// retryMerge retries a merge for as long as it loses the race for a position inside the server. It returns only
 // context errors. After any other failure, the caller reads the log again and falls back to an insert.
-func (a *appendRun) mergeUntilPlaced(ctx context.Context, missing []*partitionAppend) error {
+func (a *appendRun) retryMerge(ctx context.Context, missing []*partitionAppend) error {
 	var delay backoff
 	for {
 		if err := a.awaitGap(ctx, missing); err != nil {
@@ -163,13 +163,13 @@ func (a *appendRun) mergeUntilPlaced(ctx context.Context, missing []*partitionAp
 		}
 		err := a.mergeCommits(ctx, missing)
 		if !onlyDuplicates(err) {
-			a.unclear = true
+			a.isAmbiguous = true
 			a.hasMerged = err == nil
 			a.avoidsMerge = err != nil
-			a.mayMergeLater = err != nil && a.store.mayBeDone(ctx, err)
+			a.mayMergeLater = err != nil && a.store.mayHaveWritten(ctx, err)
 			return nil
 		}
-		a.unclear = len(missing) > 1
+		a.isAmbiguous = len(missing) > 1
 		if err := delay.wait(ctx); err != nil {
 			return err
 		}
@@ -183,7 +183,7 @@ func (a *appendRun) findMissing(ctx context.Context) ([]*partitionAppend, error)
 		if err := a.findEvents(ctx, incomplete); err != nil {
 			return nil, err
 		}
-		a.unclear = false
+		a.isAmbiguous = false
 	}
 	if err := a.readDuplicates(ctx); err != nil {
 		return nil, err
@@ -483,5 +483,5 @@ func (m *mongoStore) appendConfirmed(ctx context.Context, s *stream, events []rh
 	a.confirm = confirm
 	err = a.run(ctx)
 	m.hubs.Stream(s.name).Wake()
-	return markAmbiguous(err, a.unclear || a.mayMergeLater)
+	return markAmbiguous(err, a.isAmbiguous || a.mayMergeLater)
 }

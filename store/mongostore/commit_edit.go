@@ -45,7 +45,7 @@ func (m *mongoStore) editCommit(ctx context.Context, c *commit, change func(c *c
 		if err == nil && result.MatchedCount > 0 {
 			return nil
 		}
-		if err != nil && (!m.mayBeDone(ctx, err) || delay.tries == maxLostReplies) {
+		if err != nil && (!m.mayHaveWritten(ctx, err) || delay.tries == maxLostReplies) {
 			return m.writeError(ctx, err)
 		}
 		if err := delay.wait(ctx); err != nil {

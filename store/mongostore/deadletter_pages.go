@@ -156,7 +156,7 @@ func (m *mongoStore) insertPages(ctx context.Context, updates []*ledgerUpdate) e
 		switch {
 		case err == nil || lostReplies > 0 && onlyDuplicates(err):
 			return nil
-		case !m.mayBeDone(ctx, err) || lostReplies == maxLostReplies:
+		case !m.mayHaveWritten(ctx, err) || lostReplies == maxLostReplies:
 			// This is not an ambiguous write, because a page has no effect until a ledger refers to it.
 			return m.readError(ctx, err)
 		}

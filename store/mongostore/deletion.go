@@ -231,7 +231,7 @@ func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 		closing := newCommit(s.log, p, s.last(p)+1, []string{""}, []entry{{}})
 		closing.Last = closedLast
 		_, err = m.collections.log.InsertOne(ctx, closing)
-		if err != nil && !onlyDuplicates(err) && !m.mayBeDone(ctx, err) {
+		if err != nil && !onlyDuplicates(err) && !m.mayHaveWritten(ctx, err) {
 			return m.writeError(ctx, err)
 		}
 		if err == nil {

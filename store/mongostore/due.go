@@ -31,7 +31,7 @@ func (m *mongoStore) FindDue(ctx context.Context, groups []store.GroupName) ([]s
 }
 
 // FindQuiet implements [store.QuietFinder].
-func (m *mongoStore) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasHints bool, err error) {
+func (m *mongoStore) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasNotifications bool, err error) {
 	busy, err := m.findWork(ctx, groups, true)
 	if err != nil {
 		return nil, false, err

@@ -168,8 +168,8 @@ func markAmbiguous(err error, mayHaveChanged bool) error {
 	return fmt.Errorf("%w: the call failed halfway and may have changed something; repeat it: %w", rheo.ErrAmbiguous, err)
 }
 
-// mayBeDone reports whether a write may have been applied even though the driver returned err.
-func (m *mongoStore) mayBeDone(ctx context.Context, err error) bool {
+// mayHaveWritten reports whether a write may have been applied even though the driver returned err.
+func (m *mongoStore) mayHaveWritten(ctx context.Context, err error) bool {
 	return errors.Is(m.writeError(ctx, err), rheo.ErrAmbiguous)
 }
 

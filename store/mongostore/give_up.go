@@ -72,8 +72,8 @@ func (m *mongoStore) withNotesLocked(ctx context.Context, ids []string, write fu
 	}
 	defer func() {
 		// If the rollback times out, the server aborts the transaction by itself after a minute.
-		const patience = 3 * time.Second
-		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+		const rollbackTimeout = 3 * time.Second
+		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 		defer cancel()
 		session.EndSession(detached)
 	}()

@@ -148,7 +148,7 @@ func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) e
 		case err == nil:
 			return m.findWritten(ctx, updates, count)
 		// The command definitely failed, but an earlier attempt or part of the bulk write may have been applied.
-		case !m.mayBeDone(ctx, err):
+		case !m.mayHaveWritten(ctx, err):
 			return markAmbiguous(m.writeError(ctx, err), lostReplies > 0 || len(updates) > 1)
 		case lostReplies == maxLostReplies || hasConcernError(err):
 			return m.writeError(ctx, err)

@@ -195,7 +195,7 @@ func (m *mongoStore) createLedgers(ctx context.Context, g *group, partitions []i
 		documents[i].setLedger(ledger.New(g.startAfter[p]))
 	}
 	_, err := m.collections.ledgers.InsertMany(ctx, documents, options.InsertMany().SetOrdered(false))
-	if err == nil || onlyDuplicates(err) || m.mayBeDone(ctx, err) {
+	if err == nil || onlyDuplicates(err) || m.mayHaveWritten(ctx, err) {
 		return nil // the caller rereads the ledgers to see which exist
 	}
 	return m.writeError(ctx, err)

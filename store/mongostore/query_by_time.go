@@ -39,22 +39,22 @@ func (q *query) addByTime(ctx context.Context, partitions []int) error {
 	}
 	filter := append(q.filterSequences(partitions), q.filterContent()...)
 	if q.Request.AfterSequence > 0 {
-		filter = append(filter, q.filterPageBefore())
+		filter = append(filter, q.filterAfterPreviousPage())
 	}
 	each := make(bson.A, len(filter)) // use $and, because several conditions can name the same field
 	for i, condition := range filter {
 		each[i] = bson.D{condition}
 	}
 	return q.eachCommit(ctx, bson.D{{Key: "$and", Value: each}}, order, func(c *commit) (done bool) {
-		if q.page.HasMore() && q.page.EndsBefore(q.beginOf(c)) {
+		if q.page.HasMore() && q.page.EndsBefore(q.lowerBoundOf(c)) {
 			return true
 		}
 		return q.addMatches(c)
 	})
 }
 
-// filterPageBefore excludes the commits whose events all precede the end of the previous page.
-func (q *query) filterPageBefore() bson.E {
+// filterAfterPreviousPage excludes the commits whose events all precede the end of the previous page.
+func (q *query) filterAfterPreviousPage() bson.E {
 	at := q.Request.AfterTime.UnixMicro()
 	if q.Request.Descending {
 		return bson.E{Key: "oldest", Value: bson.D{{Key: "$lte", Value: at}}}
@@ -62,8 +62,8 @@ func (q *query) filterPageBefore() bson.E {
 	return bson.E{Key: "newest", Value: bson.D{{Key: "$gte", Value: at}}}
 }
 
-// beginOf returns a placeholder that sorts before every event in c and in the commits that follow it.
-func (q *query) beginOf(c *commit) *rheo.Event {
+// lowerBoundOf returns a placeholder that sorts before every event in c and in the commits that follow it.
+func (q *query) lowerBoundOf(c *commit) *rheo.Event {
 	if q.Request.Descending {
 		return &rheo.Event{Timestamp: time.UnixMicro(c.Newest), Partition: math.MaxInt}
 	}

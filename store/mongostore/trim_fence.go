@@ -90,8 +90,8 @@ func (g *groupStorage) fenceReopening(ctx context.Context, w *delivery.Write) (i
 	if err != nil {
 		return false, err
 	}
-	isPassed := func(c *delivery.Change) bool { return c.First < d.first(c.Partition) }
-	return !slices.ContainsFunc(w.Changes, isPassed), nil
+	isTrimmed := func(c *delivery.Change) bool { return c.First < d.first(c.Partition) }
+	return !slices.ContainsFunc(w.Changes, isTrimmed), nil
 }
 
 // fenceNewGroup makes sure that every later trim sees a newly created group. If a trim has already removed the group's
@@ -101,10 +101,10 @@ func (m *mongoStore) fenceNewGroup(ctx context.Context, g *group) error {
 	if err != nil {
 		return err
 	}
-	passed := slices.DeleteFunc(g.allPartitions(), func(p int) bool { return g.startAfter[p] >= d.first(p)-1 })
-	return m.updateLedgers(ctx, g, passed, func(u *ledgerUpdate) (bool, error) {
-		hasBegun := u.ledger.Cursor() != g.startAfter[u.partition]
-		if hasBegun {
+	trimmed := slices.DeleteFunc(g.allPartitions(), func(p int) bool { return g.startAfter[p] >= d.first(p)-1 })
+	return m.updateLedgers(ctx, g, trimmed, func(u *ledgerUpdate) (bool, error) {
+		hasStarted := u.ledger.Cursor() != g.startAfter[u.partition]
+		if hasStarted {
 			return false, nil
 		}
 		u.ledger = ledger.New(d.first(u.partition) - 1)

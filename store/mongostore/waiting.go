@@ -102,7 +102,7 @@ func (m *mongoStore) applyRows(ctx context.Context, documents ...*ledgerDocument
 		for lostReplies := 0; d.Waiting != nil; lostReplies++ {
 			if err := m.applyList(ctx, d.ID, d.Waiting); err == nil {
 				d.Waiting = nil
-			} else if !m.mayBeDone(ctx, err) || lostReplies == maxLostReplies || hasConcernError(err) {
+			} else if !m.mayHaveWritten(ctx, err) || lostReplies == maxLostReplies || hasConcernError(err) {
 				return m.readError(ctx, err) // not ambiguous, since the swap already made the change
 			}
 		}

@@ -16,17 +16,17 @@ import (
 // so no event is missed without them.
 
 // Notify implements [store.Notifier].
-func (m *mongoStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
-	hints, stop = m.hubs.Stream(stream).Watch()
+func (m *mongoStore) Notify(stream string) (notifications <-chan struct{}, stop func()) {
+	notifications, stop = m.hubs.Stream(stream).Watch()
 	m.startListening()
-	return hints, stop
+	return notifications, stop
 }
 
 // NotifyGroup implements [store.GroupNotifier].
-func (m *mongoStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
-	hints, stop = m.hubs.Stream(stream).WatchGroup(group, m.options.PollInterval)
+func (m *mongoStore) NotifyGroup(stream, group string) (notifications <-chan struct{}, stop func()) {
+	notifications, stop = m.hubs.Stream(stream).WatchGroup(group, m.options.PollInterval)
 	m.startListening()
-	return hints, stop
+	return notifications, stop
 }
 
 // startListening opens the change stream on the first call, and keeps reconnecting until the store is closed.
