@@ -106,16 +106,16 @@ func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Op
 	const interval = 250 * time.Millisecond
 	c := newCopier(from, to, stream, options)
 	err := c.open(ctx)
-	for isAway := false; err == nil; {
-		err = c.catchUp(ctx, isAway)
-		if passes := errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous); passes && ctx.Err() == nil {
-			if !isAway {
+	for isUnavailable := false; err == nil; {
+		err = c.catchUp(ctx, isUnavailable)
+		if isTransient := errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous); isTransient && ctx.Err() == nil {
+			if !isUnavailable {
 				c.options.Logger.WarnContext(ctx, "the copy is waiting for a store", "stream", stream, "error", err)
 			}
-			isAway = true
+			isUnavailable = true
 			err = nil
 		} else {
-			isAway = false
+			isUnavailable = false
 		}
 		if err == nil {
 			select {
@@ -141,7 +141,7 @@ type copier struct {
 	source, target rheo.StreamInfo
 	isRepeated     bool // an earlier run may have copied part of the current round
 	mayHaveWritten bool
-	heldAt         time.Time
+	protectedAt    time.Time
 	erasedAt       time.Time
 }
 
@@ -273,7 +273,7 @@ func (c *copier) copyEvents(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := cmp.Or(c.readTarget(ctx), c.holdSource(ctx)); err != nil {
+		if err := cmp.Or(c.readTarget(ctx), c.protectSource(ctx)); err != nil {
 			return err
 		}
 		step.After = step.Through
@@ -328,7 +328,7 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 			return err
 		}
 		c.result.Duplicates += int64(len(found))
-		page = slices.DeleteFunc(page, func(e rheo.Event) bool { return found[e.Sequence] != place{} })
+		page = slices.DeleteFunc(page, func(e rheo.Event) bool { return found[e.Sequence] != position{} })
 	}
 	if len(page) == 0 {
 		return nil

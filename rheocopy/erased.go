@@ -143,16 +143,16 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 		r.mayHaveStandIns = errors.Is(err, rheo.ErrAmbiguous)
 		return err
 	}
-	places := make(placeSet)
+	positions := make(positionSet)
 	for _, e := range slices.Concat(stored, same) {
 		if e.Partition == partition && e.Payload != nil {
-			places.add(place{partition, e.Sequence})
+			positions.add(position{partition, e.Sequence})
 		}
 	}
-	if len(places) == 0 {
+	if len(positions) == 0 {
 		return nil
 	}
-	_, err = r.to.store.Erase(ctx, store.EraseRequest{Stream: r.to.name, Ranges: places.sortRanges()})
+	_, err = r.to.store.Erase(ctx, store.EraseRequest{Stream: r.to.name, Ranges: positions.sortRanges()})
 	r.mayHaveStandIns = err != nil
 	return err
 }

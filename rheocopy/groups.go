@@ -25,7 +25,7 @@ type groupCopier struct {
 	*copier
 	group *rheo.GroupInfo
 	marks []step
-	open  placeSet // unfinished events before the starting position, to be replayed
+	open  positionSet // unfinished events before the starting start, to be replayed
 }
 
 func (c *copier) copyGroups(ctx context.Context, groups []rheo.GroupInfo) error {
@@ -39,7 +39,7 @@ func (c *copier) copyGroups(ctx context.Context, groups []rheo.GroupInfo) error 
 	}
 	marks = append(marks, c.journal.last)
 	for i := range groups {
-		g := groupCopier{copier: c, group: &groups[i], marks: marks, open: make(placeSet)}
+		g := groupCopier{copier: c, group: &groups[i], marks: marks, open: make(positionSet)}
 		if err := g.copyGroup(ctx); err != nil {
 			return fmt.Errorf("group %q: %w", groups[i].Name, err)
 		}
@@ -49,7 +49,7 @@ func (c *copier) copyGroups(ctx context.Context, groups []rheo.GroupInfo) error 
 }
 
 func (g *groupCopier) copyGroup(ctx context.Context) error {
-	position, err := g.findPosition(ctx)
+	start, err := g.findPosition(ctx)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	// Use a temporary configuration without a filter or an attempt limit, so that every replayed event can be fetched
 	// and a retry can't turn into a dead letter.
 	plain := rheo.GroupConfig{Start: g.group.Config.Start, Ordering: g.group.Config.Ordering, MaxAttempts: -1}
-	if err := to.EnsureGroup(ctx, stream, name, plain, position); err != nil {
+	if err := to.EnsureGroup(ctx, stream, name, plain, start); err != nil {
 		return err
 	}
 	if err := g.from.readDeadLetters(ctx, name, func(page []rheo.DeadLetter) error { return g.addDeadLetters(ctx, page) }); err != nil {
@@ -74,7 +74,7 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err := g.replayEvents(ctx, g.open); err != nil {
 		return err
 	}
-	if err := to.EnsureGroup(changes.WithRole(ctx, g.group.FilterSetBy), stream, name, g.group.Config, position); err != nil {
+	if err := to.EnsureGroup(changes.WithRole(ctx, g.group.FilterSetBy), stream, name, g.group.Config, start); err != nil {
 		return err
 	}
 	if err := g.copyLimits(ctx); err != nil || g.group.Paused == "" {
@@ -102,15 +102,15 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	fresh := make(placeSet)
-	selected := make(placeSet)
+	fresh := make(positionSet)
+	selected := make(positionSet)
 	for p := range cursors {
 		err := g.from.readPages(ctx, p, cursors[p], g.marks[at].After[p], func(page []rheo.Event) error {
-			places, err := g.findCopies(ctx, g.marks, page)
+			positions, err := g.findCopies(ctx, g.marks, page)
 			for i := range page {
-				fresh.add(places[page[i].Sequence])
+				fresh.add(positions[page[i].Sequence])
 				if isSelected(&page[i]) {
-					selected.add(places[page[i].Sequence])
+					selected.add(positions[page[i].Sequence])
 				}
 			}
 			return err
@@ -119,20 +119,20 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 			return nil, err
 		}
 	}
-	position := slices.Clone(g.marks[at].Ends)
+	start := slices.Clone(g.marks[at].Ends)
 	for p, ranges := range fresh.sortRanges() {
-		if last := ranges[len(ranges)-1]; last.To == position[p] {
-			position[p] = last.From - 1
+		if last := ranges[len(ranges)-1]; last.To == start[p] {
+			start[p] = last.From - 1
 		}
 	}
 	for p, ranges := range selected.sortRanges() {
 		for _, r := range ranges {
-			if r.From <= position[p] {
+			if r.From <= start[p] {
 				g.open[p] = append(g.open[p], r)
 			}
 		}
 	}
-	return position, nil
+	return start, nil
 }
 
 // findCursors returns the last sequence number that the group has reached in each partition. It derives them from the
@@ -154,13 +154,13 @@ func (g *groupCopier) addDeadLetters(ctx context.Context, letters []rheo.DeadLet
 	for i := range letters {
 		events[i] = letters[i].Event
 	}
-	places, err := g.findCopies(ctx, g.marks, events)
+	positions, err := g.findCopies(ctx, g.marks, events)
 	if err != nil {
 		return err
 	}
-	failures := make(map[place]store.Settlement, len(letters))
+	failures := make(map[position]store.Settlement, len(letters))
 	for i := range letters {
-		failures[places[letters[i].Sequence]] = store.Settlement{Outcome: store.Reject, Reason: letters[i].Reason}
+		failures[positions[letters[i].Sequence]] = store.Settlement{Outcome: store.Reject, Reason: letters[i].Reason}
 	}
 	if err := g.failEvents(ctx, failures); err != nil {
 		return err
@@ -177,13 +177,13 @@ func (g *groupCopier) addPending(ctx context.Context, pending []store.PendingEve
 	if err != nil {
 		return err
 	}
-	places, err := g.findCopies(ctx, g.marks, events)
+	positions, err := g.findCopies(ctx, g.marks, events)
 	if err != nil {
 		return err
 	}
-	failures := make(map[place]store.Settlement)
+	failures := make(map[position]store.Settlement)
 	for _, e := range pending {
-		at, ok := places[e.Sequence]
+		at, ok := positions[e.Sequence]
 		delay := min(time.Until(e.Until), store.MaxDelay)
 		switch {
 		case !ok: // the event is no longer in the source's log
@@ -199,9 +199,9 @@ func (g *groupCopier) addPending(ctx context.Context, pending []store.PendingEve
 	return g.failEvents(ctx, failures)
 }
 
-func (g *groupCopier) replayEvents(ctx context.Context, places placeSet) error {
+func (g *groupCopier) replayEvents(ctx context.Context, positions positionSet) error {
 	const mostRanges = 5000 // a store may refuse more ranges in one call
-	for p, ranges := range places.sortRanges() {
+	for p, ranges := range positions.sortRanges() {
 		for some := range slices.Chunk(ranges, mostRanges) {
 			r := store.RepairRequest{Stream: g.to.name, Group: g.group.Name, Action: store.Replay, Ranges: map[int][]store.Range{p: some}}
 			if _, err := g.to.store.Repair(ctx, r); err != nil {
@@ -214,15 +214,15 @@ func (g *groupCopier) replayEvents(ctx context.Context, places placeSet) error {
 
 // failEvents replays the events in failures, fetches them, and applies their settlements. It deletes each event that it
 // could fetch from the map.
-func (g *groupCopier) failEvents(ctx context.Context, failures map[place]store.Settlement) error {
-	places := make(placeSet)
+func (g *groupCopier) failEvents(ctx context.Context, failures map[position]store.Settlement) error {
+	positions := make(positionSet)
 	for p := range failures {
-		places.add(p)
+		positions.add(p)
 	}
-	if err := g.replayEvents(ctx, places); err != nil {
+	if err := g.replayEvents(ctx, positions); err != nil {
 		return err
 	}
-	for p, ranges := range places {
+	for p, ranges := range positions {
 		if err := g.failInPartition(ctx, p, ranges, failures); err != nil {
 			return err
 		}
@@ -230,7 +230,7 @@ func (g *groupCopier) failEvents(ctx context.Context, failures map[place]store.S
 	return nil
 }
 
-func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges []store.Range, failures map[place]store.Settlement) error {
+func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges []store.Range, failures map[position]store.Settlement) error {
 	r := store.FetchRequest{
 		Stream: g.to.name, Group: g.group.Name, Consumer: "rheo copy", Partitions: []int{partition}, LeaseDuration: time.Minute, OpenFirst: true,
 	}
@@ -243,7 +243,7 @@ func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges
 		deliveries, report, err := g.to.store.Fetch(ctx, r)
 		var wanted []store.Settlement
 		for _, d := range deliveries {
-			at := place{d.Partition, d.Sequence}
+			at := position{d.Partition, d.Sequence}
 			if s, ok := failures[at]; ok {
 				s.Lease = d.Lease
 				wanted = append(wanted, s)

@@ -231,7 +231,7 @@ func (c *copier) readTarget(ctx context.Context) (err error) {
 func (c *copier) readSource(ctx context.Context) (err error) {
 	step := &c.journal.last
 	if step.Source == c.source.ID {
-		if err := c.holdSource(ctx); err != nil {
+		if err := c.protectSource(ctx); err != nil {
 			return err
 		}
 	}
@@ -258,12 +258,12 @@ func isAtLeast(sequences, others []int64) bool {
 	return true
 }
 
-const holdReason = "keeps the events for rheo copy; if you give up the copy, delete this group"
+const protectReason = "keeps the events for rheo copy; if you give up the copy, delete this group"
 
-// holdSource creates a paused group that stops retention from trimming the source. Even events that have been copied
+// protectSource creates a paused group that stops retention from trimming the source. Even events that have been copied
 // must stay, because they could still be erased, and the copy can only learn that from the source's log.
-func (c *copier) holdSource(ctx context.Context) error {
-	if config := &c.source.Config; config.MaxAge <= 0 && config.MaxEvents <= 0 || time.Since(c.heldAt) < time.Minute {
+func (c *copier) protectSource(ctx context.Context) error {
+	if config := &c.source.Config; config.MaxAge <= 0 && config.MaxEvents <= 0 || time.Since(c.protectedAt) < time.Minute {
 		return nil
 	}
 	s := c.from.store
@@ -271,10 +271,10 @@ func (c *copier) holdSource(ctx context.Context) error {
 	if err := s.EnsureGroup(ctx, c.from.name, name, rheo.GroupConfig{}, make([]int64, len(c.source.Last))); err != nil {
 		return err
 	}
-	if err := s.PauseGroup(ctx, c.from.name, name, holdReason, time.Time{}); err != nil {
+	if err := s.PauseGroup(ctx, c.from.name, name, protectReason, time.Time{}); err != nil {
 		return err
 	}
-	c.heldAt = time.Now()
+	c.protectedAt = time.Now()
 	return s.KeepAlive(ctx, []store.GroupName{{Stream: c.from.name, Group: name}})
 }
 

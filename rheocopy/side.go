@@ -213,10 +213,10 @@ func (s *side) scheduleEvents(ctx context.Context, events []rheo.ScheduledEvent,
 	return err
 }
 
-// readGroups returns the stream's groups, except those that holdSource created.
+// readGroups returns the stream's groups, except those that protectSource created.
 func (s *side) readGroups(ctx context.Context) ([]rheo.GroupInfo, error) {
 	groups, err := s.store.Groups(ctx, s.name)
-	return slices.DeleteFunc(groups, func(g rheo.GroupInfo) bool { return strings.HasPrefix(g.Name, namePrefix) && g.Paused == holdReason }), err
+	return slices.DeleteFunc(groups, func(g rheo.GroupInfo) bool { return strings.HasPrefix(g.Name, namePrefix) && g.Paused == protectReason }), err
 }
 
 // digest is an order-independent hash of a set, computed as the sum of its elements' hashes.

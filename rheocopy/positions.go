@@ -13,18 +13,18 @@ import (
 // A copied event gets a new sequence number, and possibly a new partition. Copying a group's state requires knowing
 // where its events went, so this file finds them by ID. The journal narrows each search to a small part of the target.
 
-type place struct {
+type position struct {
 	partition int
 	sequence  int64
 }
 
-// placeSet holds unsorted ranges of sequence numbers, by partition.
-type placeSet map[int][]store.Range
+// positionSet holds unsorted ranges of sequence numbers, by partition.
+type positionSet map[int][]store.Range
 
-func (s placeSet) add(p place) { s[p.partition] = store.ExtendRanges(s[p.partition], p.sequence) }
+func (s positionSet) add(p position) { s[p.partition] = store.ExtendRanges(s[p.partition], p.sequence) }
 
 // sortRanges sorts the ranges and merges adjacent ones, as stores require.
-func (s placeSet) sortRanges() map[int][]store.Range {
+func (s positionSet) sortRanges() map[int][]store.Range {
 	for p, ranges := range s {
 		slices.SortFunc(ranges, func(a, b store.Range) int { return cmp.Compare(a.From, b.From) })
 		joined := ranges[:1]
@@ -42,13 +42,13 @@ func (s placeSet) sortRanges() map[int][]store.Range {
 
 // findInTarget locates the copies of events from one source partition, and returns their positions keyed by source
 // sequence number. It searches the target only beyond after and, unless through is nil, up to through.
-func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, through []int64) (map[int64]place, error) {
+func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, through []int64) (map[int64]position, error) {
 	byPartition := make(map[int][]rheo.Event)
 	for i := range events {
 		p := c.routeEvent(&events[i])
 		byPartition[p] = append(byPartition[p], events[i])
 	}
-	places := make(map[int64]place, len(events))
+	positions := make(map[int64]position, len(events))
 	for p, wanted := range byPartition {
 		where := []rheo.Condition{{Field: "partition", Op: "=", Value: p}, {Field: "sequence", Op: ">", Value: after[p]}}
 		if through != nil {
@@ -64,32 +64,32 @@ func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, t
 		}
 		for i := range wanted {
 			if sequence, ok := sequences[[2]string{wanted[i].ID, wanted[i].Key}]; ok {
-				places[wanted[i].Sequence] = place{p, sequence}
+				positions[wanted[i].Sequence] = position{p, sequence}
 			}
 		}
 	}
-	return places, nil
+	return positions, nil
 }
 
 // findCopies is like findInTarget, but uses the journal's marks to narrow the search, and fails if an event is missing.
 // The events must be sorted by sequence number.
-func (c *copier) findCopies(ctx context.Context, marks []step, events []rheo.Event) (map[int64]place, error) {
+func (c *copier) findCopies(ctx context.Context, marks []step, events []rheo.Event) (map[int64]position, error) {
 	if len(events) == 0 {
-		return map[int64]place{}, nil
+		return map[int64]position{}, nil
 	}
 	findMark := func(e *rheo.Event) int { // the first mark that includes e
 		i, _ := slices.BinarySearchFunc(marks, e.Sequence, func(s step, sequence int64) int { return cmp.Compare(s.After[e.Partition], sequence) })
 		return min(i, len(marks)-1)
 	}
-	places, err := c.findInTarget(ctx, events, marks[max(findMark(&events[0])-1, 0)].Ends, marks[findMark(&events[len(events)-1])].Ends)
+	positions, err := c.findInTarget(ctx, events, marks[max(findMark(&events[0])-1, 0)].Ends, marks[findMark(&events[len(events)-1])].Ends)
 	// If the source had an event twice, only its first occurrence was copied, so search the whole target.
-	if err == nil && len(places) < len(events) {
-		places, err = c.findInTarget(ctx, events, marks[0].Ends, nil)
+	if err == nil && len(positions) < len(events) {
+		positions, err = c.findInTarget(ctx, events, marks[0].Ends, nil)
 	}
 	for i := range events {
-		if _, ok := places[events[i].Sequence]; !ok && err == nil {
+		if _, ok := positions[events[i].Sequence]; !ok && err == nil {
 			err = fmt.Errorf("%w: the target no longer has the event %q; %s", rheo.ErrConflict, events[i].ID, startOver)
 		}
 	}
-	return places, err
+	return positions, err
 }
