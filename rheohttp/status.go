@@ -74,8 +74,8 @@ func newStatusError(reply *http.Response, body []byte, u *url.URL) *StatusError 
 	return &StatusError{Status: reply.StatusCode, Reply: line, RetryAfter: parseRetryAfter(reply.Header)}
 }
 
-// quietTime returns how long the endpoint should be throttled, or 0 if it shouldn't be.
-func (e *StatusError) quietTime() time.Duration {
+// throttleDelay returns how long the endpoint should be throttled, or 0 if it shouldn't be.
+func (e *StatusError) throttleDelay() time.Duration {
 	switch {
 	case e.Rejects():
 		return 0
@@ -95,25 +95,25 @@ func outcomeOf(err error, throttle func(time.Duration) error) error {
 		return err
 	case status.Rejects():
 		return rheo.Reject(err)
-	case status.quietTime() > 0:
-		return &quietError{status: status, throttle: throttle(status.quietTime())}
+	case status.throttleDelay() > 0:
+		return &throttleError{status: status, throttle: throttle(status.throttleDelay())}
 	}
 	return err
 }
 
-// quietError has the message of a StatusError and the effect of [rheo.Throttle].
-type quietError struct {
+// throttleError has the message of a StatusError and the effect of [rheo.Throttle].
+type throttleError struct {
 	status   *StatusError
 	throttle error
 	note     string // a formatted longWait, or empty
 }
 
-func (e *quietError) Error() string { return e.status.Error() }
+func (e *throttleError) Error() string { return e.status.Error() }
 
 // ThrottleNote tells the consumer what to store in the event's Progress.
-func (e *quietError) ThrottleNote() string { return e.note }
+func (e *throttleError) ThrottleNote() string { return e.note }
 
-func (e *quietError) Unwrap() []error { return []error{e.status, e.throttle} }
+func (e *throttleError) Unwrap() []error { return []error{e.status, e.throttle} }
 
 // warnIfGone logs a 410 response, which would otherwise go unnoticed because it causes neither a failure nor a dead
 // letter.
@@ -121,7 +121,7 @@ func warnIfGone(ctx context.Context, logger *slog.Logger, d *rheo.Delivery, err 
 	var status *StatusError
 	if errors.As(err, &status) && status.Status == http.StatusGone {
 		logger.LogAttrs(ctx, slog.LevelWarn, "the endpoint of a webhook is gone (status 410), so its events wait; "+advice,
-			slog.String("stream", d.Stream), slog.String("group", d.Group), slog.String("event", d.ID), slog.Duration("retry_in", status.quietTime()))
+			slog.String("stream", d.Stream), slog.String("group", d.Group), slog.String("event", d.ID), slog.Duration("retry_in", status.throttleDelay()))
 	}
 }
 

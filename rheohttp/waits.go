@@ -33,7 +33,7 @@ type longWait struct {
 const longWaitFormat = "after status %d from URL %s in attempt %d, the next request is at %s and the URL is checked at %s"
 
 func newLongWait(d *rheo.Delivery, to *target, status *StatusError) longWait {
-	return longWait{status: status.Status, url: to.hashURL(), attempt: d.Attempt, until: time.Now().Add(status.quietTime())}
+	return longWait{status: status.Status, url: to.hashURL(), attempt: d.Attempt, until: time.Now().Add(status.throttleDelay())}
 }
 
 func (t *target) hashURL() string {
@@ -68,7 +68,7 @@ func (w longWait) throttleKey(status *StatusError) error {
 	delay := min(time.Until(w.until), findInterval)
 	until := w.until.Add(time.Second - 1) // round up, since the stored text has only whole seconds
 	note := fmt.Sprintf(longWaitFormat, w.status, w.url, w.attempt, until.UTC().Format(time.RFC3339), time.Now().Add(delay).UTC().Format(time.RFC3339))
-	return &quietError{status: status, throttle: rheo.Throttle(delay), note: note}
+	return &throttleError{status: status, throttle: rheo.Throttle(delay), note: note}
 }
 
 // ErrWaitedTooLong means that an endpoint asked to delay an event that is already older than [LimitWaits] allows.
@@ -89,12 +89,12 @@ func LimitWaits(send rheo.Handler, maxAge time.Duration) rheo.Handler {
 	const longestDelay = time.Hour
 	return func(ctx context.Context, d *rheo.Delivery) error {
 		err := send(ctx, d)
-		var quiet *quietError
-		if maxAge <= 0 || !errors.As(err, &quiet) || d.Timestamp.IsZero() || time.Since(d.Timestamp) < maxAge {
+		var throttled *throttleError
+		if maxAge <= 0 || !errors.As(err, &throttled) || d.Timestamp.IsZero() || time.Since(d.Timestamp) < maxAge {
 			return err
 		}
 		backoff := time.Second << min(max(d.Attempt-1, 0), 12)
-		delay := min(max(quiet.status.quietTime(), backoff), longestDelay)
-		return rheo.RetryAfter(delay, fmt.Errorf("%w; %w", quiet.status, ErrWaitedTooLong))
+		delay := min(max(throttled.status.throttleDelay(), backoff), longestDelay)
+		return rheo.RetryAfter(delay, fmt.Errorf("%w; %w", throttled.status, ErrWaitedTooLong))
 	}
 }

@@ -145,7 +145,7 @@ func (w *webhooks) deliver(ctx context.Context, d *rheo.Delivery) error {
 	// If the endpoint asks for a delay, as with status 429, throttle only its key so that other customers aren't
 	// affected.
 	var status *StatusError
-	if errors.As(err, &status) && status.quietTime() > findInterval {
+	if errors.As(err, &status) && status.throttleDelay() > findInterval {
 		return newLongWait(d, to, status).throttleKey(status)
 	}
 	return outcomeOf(err, rheo.Throttle)
