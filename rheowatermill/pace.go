@@ -11,8 +11,8 @@ import (
 // prefetches about 100ms of work: 100 messages if each takes 1ms, and none if each takes a second.
 
 const (
-	// aheadTime is how much work a subscription prefetches.
-	aheadTime = 100 * time.Millisecond
+	// prefetchTime is how much work a subscription prefetches.
+	prefetchTime = 100 * time.Millisecond
 	// surplusTime is the expected wait at which prefetched messages are released, because the subscriber has slowed
 	// down.
 	surplusTime = time.Second
@@ -35,7 +35,7 @@ func newPace(prefetch int) *pace {
 func (p *pace) countWanted() int {
 	enough := int64(1)
 	if perMessage := p.perMessage.Load(); perMessage > 0 {
-		enough += min(p.prefetch, int64(aheadTime)/perMessage)
+		enough += min(p.prefetch, int64(prefetchTime)/perMessage)
 	}
 	if held := p.held.Load(); held <= enough/2 {
 		return int(min(enough-held, p.prefetch))

@@ -41,16 +41,16 @@ func setID(e *rheo.Event, topic string, m *message.Message) {
 	if e.ID == "" {
 		return
 	}
-	isAgain := slices.ContainsFunc(republishMarks, func(name string) bool { return m.Metadata[name] != "" })
+	isRepublished := slices.ContainsFunc(republishMarks, func(name string) bool { return m.Metadata[name] != "" })
 	from := Delivery(m.Context())
 	if from != nil && messageUUID(from.ID, from.Metadata) == m.UUID {
 		topics := from.Metadata[MetadataTopics] + from.Stream + "\n"
-		isAgain = isAgain || from.ID != m.UUID || slices.Contains(strings.Split(topics, "\n"), topic)
-		if !isAgain {
+		isRepublished = isRepublished || from.ID != m.UUID || slices.Contains(strings.Split(topics, "\n"), topic)
+		if !isRepublished {
 			e.Metadata[MetadataTopics] = topics
 		}
 	}
-	if isAgain {
+	if isRepublished {
 		e.ID = roundID(m, from)
 		e.Metadata[MetadataUUID] = m.UUID
 	}

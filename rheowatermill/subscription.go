@@ -50,14 +50,14 @@ func (s *subscription) run(ctx context.Context) {
 			s.passMessage(ctx, d)
 		}
 		if s.pace.isSurplus(len(s.received)) {
-			s.giveBackWaiting(ctx)
+			s.releasePrefetched(ctx)
 		}
 		s.pace.drop(1)
 	}
 }
 
-// giveBackWaiting releases the prefetched events so that other subscriptions can take them.
-func (s *subscription) giveBackWaiting(ctx context.Context) {
+// releasePrefetched releases the prefetched events so that other subscriptions can take them.
+func (s *subscription) releasePrefetched(ctx context.Context) {
 	var waiting []*rheo.Delivery
 	for range len(s.received) {
 		waiting = append(waiting, <-s.received)
@@ -122,7 +122,7 @@ func (s *subscription) waitForAnswer(ctx context.Context, msg *message.Message) 
 			out = nil
 		case <-s.stalled.C:
 			s.pace.noteTime(time.Since(began))
-			s.giveBackWaiting(ctx)
+			s.releasePrefetched(ctx)
 		case <-msg.Acked():
 			return
 		case <-msg.Nacked():
