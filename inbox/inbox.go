@@ -184,7 +184,7 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 		note = noteWithToken
 	}
 	const most = 200 // events per statement, because SQLite is slow with thousands of parameters
-	added := make(map[place]bool, len(events))
+	added := make(map[eventRef]bool, len(events))
 	for some := range slices.Chunk(events, most) {
 		if err := note(ctx, t.tx, stream, group, some, added); err != nil {
 			return nil, fmt.Errorf("record the event in the table rheo_inbox, which inbox.EnsureTable creates: %w", err)
@@ -192,7 +192,7 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 	}
 	isRepeated := make([]bool, len(events))
 	for i := range events {
-		isRepeated[i] = !added[placeOf(&events[i])]
+		isRepeated[i] = !added[refOf(&events[i])]
 	}
 	return isRepeated, nil
 }

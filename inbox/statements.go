@@ -74,52 +74,52 @@ func hasEnded(ctx context.Context, tx SQLExecutor) bool {
 	return true
 }
 
-// place identifies an event within a stream.
-type place struct {
+// eventRef identifies an event within a stream.
+type eventRef struct {
 	partition int
 	id        string
 }
 
-func placeOf(e *observe.Event) place { return place{e.Partition, e.ID} }
+func refOf(e *observe.Event) eventRef { return eventRef{e.Partition, e.ID} }
 
 // noteReturning records the events with one statement, and sets added for those that were not in the table yet.
-func noteReturning(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[place]bool) error {
+func noteReturning(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[eventRef]bool) error {
 	rows := make([]string, len(events))
 	args := []any{stream, group, time.Now().Unix()}
 	for i := range events {
 		rows[i] = fmt.Sprintf("($1, $2, $3, $%d, $%d)", len(args)+1, len(args)+2)
 		args = append(args, events[i].Partition, events[i].ID)
 	}
-	return readPlaces(ctx, tx, withRows(insertNotes, rows), args, added)
+	return readRefs(ctx, tx, withRows(insertNotes, rows), args, added)
 }
 
 // noteWithToken is the MySQL version of noteReturning.
-func noteWithToken(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[place]bool) error {
+func noteWithToken(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[eventRef]bool) error {
 	now := time.Now().Unix()
 	token := rand.Int64()
-	var rows, places []string
+	var rows, refs []string
 	var rowArgs []any
-	placeArgs := []any{stream, group, token}
+	refArgs := []any{stream, group, token}
 	for i := range events {
 		e := &events[i]
 		rows = append(rows, "(?, ?, ?, ?, ?, ?)")
 		rowArgs = append(rowArgs, stream, group, e.Partition, e.ID, now, token)
-		places = append(places, "(?, ?)")
-		placeArgs = append(placeArgs, e.Partition, e.ID)
+		refs = append(refs, "(?, ?)")
+		refArgs = append(refArgs, e.Partition, e.ID)
 	}
 	if err := runStatement(ctx, tx, withRows(insertNotesMySQL, rows), rowArgs...); err != nil {
 		return err
 	}
-	return readPlaces(ctx, tx, withRows(selectNotesMySQL, places), placeArgs, added)
+	return readRefs(ctx, tx, withRows(selectNotesMySQL, refs), refArgs, added)
 }
 
 func withRows(statement string, rows []string) string {
 	return strings.Replace(statement, "{rows}", strings.Join(rows, ", "), 1)
 }
 
-func readPlaces(ctx context.Context, tx SQLExecutor, query string, args []any, places map[place]bool) error {
-	var p place
-	return queryRows(ctx, tx, query, args, []any{&p.partition, &p.id}, func() { places[p] = true })
+func readRefs(ctx context.Context, tx SQLExecutor, query string, args []any, refs map[eventRef]bool) error {
+	var p eventRef
+	return queryRows(ctx, tx, query, args, []any{&p.partition, &p.id}, func() { refs[p] = true })
 }
 
 func runStatement(ctx context.Context, db SQLExecutor, statement string, args ...any) error {
