@@ -9,18 +9,22 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file decides which errors of a task are logged. An outage of the store must not add a line for each task.
+// This file decides which errors of the background tasks are logged. When the store is down, every task fails at once.
+// The consumers already log such an outage, so the tasks must not each add a warning of their own. On the other hand, a
+// task that fails while the consumers are working must not go unnoticed.
+//
+// classifyResult says whether an error belongs to an outage, and noteResult decides from that whether to log it.
 
-// FailureLog logs the first of several failures in a row.
+// FailureLog logs only the first of several consecutive failures. Each task has its own FailureLog.
 type FailureLog struct {
-	Logger    *slog.Logger
-	Message   string
-	isFailing bool
-	// unreported is the number of failures in a row that looked like an outage, but that no consumer had.
-	unreported int
+	Logger  *slog.Logger
+	Message string
+
+	isFailing        bool
+	suspectedOutages int // consecutive results of the kind suspectedOutage
 }
 
-// Note takes the result of each try, also nil.
+// Note records the result of an attempt. Pass it successes too, so that it knows when a series of failures has ended.
 func (l *FailureLog) Note(ctx context.Context, err error) {
 	if err != nil && !l.isFailing && ctx.Err() == nil {
 		l.Logger.LogAttrs(ctx, slog.LevelWarn, l.Message, slog.Any("error", err))
@@ -28,7 +32,21 @@ func (l *FailureLog) Note(ctx context.Context, err error) {
 	l.isFailing = err != nil
 }
 
-// callStore makes a call to the store, and logs its error. If the store cannot be reached, the consumers report it.
+// resultKind says how the result of a task relates to an outage of the store.
+type resultKind int
+
+const (
+	noOutage        resultKind = iota // a success, or an error that affects only this task
+	suspectedOutage                   // an error that looks like an outage, although no consumer has logged one
+	loggedOutage                      // any error during an outage that a consumer has logged
+)
+
+// maxSuspectedOutages is how many consecutive errors a task keeps quiet about while it waits for a consumer to log the
+// outage. After that, the problem is probably the task's own, such as a statement that always times out.
+const maxSuspectedOutages = 4
+
+// callStore runs call with a timeout, and passes the result to noteResult. It does not log ErrNotFound, because a
+// stream or group may be deleted at any time.
 func (c *Config) callStore(ctx context.Context, failures *FailureLog, call func(context.Context) error) error {
 	limited, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
 	defer cancel()
@@ -39,36 +57,47 @@ func (c *Config) callStore(ctx context.Context, failures *FailureLog, call func(
 	return err
 }
 
-// noteResult logs the error of a task, unless it looks like an outage. If the task keeps failing while the consumers
-// work, it is none: for example, one statement always runs into a timeout.
+// noteResult passes a task's result to its FailureLog, unless the error is left for the consumers to log.
 func (c *Config) noteResult(ctx context.Context, failures *FailureLog, err error) {
-	const tolerated = 4
-	if !c.isOutage(ctx, err) {
-		failures.unreported = 0
+	switch c.classifyResult(ctx, err) {
+	case noOutage:
+		failures.suspectedOutages = 0
 		failures.Note(ctx, err)
-		return
-	}
-	failures.unreported++
-	if c.Client.HasOutage() {
-		failures.unreported = 0
-	}
-	if failures.unreported > tolerated {
-		failures.Note(ctx, err)
+	case suspectedOutage:
+		failures.suspectedOutages++
+		if failures.suspectedOutages > maxSuspectedOutages {
+			failures.Note(ctx, err)
+		}
+	case loggedOutage:
+		failures.suspectedOutages = 0
 	}
 }
 
-// isOutage reports whether an error of the maintenance means trouble of the whole store, which the consumers report. A
-// refusal does if the store also refuses to list its streams, as after a change of passwords.
-func (c *Config) isOutage(ctx context.Context, err error) bool {
-	if err == nil || errkind.IsTemporary(err) {
-		return err != nil
+func (c *Config) classifyResult(ctx context.Context, err error) resultKind {
+	switch {
+	case err == nil:
+		return noOutage
+	case c.Client.HasOutage():
+		return loggedOutage
+	case errkind.IsTemporary(err):
+		return suspectedOutage
+	case errors.Is(err, errkind.ErrRefused):
+		return c.classifyRefusal(ctx)
 	}
-	isLogged := c.Client.HasOutage()
-	if isLogged || !errors.Is(err, errkind.ErrRefused) {
-		return isLogged
-	}
+	return noOutage
+}
+
+// classifyRefusal finds out whether the store is refusing only this task's call, or every call, as it does after a
+// password change. It tells the two apart by trying to list the streams.
+func (c *Config) classifyRefusal(ctx context.Context) resultKind {
 	ctx, cancel := context.WithTimeout(ctx, timing.MinCallTime)
 	defer cancel()
-	_, err = c.Client.DescribeStreams(ctx)
-	return err != nil || c.Client.HasOutage() // a consumer may have logged it during that call
+	_, err := c.Client.DescribeStreams(ctx)
+	switch {
+	case c.Client.HasOutage(): // a consumer logged the outage while we were listing the streams
+		return loggedOutage
+	case err != nil:
+		return suspectedOutage
+	}
+	return noOutage
 }

@@ -25,7 +25,7 @@ func (c *recoveringClient) DescribeStreams(context.Context, ...string) ([]Stream
 func TestOutageLoggedDuringTheCheckCounts(t *testing.T) {
 	t.Parallel()
 	config := Config{Client: new(recoveringClient)}
-	if !config.isOutage(t.Context(), errkind.ErrRefused) {
+	if config.classifyResult(t.Context(), errkind.ErrRefused) != loggedOutage {
 		t.Error("the refusal would be logged a second time")
 	}
 }
