@@ -22,7 +22,7 @@ func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
 	tick := time.NewTicker(heartbeat.Interval)
 	defer tick.Stop()
 	var ticks time.Duration
-	isTold := make(map[store.GroupName]bool)
+	isKeptAlive := make(map[store.GroupName]bool)
 	for {
 		save := c.Heartbeats.Save
 		select {
@@ -33,11 +33,11 @@ func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
 		case <-tick.C:
 			ticks += heartbeat.Interval
 			if ticks%heartbeat.KeepAliveInterval == 0 {
-				clear(isTold)
+				clear(isKeptAlive)
 			}
 		}
-		groups := slices.DeleteFunc(GroupsOf(c.Client.ListRuns()), func(g store.GroupName) bool { return isTold[g] })
-		maps.Copy(isTold, setOf(groups))
+		groups := slices.DeleteFunc(GroupsOf(c.Client.ListRuns()), func(g store.GroupName) bool { return isKeptAlive[g] })
+		maps.Copy(isKeptAlive, setOf(groups))
 		if len(groups) > 0 {
 			keepAlive := func() {
 				_ = c.callStore(ctx, &calls, func(ctx context.Context) error { return c.Store.KeepAlive(ctx, groups) })

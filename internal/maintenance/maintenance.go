@@ -42,9 +42,9 @@ type Config struct {
 type Store interface {
 	consumer.Store
 	KeepAlive(ctx context.Context, groups []store.GroupName) error
-	Notify(stream string) (hints <-chan struct{}, stop func())
+	Notify(stream string) (notifications <-chan struct{}, stop func())
 	FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error)
-	FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasHints bool, err error)
+	FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasNotifications bool, err error)
 	NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error)
 }
 

@@ -21,19 +21,19 @@ import (
 // lost, each poll still includes some quiet groups, in rotation. With 2,000 quiet groups, for example, a poll includes
 // 34 of them, which reaches every group once a minute.
 type poller struct {
-	config *Config
-	looks  timing.CallTime
+	config   *Config
+	callTime timing.CallTime
 
-	hasHints bool // whether notifications were working at the last poll
-	streams  map[string]*polledStream
-	groups   map[store.GroupName]polledGroup
+	hasNotifications bool // whether notifications were working at the last poll
+	streams          map[string]*polledStream
+	groups           map[store.GroupName]polledGroup
 }
 
 // polledStream tracks a stream's notifications. None of the stream's groups counts as quiet before activeUntil.
 type polledStream struct {
-	hints       <-chan struct{}
-	stopHints   func()
-	activeUntil time.Time
+	notifications <-chan struct{}
+	stopWatching  func()
+	activeUntil   time.Time
 }
 
 // polledGroup is the store's last answer to whether a group is quiet.
@@ -51,9 +51,9 @@ const (
 	// activeTime is how long we keep polling a stream's groups after a notification. Our consumer may have left the
 	// event to another process, which could then fail.
 	activeTime = 5 * time.Second
-	// unhintedTime is how long we keep polling a stream's groups after finding work that no notification announced, for
-	// example from a process that sends no notifications.
-	unhintedTime = 10 * time.Minute
+	// unannouncedTime is how long we keep polling a stream's groups after finding work that no notification announced,
+	// for example from a process that sends no notifications.
+	unannouncedTime = 10 * time.Minute
 )
 
 func pollIdleGroups(ctx context.Context, c *Config) {
@@ -78,7 +78,7 @@ func (p *poller) poll(ctx context.Context) {
 	if len(waiting) == 0 {
 		return
 	}
-	limited, end := p.looks.WithTimeout(ctx, timing.MaxCallTime)
+	limited, end := p.callTime.WithTimeout(ctx, timing.MaxCallTime)
 	due, err := p.findDue(limited, GroupsOf(waiting))
 	end()
 	isDue := setOf(due)
@@ -106,9 +106,9 @@ func (p *poller) findDue(ctx context.Context, groups []store.GroupName) ([]store
 func (p *poller) findQuiet(ctx context.Context, groups []store.GroupName) error {
 	p.watchStreams(p.config.listRunningStreams())
 	asked := p.chooseGroups(groups)
-	quiet, hasHints, err := p.config.Store.FindQuiet(ctx, asked)
-	p.hasHints = hasHints && err == nil
-	if !p.hasHints {
+	quiet, hasNotifications, err := p.config.Store.FindQuiet(ctx, asked)
+	p.hasNotifications = hasNotifications && err == nil
+	if !p.hasNotifications {
 		p.groups = nil
 		return err
 	}
@@ -116,7 +116,7 @@ func (p *poller) findQuiet(ctx context.Context, groups []store.GroupName) error 
 	isQuiet := setOf(quiet)
 	for _, g := range asked {
 		if p.groups[g].isQuiet && !isQuiet[g] {
-			p.streams[g.Stream].activeUntil = now.Add(unhintedTime)
+			p.streams[g.Stream].activeUntil = now.Add(unannouncedTime)
 		}
 		p.groups[g] = polledGroup{askedAt: now, isQuiet: isQuiet[g]}
 	}
@@ -127,7 +127,7 @@ func (p *poller) findQuiet(ctx context.Context, groups []store.GroupName) error 
 // have gone longest without a check. It also drops from p.groups every group that is no longer idle or whose stream is
 // active.
 func (p *poller) chooseGroups(groups []store.GroupName) (asked []store.GroupName) {
-	if !p.hasHints {
+	if !p.hasNotifications {
 		groups = nil
 	}
 	now := time.Now()
@@ -158,7 +158,7 @@ func (p *poller) watchStreams(names []string) {
 	maps.DeleteFunc(p.streams, func(name string, s *polledStream) bool {
 		_, isRunning := slices.BinarySearch(names, name)
 		if !isRunning {
-			s.stopHints()
+			s.stopWatching()
 		}
 		return !isRunning
 	})
@@ -167,11 +167,11 @@ func (p *poller) watchStreams(names []string) {
 		s := p.streams[name]
 		if s == nil {
 			s = &polledStream{activeUntil: activeUntil}
-			s.hints, s.stopHints = p.config.Store.Notify(name)
+			s.notifications, s.stopWatching = p.config.Store.Notify(name)
 			p.streams[name] = s
 		}
 		select {
-		case <-s.hints:
+		case <-s.notifications:
 			s.activeUntil = timing.Later(s.activeUntil, activeUntil)
 		default:
 		}

@@ -34,11 +34,11 @@ import (
 // event may have become old.
 type trimmer struct {
 	config   *Config
-	origin   time.Time                 // the time that all polls are aligned to; see planLook
+	origin   time.Time                 // the time that all polls are aligned to; see planPoll
 	streams  map[string]*trimmedStream // by name
 	failures FailureLog
-	// lookFailures is separate from failures, because a successful poll does not mean that trimming works again.
-	lookFailures FailureLog
+	// pollFailures is separate from failures, because a successful poll does not mean that trimming works again.
+	pollFailures FailureLog
 	// described passes each round's stream descriptions to markStreams, which reads none of its own.
 	described chan<- []Stream
 
@@ -55,14 +55,14 @@ type trimmedStream struct {
 	removed int64      // events that the last turn removed
 	left    int64      // old events that the last turn left behind
 
-	lookAt    time.Time // when to poll the stream next
+	pollAt    time.Time // when to poll the stream next
 	queuedAt  time.Time // when it began waiting for a turn, or zero if it needs no turn
 	changedAt time.Time // when it last grew, or we last removed events from it
 	busyAt    time.Time // when a turn last found at least a full step of old events
 	otherAt   time.Time // when we last noticed another process trimming it
-	// restsUntil is when the stream's first event will become old. Until then, searching for old events is pointless
+	// firstOldAt is when the stream's first event will become old. Until then, searching for old events is pointless
 	// unless the stream changes.
-	restsUntil time.Time
+	firstOldAt time.Time
 	// listAt is the earliest time at which a turn may list open events again; see listTimePerEvent.
 	listAt time.Time
 	kept   keptCheck
@@ -138,7 +138,7 @@ func newTrimmer(c *Config, described chan<- []Stream) *trimmer {
 	failures := FailureLog{Logger: c.Logger, Message: "cannot remove old events; trying again from time to time"}
 	return &trimmer{
 		config: c, origin: time.Now(), described: described, backlog: make(map[string]int64),
-		failures: failures, lookFailures: failures,
+		failures: failures, pollFailures: failures,
 	}
 }
 
@@ -146,7 +146,7 @@ func (t *trimmer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		infos := t.describeDueStreams(ctx)
 		for i := range infos {
-			t.lookAtStream(t.streams[infos[i].Name], &infos[i])
+			t.examineStream(t.streams[infos[i].Name], &infos[i])
 		}
 		t.giveTurns(ctx, infos)
 		t.noteBacklogs(infos)
@@ -157,18 +157,18 @@ func (t *trimmer) run(ctx context.Context) {
 // findNextRound returns when the next stream is due for a poll. It never waits longer than trimInterval, so that a
 // stream that has just gained a consumer is picked up soon.
 func (t *trimmer) findNextRound() time.Time {
-	next := t.planLook(trimInterval)
+	next := t.planPoll(trimInterval)
 	for _, s := range t.streams {
-		if s.lookAt.Before(next) {
-			next = s.lookAt
+		if s.pollAt.Before(next) {
+			next = s.pollAt
 		}
 	}
 	return next
 }
 
-// planLook returns the next time that is a whole number of intervals after t.origin. Aligning polls this way lets
+// planPoll returns the next time that is a whole number of intervals after t.origin. Aligning polls this way lets
 // streams with the same interval share one store call.
-func (t *trimmer) planLook(interval time.Duration) time.Time {
+func (t *trimmer) planPoll(interval time.Duration) time.Time {
 	return t.origin.Add(time.Since(t.origin).Truncate(interval) + interval)
 }
 
@@ -179,7 +179,7 @@ func (t *trimmer) describeDueStreams(ctx context.Context) (infos []Stream) {
 	if len(names) == 0 {
 		return nil
 	}
-	err := t.config.callStore(ctx, &t.lookFailures, func(ctx context.Context) (err error) {
+	err := t.config.callStore(ctx, &t.pollFailures, func(ctx context.Context) (err error) {
 		infos, err = t.config.Client.DescribeStreams(store.AllowPending(ctx), names...)
 		return err
 	})
@@ -197,7 +197,7 @@ func (t *trimmer) describeDueStreams(ctx context.Context) (infos []Stream) {
 	}
 	for _, name := range names {
 		if !isDescribed[name] { // the stream was deleted
-			t.streams[name] = &trimmedStream{lookAt: t.planLook(idleTrimInterval)}
+			t.streams[name] = &trimmedStream{pollAt: t.planPoll(idleTrimInterval)}
 		}
 	}
 	return slices.Clone(infos) // giveTurns sorts the slice, which markStreams may be reading
@@ -220,7 +220,7 @@ func (t *trimmer) listDueStreams() (due []string) {
 	var queued []string
 	for name, s := range t.streams {
 		switch {
-		case now.Before(s.lookAt):
+		case now.Before(s.pollAt):
 		case s.queuedAt.IsZero():
 			due = append(due, name)
 		default:
@@ -237,15 +237,15 @@ func (t *trimmer) compareQueued(a, b string) int {
 
 // postponeAll delays all polls, to give a failing store a break.
 func (t *trimmer) postponeAll() {
-	next := t.planLook(trimInterval)
+	next := t.planPoll(trimInterval)
 	for _, s := range t.streams {
-		s.lookAt = timing.Later(s.lookAt, next)
+		s.pollAt = timing.Later(s.pollAt, next)
 	}
 }
 
-// lookAtStream processes the result of a poll. It schedules the stream's next poll, and queues the stream if it needs a
-// turn.
-func (t *trimmer) lookAtStream(s *trimmedStream, info *Stream) {
+// examineStream processes the result of a poll. It schedules the stream's next poll, and queues the stream if it needs
+// a turn.
+func (t *trimmer) examineStream(s *trimmedStream, info *Stream) {
 	now := time.Now()
 	ends := sumEnds(info)
 	if s.id != info.ID || s.limits != info.Limits {
@@ -260,13 +260,13 @@ func (t *trimmer) lookAtStream(s *trimmedStream, info *Stream) {
 	if ends.first > before.first {
 		t.noteOtherProcess(s)
 	}
-	s.lookAt = t.planLook(s.chooseInterval())
+	s.pollAt = t.planPoll(s.chooseInterval())
 	if !s.hasLimits() || s.isTrimmedByOther() {
 		return
 	}
 	hasTooMany := s.limits.MaxEvents > 0 && info.Events > s.limits.MaxEvents
 	hasNewFirst := ends.empty < before.empty
-	mayHaveOld := hasTooMany || hasNewFirst || !now.Before(s.restsUntil)
+	mayHaveOld := hasTooMany || hasNewFirst || !now.Before(s.firstOldAt)
 	if (mayHaveOld || s.kept.isDue()) && s.queuedAt.IsZero() {
 		// The jitter makes processes that started together begin with different streams.
 		s.queuedAt = now.Add(rand.N(time.Second))
@@ -299,7 +299,7 @@ func (t *trimmer) giveTurns(ctx context.Context, infos []Stream) {
 			t.takeTurn(ctx, s, &infos[i])
 			used += time.Since(began)
 		default:
-			s.lookAt = time.Now()
+			s.pollAt = time.Now()
 		}
 	}
 }
@@ -319,19 +319,19 @@ func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) 
 		return s.kept.checkSome(ctx, info.Log)
 	})
 	s.queuedAt = time.Time{}
-	s.restsUntil = time.Time{}
+	s.firstOldAt = time.Time{}
 	if err != nil && done.Removed == 0 {
 		s.effort = 0 // the step may have been too large
 		s.left = max(s.left, done.Left)
-		s.lookAt = t.planLook(trimInterval)
+		s.pollAt = t.planPoll(trimInterval)
 		return
 	}
 	s.noteTurn(done)
-	s.lookAt = t.planLook(s.chooseInterval())
+	s.pollAt = t.planPoll(s.chooseInterval())
 	if s.left > 0 {
-		s.lookAt = time.Now()
+		s.pollAt = time.Now()
 	} else if s.kept.isUnderWay() {
-		s.lookAt = t.planLook(busyTrimInterval)
+		s.pollAt = t.planPoll(busyTrimInterval)
 	}
 }
 
@@ -341,7 +341,7 @@ func (s *trimmedStream) noteTurn(done retention.Result) {
 	if done.Removed > 0 {
 		s.changedAt = now
 	} else {
-		s.restsUntil = now.Add(min(done.TimeToOld, maxTrimRest))
+		s.firstOldAt = now.Add(min(done.TimeToOld, maxTrimRest))
 	}
 	if done.Listed > 0 {
 		s.listAt = now.Add(min(time.Duration(done.Listed)*listTimePerEvent, maxListDelay))
