@@ -31,7 +31,7 @@ type Writer struct {
 	listRunning func() map[store.GroupName]Work
 	peers       peerCache
 
-	turn        chan struct{} // a cancellable mutex that guards the fields below
+	lock        chan struct{} // a cancellable mutex that guards the fields below
 	running     map[store.GroupName]Work
 	isSaved     bool // whether the stored record reflects running
 	stoppedAt   map[store.GroupName]time.Time
@@ -42,19 +42,19 @@ type Writer struct {
 func NewWriter(keeper store.HeartbeatKeeper, name string, listRunning func() map[store.GroupName]Work) *Writer {
 	return &Writer{
 		keeper: keeper, id: 1 + rand.Int64N(math.MaxInt64), name: name, listRunning: listRunning, startedAt: time.Now(),
-		turn: make(chan struct{}, 1), isSaved: true, stoppedAt: make(map[store.GroupName]time.Time),
+		lock: make(chan struct{}, 1), isSaved: true, stoppedAt: make(map[store.GroupName]time.Time),
 	}
 }
 
 // Save saves the record.
 func (w *Writer) Save(ctx context.Context) error {
-	return w.inTurn(ctx, func() error { return w.save(ctx, w.listRunning()) })
+	return w.withLock(ctx, func() error { return w.save(ctx, w.listRunning()) })
 }
 
 // SaveChanges saves the record only if the running groups have changed since the last successful save. This lets
 // consumers that stop together share one save.
 func (w *Writer) SaveChanges(ctx context.Context) error {
-	return w.inTurn(ctx, func() error {
+	return w.withLock(ctx, func() error {
 		running := w.listRunning()
 		if w.isSaved && maps.Equal(running, w.running) {
 			return nil
@@ -66,7 +66,7 @@ func (w *Writer) SaveChanges(ctx context.Context) error {
 // SaveBefore saves the record and then calls keepAlive, even if the save failed. Saving first stops readers from
 // attributing the KeepAlive to an earlier release. SaveBefore returns the save's error.
 func (w *Writer) SaveBefore(ctx context.Context, keepAlive func()) error {
-	return w.inTurn(ctx, func() error {
+	return w.withLock(ctx, func() error {
 		w.keptAliveAt = time.Now().Add(keepAliveTime)
 		err := w.save(ctx, w.listRunning())
 		keepAlive()
@@ -75,10 +75,10 @@ func (w *Writer) SaveBefore(ctx context.Context, keepAlive func()) error {
 	})
 }
 
-func (w *Writer) inTurn(ctx context.Context, call func() error) error {
+func (w *Writer) withLock(ctx context.Context, call func() error) error {
 	select {
-	case w.turn <- struct{}{}:
-		defer func() { <-w.turn }()
+	case w.lock <- struct{}{}:
+		defer func() { <-w.lock }()
 		return call()
 	case <-ctx.Done():
 		return ctx.Err()
