@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-var placeInSource = regexp.MustCompile(`[\w.-]+\.go:\d+`)
+var sourceLocation = regexp.MustCompile(`[\w.-]+\.go:\d+`)
 
 // Headline formats an error message as one line. For a panic, it reduces the stack trace to the first file and line
 // number.
 func Headline(text string) string {
 	first, stack := SplitStack(text)
-	if place := placeInSource.FindString(stack); place != "" && !strings.Contains(first, place) {
-		first += " (at " + place + ")"
+	if location := sourceLocation.FindString(stack); location != "" && !strings.Contains(first, location) {
+		first += " (at " + location + ")"
 	}
 	return JoinLines(first)
 }
