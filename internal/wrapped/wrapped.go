@@ -26,9 +26,9 @@ func Layers[Store any](s Store) iter.Seq[Store] {
 
 // As returns the outermost layer of the store that implements the interface, so that a wrapper that has the methods
 // itself is not bypassed.
-func As[Ability, Store any](s Store) (found Ability, ok bool) {
+func As[Interface, Store any](s Store) (found Interface, ok bool) {
 	for layer := range Layers(s) {
-		found, ok = any(layer).(Ability)
+		found, ok = any(layer).(Interface)
 		if ok {
 			break
 		}
