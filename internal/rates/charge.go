@@ -37,14 +37,14 @@ func (s *State) setCount(rate store.Rate, events int) {
 	s.IdleAt = s.Start.Add(findCost(rate, events) + idleTime)
 }
 
-// Refund changes s as if only the first begun events had been charged. If the scope has been charged again in the
-// meantime, there is nothing to refund, because the time allotted to the unused events has already passed.
-func (c Charge) Refund(s *State, begun int) {
+// Refund changes s as if the charge had covered only the events whose handlers started. If the scope has been charged
+// again in the meantime, there is nothing to refund, because the time allotted to the unused events has already passed.
+func (c Charge) Refund(s *State, started int) {
 	wasChargedAgain := s.Start != c.After.Start || s.Count != c.After.Count
 	switch {
 	case wasChargedAgain:
-	case begun > 0:
-		s.setCount(c.rate, begun)
+	case started > 0:
+		s.setCount(c.rate, started)
 	// Restore only the rate's fields, because a pause or throttle may have been added since the charge.
 	default:
 		s.Start = c.Before.Start
