@@ -74,9 +74,9 @@ func (r Records) ForgetKeyRates(ctx context.Context) error {
 	}
 }
 
-// dropKeyRates returns the swaps that clear the charges in the keys' records. It skips keys that were charged later
-// than through, because someone may have set a new rate since then.
-func dropKeyRates(records []store.LimitRecord, through rates.Time) (swaps []store.LimitSwap, err error) {
+// dropKeyRates returns the swaps that clear the charges in the keys' records. It skips keys that were charged after the
+// cutoff, because someone may have set a new rate since then.
+func dropKeyRates(records []store.LimitRecord, cutoff rates.Time) (swaps []store.LimitSwap, err error) {
 	for i := range records {
 		record := &records[i]
 		state, err := decodeState(record)
@@ -84,7 +84,7 @@ func dropKeyRates(records []store.LimitRecord, through rates.Time) (swaps []stor
 			return nil, err
 		}
 		hasKeyRate := record.ID != groupRecord && state.Count > 0
-		if !hasKeyRate || state.Start > through {
+		if !hasKeyRate || state.Start > cutoff {
 			continue
 		}
 		// Clear the fields that describe the last charge, and keep any throttle or pause.
