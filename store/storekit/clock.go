@@ -35,8 +35,8 @@ type DatabaseClock struct {
 	Override Clock
 
 	mu        sync.Mutex
-	database  time.Time // the database's estimated time when the local clock read here
-	here      time.Time // the local time of the last sample, with its monotonic reading; zero before the first
+	database  time.Time // the database's estimated time at sampledAt
+	sampledAt time.Time // the local time of the last sample, with its monotonic reading; zero before the first
 	trustedAt time.Time // when a sample last confirmed the estimate
 }
 
@@ -70,14 +70,14 @@ func (c *DatabaseClock) AddSample(sent time.Time, micros int64) time.Time {
 	latest := earliest.Add(delay)
 	expected := c.timeAt(received)
 	switch {
-	case c.here.IsZero() || expected.Before(earliest):
+	case c.sampledAt.IsZero() || expected.Before(earliest):
 		c.database = earliest
 	case expected.After(latest):
 		c.database = latest
 	default:
 		c.database = expected
 	}
-	c.here = received
+	c.sampledAt = received
 	if delay <= maxSampleDelay {
 		c.trustedAt = received
 	}
@@ -91,7 +91,7 @@ func (c *DatabaseClock) CachedTime() (now time.Time, ok bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.here.IsZero() {
+	if c.sampledAt.IsZero() {
 		return time.Time{}, false
 	}
 	return c.timeAt(time.Now()).Truncate(time.Microsecond), time.Since(c.trustedAt) < maxSampleAge
@@ -112,9 +112,11 @@ func (c *DatabaseClock) Now(ctx context.Context, ask func(context.Context) error
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.trustedAt = c.here
+	c.trustedAt = c.sampledAt
 	return c.timeAt(time.Now()).Truncate(time.Microsecond), nil
 }
 
 // timeAt converts a local time to the database's time.
-func (c *DatabaseClock) timeAt(moment time.Time) time.Time { return c.database.Add(moment.Sub(c.here)) }
+func (c *DatabaseClock) timeAt(moment time.Time) time.Time {
+	return c.database.Add(moment.Sub(c.sampledAt))
+}

@@ -75,7 +75,7 @@ func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []stor
 	m.forgetNew(l.Cursor())
 	var missing []store.Range
 	open := 0
-	look := func(from, to int64) {
+	visit := func(from, to int64) {
 		for sequence := from; sequence <= to; sequence++ {
 			open++
 			if _, known := m.keys[sequence]; !known {
@@ -90,17 +90,17 @@ func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []stor
 			to = min(to, run.From+ledger.MaxBehind-waiting-1)
 			waiting += to - run.From + 1
 		}
-		look(run.From, to)
+		visit(run.From, to)
 	}
 	first := max(l.Cursor(), log.First-1) + 1
 	switch {
 	case log.LateKeys || f.request.Alone || waiting >= ledger.MaxBehind:
 	case log.Selection != nil:
 		for _, r := range log.Selection.Ranges {
-			look(max(r.From, first), r.To)
+			visit(max(r.From, first), r.To)
 		}
 	case !f.HasFilter():
-		look(first, min(log.Last, first+int64(f.missing)+log.Skim-1))
+		visit(first, min(log.Last, first+int64(f.missing)+log.Skim-1))
 	}
 	if len(m.keys) > open+maxForgotten {
 		m.forgetFinished(l)

@@ -64,14 +64,14 @@ func (lp *leaseParser) parseLease(l *store.Lease, partitions int) (partition int
 		lp.digits = digits
 		lp.claim = claim
 	}
-	place := l.ID[claimDigits+1:]
-	p, s, _ := strings.Cut(place, "-")
+	receipt := l.ID[claimDigits+1:]
+	p, s, _ := strings.Cut(receipt, "-")
 	partition, errPartition := strconv.Atoi(p)
 	sequence, errSequence := strconv.ParseInt(s, 10, 64)
 	if errPartition != nil || errSequence != nil || partition < 0 || partition >= partitions {
 		return 0, ledger.Ref{}, ErrLeaseLost
 	}
-	if l.Receipt != place {
+	if l.Receipt != receipt {
 		return 0, ledger.Ref{}, fmt.Errorf("%w: %w", rheo.ErrStaleLease, store.ErrReceiptMismatch)
 	}
 	return partition, ledger.Ref{Sequence: sequence, Claim: lp.claim, Alone: l.Alone}, nil
