@@ -75,7 +75,6 @@ func (m *Idle) DeleteFunc(isGone func(key any) bool) {
 	}
 }
 
-// sweep removes the entries that have not been used since the previous sweep. It runs at most once per sweepInterval.
 func (m *Idle) sweep() {
 	now := time.Now()
 	due := m.nextSweep.Load()
@@ -115,8 +114,8 @@ func (m *Weak[V]) Get(name string) *V {
 	}
 }
 
-// weakEntry identifies the entry that a cleanup removes. Its pointer to the map is weak because the map's owner may
-// point to the value, in which case a strong pointer would keep the value alive forever.
+// weakEntry points weakly to its map because the map's owner may point to the value, which a strong pointer would then
+// keep alive forever.
 type weakEntry[V any] struct {
 	from    weak.Pointer[Weak[V]]
 	name    string
