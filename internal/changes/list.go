@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// This file describes a change of settings in readable form, such as "MaxAge from 7d to 30d". It formats the fields by
-// reflection and compares the resulting strings, so two values that look the same count as equal. Package settings
-// stores these strings.
+// This file describes a change of settings as text, such as "MaxAge from 7d to 30d", which package settings stores. Two
+// values that are formatted alike count as equal.
 
 // Setting is a configuration field with its old and new value, formatted for display.
 type Setting struct {
@@ -52,7 +51,7 @@ func listFields[C any](before, after C, counts func(after reflect.Value) bool) [
 	return list
 }
 
-// formatValue formats a setting for display. Both 0 and -1 become "none", since both mean that a limit is not set.
+// formatValue shows both 0 and -1 as "none", since both mean that a limit is not set.
 func formatValue(value reflect.Value) string {
 	const none = "none"
 	switch {
@@ -76,7 +75,6 @@ func formatValue(value reflect.Value) string {
 	return strings.TrimSpace(text.String())
 }
 
-// formatDuration formats d compactly, as in 7d, 12h or 1m30s.
 func formatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {

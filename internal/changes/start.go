@@ -2,13 +2,10 @@ package changes
 
 import "context"
 
-// The client passes a new group's start position to package settings, which records it in the group's history. This is
-// how an event trace knows that the group never received the earlier events.
-
 type startKey struct{}
 
-// WithStart returns a context to pass to a store's EnsureGroup. If that call creates the group, the group's document
-// records the sequence numbers after which the group starts.
+// WithStart returns a context that makes EnsureGroup record, in a new group's history, the sequence numbers after which
+// the group starts. This tells an event trace that the group never received the earlier events.
 func WithStart(ctx context.Context, after []int64) context.Context {
 	return context.WithValue(ctx, startKey{}, after)
 }
