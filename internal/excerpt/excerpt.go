@@ -10,7 +10,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// shownBytes is long enough for a reader to recognize the input.
 const shownBytes = 60
 
 // Of returns text unchanged if it is short enough to be a name, and otherwise its beginning followed by "…".
