@@ -54,8 +54,7 @@ func describeChange(stored, kept any) string {
 	return ""
 }
 
-// numberOf returns the text of a JSON number. It also accepts a number inside a string, which is how Protobuf writes
-// large integers.
+// numberOf also accepts a number inside a string, which is how Protobuf writes large integers.
 func numberOf(value any) (text string, ok bool) {
 	switch value := value.(type) {
 	case json.Number:
@@ -91,8 +90,8 @@ func isSameText(stored, kept string) bool {
 	return storedErr == nil && keptErr == nil && storedDuration == keptDuration
 }
 
-// findRespelled returns the value of the field in kept that is another spelling of name, such as OrderID for order_id.
-// It returns nil if there is no such field.
+// findRespelled looks in kept for another spelling of the field name, such as OrderID for order_id, and returns its
+// value or nil.
 func findRespelled(kept, stored map[string]any, name string) any {
 	for keptName, value := range kept {
 		_, isStored := stored[keptName]

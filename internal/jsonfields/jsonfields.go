@@ -66,7 +66,6 @@ func parse(document []byte) (value any, err error) {
 	return value, err
 }
 
-// search collects the losses in one document.
 type search struct {
 	finder   *Finder
 	document any
@@ -74,8 +73,8 @@ type search struct {
 	changed  []Change
 }
 
-// searchValue recursively collects the ignored and changed fields in value. The argument kept is the corresponding
-// value after re-encoding, or nil. The prefix is empty or ends with a dot.
+// searchValue collects the losses in value. The argument kept is the same value after re-encoding, or nil. The prefix
+// is empty or ends with a dot.
 func (s *search) searchValue(prefix string, value, kept any) {
 	if how := describeChange(value, kept); how != "" {
 		s.changed = append(s.changed, Change{Path: strings.TrimSuffix(prefix, "."), How: how})
