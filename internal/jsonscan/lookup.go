@@ -6,11 +6,6 @@ import (
 	"strconv"
 )
 
-// A filter such as payload.customer.id = 7 runs on every event, so decoding each payload would be too slow. Instead,
-// Lookup scans the text and returns only the bytes of the wanted value:
-//
-//	Lookup(`{"customer":{"id":7},"total":12}`, ["customer", "id"]) → `7`
-
 // Lookup returns the raw value at path. The data must be JSON that [Validate] accepts. Each path segment is an object
 // key or an array index. If an object repeats a key, the last occurrence wins, as it does in JSON databases.
 func Lookup(data []byte, path []string) (raw []byte, ok bool) {
@@ -37,7 +32,7 @@ func Lookup(data []byte, path []string) (raw []byte, ok bool) {
 	return data[start:s.pos], true
 }
 
-// seekKey advances from an object's opening brace to the value for key, and reports whether it found the key.
+// seekKey advances from an object's opening brace to the value for key.
 func (s *scanner) seekKey(key string) bool {
 	found := -1
 	s.pos++
@@ -94,7 +89,6 @@ func (s *scanner) keyIs(key string) bool {
 	return ok && decoded == key
 }
 
-// skipString consumes a string and reports whether it contains an escape sequence.
 func (s *scanner) skipString() (escaped bool) {
 	for s.pos++; s.pos < len(s.data); s.pos++ {
 		switch s.data[s.pos] {

@@ -111,7 +111,6 @@ func (s *scanner) scanArray(depth int) error {
 	return s.scanMembers(depth, ']', func() error { return s.scanValue(depth) })
 }
 
-// scanMembers scans the members of an object or array. It rejects a trailing comma.
 func (s *scanner) scanMembers(depth int, closer byte, member func() error) error {
 	if depth > MaxDepth {
 		return fmt.Errorf("nested deeper than %d levels", MaxDepth)
