@@ -7,9 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// When a deploy sets a group's filter, Rheo needs to know whether the filter has really changed, and whether the group
-// may now skip events that it used to receive. Both questions come down to whether one filter selects every event that
-// the other selects.
+// When a deploy sets a group's filter, Rheo needs to know whether the filter really changed, and whether the group may
+// now skip events that it used to receive. Covers answers both questions.
 
 // Covers reports whether the filter wide selects every event that narrow selects. For example, type in (placed,
 // refunded) covers type = placed. Because it compares predicates only in pairs, it can return a false negative, but

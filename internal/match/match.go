@@ -130,7 +130,6 @@ func equalScalars(a, b any) bool {
 	return ok && order == 0
 }
 
-// compareScalars compares two strings, numbers or times. For any other pair of values, ordered is false.
 func compareScalars(a, b any) (order int, ordered bool) {
 	switch a := a.(type) {
 	case string:
