@@ -2,15 +2,9 @@ package rates
 
 import "github.com/rheo-go/rheo/store"
 
-// Each scope (a key, or the whole group) has a not-before time, until which its rate limit admits no events. This file
-// decides which fetched events to admit now, and charges them by advancing the not-before times: at 100 per second, by
-// 10 ms per event. A refund undoes the charge for events whose handler never started.
-//
-// Two tolerances from tolerances.go apply here. At 100 per second, 10 events may be admitted together (the share), and
-// a scope that is running late may catch up by 100 ms (the credit). No period may exceed the rate by more than the
-// burst, which is 250 ms worth of events, rounded up (TestRandomProcessesKeepTheRates).
-//
-// This file only computes charges. Package limiter stores them by compare-and-swap before any handler starts.
+// This file decides which fetched events to admit now, and charges them by advancing the not-before time of each scope
+// (their key, and the whole group): at 100 per second, by 10 ms per event. A refund undoes the charge for events whose
+// handler never started. See tolerances.go for the share and the credit.
 
 // Charge is the change to a scope's state that accounts for newly admitted events.
 type Charge struct {

@@ -115,7 +115,7 @@ func (r Rule) Until(scope Scope, s State, now Time) Time {
 	return max(r.RateUntil(scope, s, now), s.ThrottledUntil, s.PausedUntil)
 }
 
-// Wait returns how long a scope has to wait, as of the snapshot's time. It returns 0 if the scope may receive events.
+// Wait returns how long a scope has to wait after the snapshot's time, or 0.
 func (r Rule) Wait(scope Scope, s *Snapshot) time.Duration {
 	return max(r.Until(scope, s.States[scope], s.Now).Sub(s.Now), 0)
 }

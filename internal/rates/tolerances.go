@@ -31,7 +31,7 @@ const (
 
 // Share returns how many events may be admitted together under a rate. The result is at least 1.
 func Share(rate store.Rate) int {
-	if rate.Events == 0 { // no limit
+	if rate.Events == 0 {
 		return store.MaxBatch
 	}
 	share := int64(rate.Events) * shareTime.Microseconds() / rate.Per.Microseconds()
@@ -64,8 +64,7 @@ func countBurst(rate store.Rate) int {
 	return int(divideUp(int64(rate.Events)*burstTime.Microseconds(), rate.Per.Microseconds()))
 }
 
-// findCost returns how much time the given number of events use up at a rate. It rounds up so that the rate is never
-// exceeded.
+// findCost returns the time that the events use up, rounded up so that the rate is never exceeded.
 func findCost(rate store.Rate, events int) time.Duration {
 	const most = 100 * 365 * 24 * time.Hour // prevents overflow
 	micros := divideUp(int64(events)*rate.Per.Microseconds(), int64(rate.Events))
