@@ -1,6 +1,6 @@
-// Package ratestate stores the state of a group's rate limits, throttles, paused keys and concurrency slots. A throttle
-// is a wait that a handler requests, whereas a pause comes from an operator. Package rheocopy bypasses this package
-// when it copies the records, and announces their waits itself.
+// Package ratestate stores the state of a group's rate limits, throttles (waits that handlers request), paused keys and
+// concurrency slots. Package rheocopy bypasses this package when it copies the records, and announces their waits
+// itself.
 package ratestate
 
 import (
@@ -20,16 +20,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// All of a group's processes share its limits, so the state lives in the store. Each scope (one key, or the whole
-// group) has a record containing a [rates.State], such as "no events for acme before 9:01". There are no locks: every
-// write is a compare-and-swap, which fails if another process has written the record since it was read.
-//
-// Package limiter uses Read and Swap to charge events against a rate. Pauses, throttles and refunds for events that
-// never started use Edit, which retries when it loses a swap.
+// Each scope (one key, or the whole group) has a record containing a [rates.State], such as "no events for acme before
+// 9:01". All of the group's processes share these records without locks, by compare-and-swap. Package limiter uses Read
+// and Swap to charge events against a rate, while pauses, throttles and refunds use Edit.
 //
 // Earlier releases use the same records, so neither their IDs nor their JSON may change, except by adding fields.
 
-// Records reads and writes a group's limit records. There is one record for each scope that has a [rates.State].
+// Records reads and writes a group's limit records.
 type Records struct {
 	Keeper store.LimitKeeper
 	Group  store.LimitGroup
@@ -37,12 +34,10 @@ type Records struct {
 	Unsupported error
 }
 
-// groupRecord is the record ID for the scope [rates.Group].
 const groupRecord = 0
 
-// recordID returns the ID of a scope's record. IDs are stored, so the result must never change. The hash is
-// cryptographic because a customer who could find a key that collides with another customer's key could use up that
-// customer's quota.
+// recordID is stored, so its result must never change. The hash is cryptographic because a customer who could find a
+// key that collides with another customer's could use up that customer's quota.
 func recordID(scope rates.Scope) int64 {
 	if scope.IsGroup {
 		return groupRecord
@@ -51,8 +46,8 @@ func recordID(scope rates.Scope) int64 {
 	return max(int64(binary.BigEndian.Uint64(sum[:])>>1), 1) // stores reject negative IDs, and 0 is the group's
 }
 
-// randomVersion returns a new record version, which is never 0 because 0 means "no record". A counter would not do: it
-// would restart after the record was removed, and a stale swap could then succeed.
+// randomVersion never returns 0, which means "no record". Versions are random because a counter would restart after a
+// record was removed, and a stale swap could then succeed.
 func randomVersion() int64 { return 1 + rand.Int64N(math.MaxInt64) }
 
 func (r Records) readRecords(ctx context.Context, request store.ReadLimitsRequest) (records []store.LimitRecord, now rates.Time, err error) {

@@ -9,16 +9,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file removes a group's limit records, so that a million event keys leave nothing behind. The store has a record
-// for every key that has been charged against a rate, throttled or paused. Once all three have ended, the record is
-// expired and has no effect. Consumers remove expired records periodically, as do the calls that lift a limit. When a
-// group's RatePerKey is removed, ForgetKeyRates also expires records early.
+// This file removes a group's limit records, so that a million event keys leave nothing behind. A key's record expires
+// once its last charge, throttle and pause have all ended. Consumers remove expired records periodically, as do the
+// calls that lift a limit.
 //
 // Because other processes write records concurrently, never delete a record by its ID; let the store pick the expired
 // records. To get rid of a record early, replace it with an expired record by compare-and-swap. If another process wins
 // that swap, the next read finds the record again.
 
-// recordsPerCall is the most records that one store call removes or rewrites.
 const recordsPerCall = 1000
 
 // RemoveExpired removes up to 1,000 expired records, and reports whether more may be left.
@@ -87,7 +85,6 @@ func dropKeyRates(records []store.LimitRecord, cutoff rates.Time) (swaps []store
 		if !hasKeyRate || state.Start > cutoff {
 			continue
 		}
-		// Clear the fields that describe the last charge, and keep any throttle or pause.
 		state.Start = 0
 		state.Count = 0
 		state.IdleAt = 0
