@@ -186,7 +186,6 @@ func (t *Table) countKept(d *Demand, has, reserve int, now rates.Time) int {
 	return min(has, reserve+t.Request.Has+1)
 }
 
-// updateRequest files, renews or withdraws a holder's request.
 func (t *Table) updateRequest(d *Demand, before, after Holder, now rates.Time) {
 	r := &t.Request
 	isOwn := r.ID == d.ID
