@@ -55,7 +55,6 @@ func (n *Needs) HasGrownSince(before *Needs) bool {
 	return false
 }
 
-// sumUp returns the lowest committed offset in a partition, and the total number of open events across all groups.
 func (n *Needs) sumUp(partition int) (frontier, open int64) {
 	frontier = n.Reached[partition]
 	for i := range n.groups {

@@ -6,8 +6,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file contains what Stream.Trim shares with the background trimmer in package maintenance.
-
 // Step is the usual number of events that one store call removes.
 const Step = 1000
 
