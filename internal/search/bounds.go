@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file derives from a query's conditions which parts of the log a search has to read. The bounds may be too wide,
-// because every condition is checked again when the events are read.
+// These functions work out which parts of the log a search has to read. The bounds may be too wide, because every
+// condition is checked again later.
 
 // IsNeeded reports whether a query needs a stepwise search, because the store might have to read many more events than
 // it returns.

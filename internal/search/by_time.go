@@ -13,8 +13,8 @@ import (
 // everything, a search uses each block's time mark. Suppose that three blocks start at 09:00, 09:05 and 09:20, and that
 // the first two fill a page that ends at 09:12. The third block cannot contribute to that page, so it is not read.
 
-// readByTime returns the next page of a query that is sorted by time. It reads the candidate blocks in order of their
-// earliest possible event, until the page is full and every remaining candidate starts after the page's end.
+// readByTime reads the candidate blocks in order of their earliest possible event, until the page is full and every
+// remaining candidate starts after the page's end.
 func (s *Search[E]) readByTime(ctx context.Context, r store.QueryRequest) ([]E, bool, error) {
 	f := s.finder
 	defer f.Pause() // a failover before the next page could invalidate what we have read
@@ -80,12 +80,11 @@ type timePage[E any] struct {
 	isFull     bool // whether at least one more event has to wait for the next page
 }
 
-// endsBefore reports whether the page is full and its last event sorts before the given position.
 func (p *timePage[E]) endsBefore(place marks.Place) bool {
 	return p.isFull && marks.Compare(p.log.PlaceOf(p.events[len(p.events)-1]), place, p.descending) < 0
 }
 
-// restrictRequest adds a condition that excludes timestamps beyond the end of the page, if the page is already full.
+// restrictRequest excludes the timestamps beyond the end of a full page.
 func (p *timePage[E]) restrictRequest(r store.QueryRequest) store.QueryRequest {
 	if !p.isFull {
 		return r

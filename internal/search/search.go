@@ -68,7 +68,6 @@ func (s *Search[E]) ReadPage(ctx context.Context, r store.QueryRequest) (page []
 	return s.readBySequence(ctx, r)
 }
 
-// readBySequence reads one range after another in log order, until it finds some matching events.
 func (s *Search[E]) readBySequence(ctx context.Context, r store.QueryRequest) (page []E, more bool, err error) {
 	f := s.finder
 	defer f.Pause() // a failover before the next page could invalidate what we have read
@@ -113,9 +112,8 @@ func keepRangesUpTo(ranges map[int]store.Range, last marks.Place, descending boo
 	}
 }
 
-// chooseRanges returns the ranges to read in the next store call. It takes candidates in order until it reaches one
-// that is not ready or would exceed the budget. If even the first candidate exceeds the budget, it takes a part of that
-// candidate.
+// chooseRanges returns the ranges for the next store call, taking candidates in order while they are ready and fit the
+// budget. If the first candidate is too large, it takes only a part.
 func (s *Search[E]) chooseRanges(isReady func(*marks.Candidate) bool, descending bool) map[int]store.Range {
 	left := min(s.budget, s.finder.Step)
 	ranges := make(map[int]store.Range)
