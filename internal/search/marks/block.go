@@ -32,7 +32,6 @@ func (t Times) Intersect(other Times) Times {
 	return Times{Oldest: max(t.Oldest, other.Oldest), Newest: min(t.Newest, other.Newest)}
 }
 
-// join returns the smallest range that contains both ranges.
 func (t Times) join(other Times) Times {
 	if other.isEmpty() {
 		return t
@@ -83,8 +82,7 @@ func (c *Candidate) newPart(first, last int64, hasMark bool) *Candidate {
 	}
 }
 
-// cover returns the largest blocks that together cover the wanted events. The argument last is the partition's last
-// sequence number.
+// cover returns the largest blocks that together cover the wanted events, in a partition that ends at last.
 func cover(wanted store.Block, last int64) []*Candidate {
 	all := &Candidate{Block: wanted, Times: AllTimes}
 	var parts []*Candidate

@@ -1,9 +1,9 @@
-// Package marks tells a search which parts of a log contain the events from a given time, so that it can skip the rest.
+// Package marks tells a search which parts of a log contain the events from a given time.
 //
-// A log is ordered by sequence number. Its timestamps increase too, but not strictly, because clocks differ and imports
-// add old events. An index on the timestamp would slow down every append, so a store instead keeps one mark for each
-// block of 256 events, containing the block's earliest and latest timestamp. Sixteen consecutive blocks form a larger
-// block with its own mark, and so on:
+// A log's timestamps increase, but not strictly, because clocks differ and imports add old events. An index on the
+// timestamp would slow down every append, so a store instead keeps one mark for each block of 256 events, containing
+// the block's earliest and latest timestamp. Sixteen consecutive blocks form a larger block with its own mark, and so
+// on:
 //
 //	   1 ...  4096   Monday 09:00 to Tuesday 11:00
 //	4097 ...  8192   Tuesday 10:59 to Wednesday 13:00
@@ -16,7 +16,6 @@
 // block, and finally the events from 4353 to 4608 and from 8193 onwards. An event with a wrong timestamp adds only its
 // own block to the search.
 //
-// A mark can be missing but never wrong, because sequence numbers have no gaps and timestamps never change. A process
-// that needs a missing mark measures the block and saves the result. Processes therefore need no coordination, and it
-// does not matter which version of Rheo appended the events.
+// A mark can be missing but never wrong, because sequence numbers have no gaps and timestamps never change. Any process
+// can therefore measure and save a missing mark without coordination, whichever version of Rheo appended the events.
 package marks

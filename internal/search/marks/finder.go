@@ -8,10 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A Finder narrows down a search. It starts with a few large blocks as candidates, and drops those whose time range
-// cannot match. Each call to Refine replaces some of the remaining blocks with their sixteen parts, and again drops
-// those that cannot match. Finding one hour among a million events thus takes about three reads of marks. If a mark is
-// missing, the finder measures the block and saves the result for later searches.
+// A Finder starts with a few large blocks as candidates, and drops those whose time range cannot match. Each call to
+// Refine replaces some of the remaining blocks with their sixteen parts, and filters again. Finding one hour among a
+// million events thus takes about three reads of marks.
 
 // Log describes a stream's log as it was when the search started.
 type Log struct {
@@ -42,7 +41,6 @@ const (
 	// Reading up to fewEvents events directly is quicker than consulting their marks first.
 	fewEvents = 1024
 	maxWidth  = 64
-	// maxBlocks is the most blocks in one request for marks.
 	maxBlocks = 2000
 )
 
@@ -195,7 +193,6 @@ func (f *Finder) dropExcluded() {
 	})
 }
 
-// readMarks sets the candidates' times from their stored marks, where those exist.
 func (f *Finder) readMarks(ctx context.Context, candidates []*Candidate) error {
 	marked := slices.DeleteFunc(slices.Clone(candidates), func(c *Candidate) bool { return !c.hasMark })
 	for some := range slices.Chunk(marked, maxBlocks) {

@@ -43,8 +43,6 @@ func FindFirst(ctx context.Context, log Log, wanted []store.Block, times Times, 
 	}
 }
 
-// takeFound records a result for each partition whose first candidate has been narrowed to a single event, and drops
-// that partition's candidates.
 func (f *Finder) takeFound(found []Found) {
 	for partition, c := range f.listFirstOfEach() {
 		if c.isExact && Size(c.whole) == 1 {

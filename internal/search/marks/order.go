@@ -16,7 +16,7 @@ type Place struct {
 	Sequence  int64
 }
 
-// Compare returns a negative number if a sorts before b, zero if they are equal, and a positive number otherwise.
+// Compare returns a negative number if a sorts before b.
 func Compare(a, b Place, descending bool) int {
 	if descending {
 		a, b = b, a
