@@ -63,7 +63,6 @@ func causeOf(err error) error {
 	return errors.Unwrap(err)
 }
 
-// integerOf returns v's value if v is an integer, or its result if v is a method that returns an integer.
 func integerOf(v reflect.Value) (value int, ok bool) {
 	if v.IsValid() && v.Kind() == reflect.Func && v.Type().NumIn() == 0 && v.Type().NumOut() == 1 {
 		v = v.Call(nil)[0]
