@@ -1,9 +1,8 @@
 package storehook
 
 // A claim is the random fencing token that all leases from one fetch share. Package delivery sets some of its bits
-// through these hooks, which spares storekit from exporting an API for that. The mark bit tells mysqlstore that a lease
-// has its own row, and the tag bits let package delivery count a group's processes. Claims are stored in ledgers, so
-// the bit positions must not change.
+// through these hooks. The mark bit tells mysqlstore that a lease has its own row, and the tag bits let package
+// delivery count a group's processes. Claims are stored in ledgers, so the bit positions must not change.
 
 // ClaimMark is the one bit of a fencing token that a store may choose. Because both the lease and the ledger contain
 // the token, the store can tell from either of them that it has stored additional data for the lease.

@@ -7,9 +7,8 @@ import (
 
 type monitoringKey struct{}
 
-// MarkMonitoring marks the store calls made for a metrics scrape or a dashboard page. Those readers simply stop when
-// their time is up. Since that is not the store's fault, observers see the interrupted calls as cancelled rather than
-// failed.
+// MarkMonitoring marks the store calls of a metrics scrape or a dashboard page. Those readers simply stop when their
+// time is up, so observers see the interrupted calls as cancelled rather than failed.
 func MarkMonitoring(ctx context.Context) context.Context {
 	return context.WithValue(ctx, monitoringKey{}, true)
 }
