@@ -2,6 +2,5 @@ package storeparts
 
 import "github.com/rheo-go/rheo/internal/caches"
 
-// Cache stores what a store has read about streams or groups. It is like a sync.Map, but forgets unused entries, such
-// as those for a stream that another process has deleted.
+// Cache is like a sync.Map, but forgets unused entries, such as those for a stream that another process has deleted.
 type Cache = caches.Idle

@@ -186,7 +186,6 @@ func (h *StreamHints) changeStandby(group string, change func(*standby)) {
 	}
 }
 
-// channelSet contains the notification channels of all readers and consumers.
 type channelSet struct {
 	mu       sync.Mutex
 	channels map[<-chan struct{}]bool

@@ -9,9 +9,6 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A time mark records the earliest and latest timestamp in a block of events; see store.TimeMarks. This file computes
-// marks for stores whose database cannot compute them.
-
 // MeasureMarks implements [store.TimeMarks.MeasureMarks] by walking through the source.
 func MeasureMarks(ctx context.Context, source storekit.Source, blocks []store.Block) (marks []store.TimeMark, err error) {
 	for _, b := range blocks {

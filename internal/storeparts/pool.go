@@ -9,8 +9,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// This file re-exports parts of package dbpool for the stores that are separate modules.
-
 // Pool is a snapshot of a connection pool.
 type Pool = dbpool.Pool
 

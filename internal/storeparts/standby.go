@@ -36,7 +36,6 @@ func newStandby() standby {
 
 func (s *standby) isOn() bool { return s.losses >= lossesToStandBy }
 
-// countEvents counts a notification's new events, and reports whether the process should react to it.
 func (s *standby) countEvents(events int64) (answers bool) {
 	if !s.isOn() {
 		return true
@@ -49,7 +48,6 @@ func (s *standby) countEvents(events int64) (answers bool) {
 	return true
 }
 
-// noteCursors counts a loss if other processes have advanced the group's cursors since the last fetch.
 func (s *standby) noteCursors(sum int64) {
 	isLoss := s.hasCursors && sum > s.cursors
 	switch {

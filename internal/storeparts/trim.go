@@ -8,10 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A trim request can be out of date by the time it arrives. Suppose that a client plans to trim through event 900
-// because the group has reached event 1,000, but an operator then seeks the group back to the beginning. This file lets
-// a store shorten such a request. The store must lock out seeks, replays, new groups and settings changes from the time
-// of this check until the events have been removed.
+// A trim request can be out of date by the time it arrives, for example if an operator has just rewound a group to
+// the beginning. This file lets a store shorten such a request. The store must lock out seeks, replays, new groups and
+// settings changes from this check until the events have been removed.
 
 // GroupCursor is the last event that a group has reached in a partition.
 type GroupCursor struct {

@@ -18,7 +18,6 @@ import (
 // At that point the database may still be executing the failed fetch. If a release finds no leases, it is retried with
 // exponential backoff: before the 2nd, 4th and 8th following fetch, and so on.
 
-// lastReleaseFetch is the number of later fetches after which we stop trying to release a failed fetch's leases.
 const lastReleaseFetch = 512
 
 // UnreturnedLeases tracks the leases that a group's fetches may have stored but did not return. The zero value is ready
