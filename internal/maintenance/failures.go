@@ -10,10 +10,8 @@ import (
 )
 
 // This file decides which errors of the background tasks are logged. When the store is down, every task fails at once.
-// The consumers already log such an outage, so the tasks must not each add a warning of their own. On the other hand, a
-// task that fails while the consumers are working must not go unnoticed.
-//
-// classifyResult says whether an error belongs to an outage, and noteResult decides from that whether to log it.
+// The consumers already log such an outage, so the tasks must not each add a warning. However, a task that fails while
+// the consumers are working must not go unnoticed.
 
 // FailureLog logs only the first of several consecutive failures. Each task has its own FailureLog.
 type FailureLog struct {
@@ -21,7 +19,7 @@ type FailureLog struct {
 	Message string
 
 	isFailing        bool
-	suspectedOutages int // consecutive results of the kind suspectedOutage
+	suspectedOutages int
 }
 
 // Note records the result of an attempt. Pass it successes too, so that it knows when a series of failures has ended.
@@ -32,7 +30,6 @@ func (l *FailureLog) Note(ctx context.Context, err error) {
 	l.isFailing = err != nil
 }
 
-// resultKind says how the result of a task relates to an outage of the store.
 type resultKind int
 
 const (
@@ -57,7 +54,6 @@ func (c *Config) callStore(ctx context.Context, failures *FailureLog, call func(
 	return err
 }
 
-// noteResult passes a task's result to its FailureLog, unless the error is left for the consumers to log.
 func (c *Config) noteResult(ctx context.Context, failures *FailureLog, err error) {
 	switch c.classifyResult(ctx, err) {
 	case noOutage:
@@ -87,8 +83,8 @@ func (c *Config) classifyResult(ctx context.Context, err error) resultKind {
 	return noOutage
 }
 
-// classifyRefusal finds out whether the store is refusing only this task's call, or every call, as it does after a
-// password change. It tells the two apart by trying to list the streams.
+// classifyRefusal lists the streams to find out whether the store is refusing only this task's call, or every call, as
+// it does after a password change.
 func (c *Config) classifyRefusal(ctx context.Context) resultKind {
 	ctx, cancel := context.WithTimeout(ctx, timing.MinCallTime)
 	defer cancel()

@@ -10,12 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// sendHeartbeats saves the heartbeat every 15 seconds, and whenever a consumer starts. Once a minute it also calls
-// KeepAlive for all groups. In between, it calls KeepAlive only for new groups, so that starting 2,000 consumers does
-// not write every group many times.
-//
-// Tools use heartbeats to list processes, and retention relies on KeepAlive. The heartbeat must be saved first, or
-// readers would attribute the KeepAlive to a process of an earlier release, which saves no heartbeats.
+// sendHeartbeats saves the heartbeat, from which tools list processes, every 15 seconds and whenever a consumer starts.
+// Once a minute it also calls KeepAlive for all groups, because retention relies on it. In between, it calls KeepAlive
+// only for new groups, so that starting 2,000 consumers does not write every group many times.
 func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
 	saves := FailureLog{Logger: c.Logger, Message: "cannot save the heartbeat, so tools may not list this process; trying again every 15s"}
 	calls := FailureLog{Logger: c.Logger, Message: "cannot tell the store that consumers are running; trying again every minute"}

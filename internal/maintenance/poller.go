@@ -43,11 +43,10 @@ type polledGroup struct {
 }
 
 const (
-	// quietPerPoll is the minimum number of quiet groups to include in a poll. A process that has no more idle groups
-	// than this simply polls all of them every time.
+	// quietPerPoll is the minimum number of quiet groups in a poll. A process with no more idle groups than this polls
+	// all of them every time.
 	quietPerPoll = 10
-	// quietRound is the longest that a quiet group goes without being polled.
-	quietRound = time.Minute
+	quietRound   = time.Minute // the longest that a quiet group goes without a poll
 	// activeTime is how long we keep polling a stream's groups after a notification. Our consumer may have left the
 	// event to another process, which could then fail.
 	activeTime = 5 * time.Second
@@ -102,7 +101,6 @@ func (p *poller) findDue(ctx context.Context, groups []store.GroupName) ([]store
 	return p.config.Store.FindDue(ctx, groups)
 }
 
-// findQuiet asks the store which groups are quiet, and updates p.groups.
 func (p *poller) findQuiet(ctx context.Context, groups []store.GroupName) error {
 	p.watchStreams(p.config.listRunningStreams())
 	asked := p.chooseGroups(groups)

@@ -8,7 +8,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// listRunningStreams returns the sorted names of the streams that have a consumer or a receiver in this process.
 func (c *Config) listRunningStreams() []string {
 	runs := c.Client.ListRuns()
 	names := make([]string, 0, len(runs))

@@ -19,8 +19,8 @@ const (
 	busyDueTime = 5 * time.Second
 )
 
-// appendDueEvents appends the due scheduled events of every stream that has a run in this process. While nothing is
-// due, this costs one store call per second.
+// appendDueEvents serves every stream that has a run in this process. While nothing is due, it costs one store call per
+// second.
 func appendDueEvents(ctx context.Context, c *Config) {
 	failures := FailureLog{Logger: c.Logger, Message: "cannot append scheduled events; trying again every second"}
 	var lastDue time.Time

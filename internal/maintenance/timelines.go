@@ -10,14 +10,12 @@ import (
 	"github.com/rheo-go/rheo/internal/timeline"
 )
 
-// This task decides when to add a sample to a group's timeline, from which tools show the group's trend. Package
-// timeline defines the format, and the client does the saving. Delivery never depends on timelines, and an idle group
-// should cost no writes.
+// This task adds a sample to each active group's timeline once a minute, from which tools show the group's trend.
+// Delivery never depends on timelines, and an idle group should cost no writes.
 
 // TimelineFailure is the message that is logged when a timeline cannot be saved.
 const TimelineFailure = "cannot save the timeline of a group, so tools may lack its trend and its last drain"
 
-// recordTimelines saves a sample once a minute for each group that may have something new to record.
 func recordTimelines(ctx context.Context, c *Config) {
 	failures := FailureLog{Logger: c.Logger, Message: TimelineFailure}
 	// Take the first sample early, so that even a process in a crash loop records something.

@@ -46,7 +46,6 @@ type trimmer struct {
 	backlog map[string]int64 // see [Tasks.TrimBacklog]
 }
 
-// trimmedStream is the trimmer's state for one stream.
 type trimmedStream struct {
 	id      string
 	limits  store.Retention
@@ -55,7 +54,7 @@ type trimmedStream struct {
 	removed int64      // events that the last turn removed
 	left    int64      // old events that the last turn left behind
 
-	pollAt    time.Time // when to poll the stream next
+	pollAt    time.Time
 	queuedAt  time.Time // when it began waiting for a turn, or zero if it needs no turn
 	changedAt time.Time // when it last grew, or we last removed events from it
 	busyAt    time.Time // when a turn last found at least a full step of old events
@@ -70,13 +69,12 @@ type trimmedStream struct {
 
 func (s *trimmedStream) hasLimits() bool { return s.limits.MaxAge > 0 || s.limits.MaxEvents > 0 }
 
-// isBusy reports whether the stream recently had many old events. It stays true for a while, because a single turn may
-// happen to find few, for example while a consumer is lagging.
+// isBusy stays true for a while, because a single turn may happen to find few old events, for example while a consumer
+// is lagging.
 func (s *trimmedStream) isBusy() bool { return time.Since(s.busyAt) < trimInterval }
 
 func (s *trimmedStream) isTrimmedByOther() bool { return time.Since(s.otherAt) < takeOverTime }
 
-// chooseInterval returns how often to poll the stream.
 func (s *trimmedStream) chooseInterval() time.Duration {
 	switch {
 	case !s.hasLimits():
@@ -109,7 +107,6 @@ func sumEnds(info *Stream) (ends streamEnds) {
 	return ends
 }
 
-// The intervals at which the trimmer polls a stream.
 const (
 	busyTrimInterval = time.Second
 	trimInterval     = 10 * time.Second
@@ -154,8 +151,8 @@ func (t *trimmer) run(ctx context.Context) {
 	}
 }
 
-// findNextRound returns when the next stream is due for a poll. It never waits longer than trimInterval, so that a
-// stream that has just gained a consumer is picked up soon.
+// findNextRound never waits longer than trimInterval, so that a stream that has just gained a consumer is picked up
+// soon.
 func (t *trimmer) findNextRound() time.Time {
 	next := t.planPoll(trimInterval)
 	for _, s := range t.streams {
@@ -166,13 +163,12 @@ func (t *trimmer) findNextRound() time.Time {
 	return next
 }
 
-// planPoll returns the next time that is a whole number of intervals after t.origin. Aligning polls this way lets
-// streams with the same interval share one store call.
+// planPoll rounds the current time up to a whole number of intervals after t.origin, so that streams with the same
+// interval share one store call.
 func (t *trimmer) planPoll(interval time.Duration) time.Time {
 	return t.origin.Add(time.Since(t.origin).Truncate(interval) + interval)
 }
 
-// describeDueStreams starts a round by polling the streams that are due.
 func (t *trimmer) describeDueStreams(ctx context.Context) (infos []Stream) {
 	t.followConsumers()
 	names := t.listDueStreams()
@@ -203,7 +199,6 @@ func (t *trimmer) describeDueStreams(ctx context.Context) (infos []Stream) {
 	return slices.Clone(infos) // giveTurns sorts the slice, which markStreams may be reading
 }
 
-// followConsumers updates t.streams to contain exactly the streams that have a run in this process.
 func (t *trimmer) followConsumers() {
 	running := make(map[string]*trimmedStream)
 	for _, name := range t.config.listRunningStreams() {
@@ -243,8 +238,6 @@ func (t *trimmer) postponeAll() {
 	}
 }
 
-// examineStream processes the result of a poll. It schedules the stream's next poll, and queues the stream if it needs
-// a turn.
 func (t *trimmer) examineStream(s *trimmedStream, info *Stream) {
 	now := time.Now()
 	ends := sumEnds(info)
@@ -273,7 +266,6 @@ func (t *trimmer) examineStream(s *trimmedStream, info *Stream) {
 	}
 }
 
-// noteOtherProcess backs off from a stream that another process is trimming.
 func (t *trimmer) noteOtherProcess(s *trimmedStream) {
 	// If we removed events too, both processes were trimming at once, and both are now backing off. Shift our schedule
 	// by a random amount, so that they do not resume at the same moment.
@@ -304,7 +296,6 @@ func (t *trimmer) giveTurns(ctx context.Context, infos []Stream) {
 	}
 }
 
-// takeTurn removes a stream's old events for up to about maxTrimTime, and schedules its next poll.
 func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) {
 	pace := trimPaces[s.effort]
 	pace.MaxTime = maxTrimTime
@@ -335,7 +326,6 @@ func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) 
 	}
 }
 
-// noteTurn records the result of a turn, and chooses the pace of the next turn.
 func (s *trimmedStream) noteTurn(done retention.Result) {
 	now := time.Now()
 	if done.Removed > 0 {

@@ -35,7 +35,6 @@ func (k *keptCheck) isDue() bool {
 	return k.isUnderWay() || k.added >= max(k.counted, store.KeptPerTrim) || time.Since(k.countedAt) >= interval
 }
 
-// checkSome starts or continues a full check, and works on it for up to maxTrimTime.
 func (k *keptCheck) checkSome(ctx context.Context, log Log) error {
 	began := time.Now()
 	if k.callsLeft == 0 {
