@@ -14,7 +14,6 @@ import (
 // peerCacheTime is how long all of a client's groups reuse one read of the heartbeats.
 const peerCacheTime = 5 * time.Second
 
-// peerCache caches the number of other processes in each group that the client runs.
 type peerCache struct {
 	mu     sync.Mutex
 	counts map[store.GroupName]int

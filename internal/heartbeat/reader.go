@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file works out from the heartbeat records which processes run each group, for rheo.GroupInfo. It does no I/O. A
-// record identifies its groups by digests, and its times are relative to when it was saved (see record.go). Any field
-// may be missing, because the record may come from another release.
+// This file works out from the heartbeat records which processes run each group, for rheo.GroupInfo. Any field of a
+// record may be missing, because the record may come from another release.
 
 // clockError is the tolerance needed for stores that only estimate their database's time.
 const clockError = 500 * time.Millisecond

@@ -29,8 +29,7 @@ const (
 	Interval = 15 * time.Second
 	// KeepAliveInterval is how often a process calls KeepAlive for a group. It must be a multiple of Interval.
 	KeepAliveInterval = time.Minute
-	// longestSilence is the age at which a record's process counts as gone.
-	longestSilence = 3 * Interval
+	longestSilence    = 3 * Interval
 )
 
 // record is the value of a [store.Heartbeat]. Its times are relative to the save, so the process's clock does not have
@@ -38,8 +37,8 @@ const (
 type record struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
-	// KeepAlive is when the last KeepAlive call ended, in milliseconds after the save. It is positive if a call is
-	// about to follow the save, and otherwise negative or zero.
+	// KeepAlive is when the last KeepAlive call ended, in milliseconds relative to the save. It is positive if a call
+	// is about to follow.
 	KeepAlive int64   `json:"keep_alive"`
 	Entries   []entry `json:"groups"`
 
@@ -71,7 +70,7 @@ type Work struct {
 type usage struct {
 	Work
 	IsStopped bool `json:"stopped,omitempty"`
-	// StoppedAgo is how many whole seconds ago the process stopped running the group.
+	// StoppedAgo is in whole seconds.
 	StoppedAgo int64 `json:"stopped_ago,omitempty"`
 }
 
@@ -126,7 +125,6 @@ func (r *record) encode() string {
 	}
 }
 
-// readVersion returns the version of Rheo that this program was built with.
 var readVersion = sync.OnceValue(func() string {
 	const module = "github.com/rheo-go/rheo"
 	info, ok := debug.ReadBuildInfo()

@@ -63,8 +63,8 @@ func (w *Writer) SaveChanges(ctx context.Context) error {
 	})
 }
 
-// SaveBefore saves the record and then calls keepAlive, even if the save failed. Saving first stops readers from
-// attributing the KeepAlive to an earlier release. SaveBefore returns the save's error.
+// SaveBefore saves the record and then calls keepAlive, even if the save failed. The save must come first, or readers
+// would attribute the KeepAlive to an earlier release, which saves no records. It returns the save's error.
 func (w *Writer) SaveBefore(ctx context.Context, keepAlive func()) error {
 	return w.withLock(ctx, func() error {
 		w.keptAliveAt = time.Now().Add(keepAliveTime)
