@@ -27,7 +27,7 @@ const (
 	writesPerCall = 200
 )
 
-// recordID returns the ID of a group's timeline record. IDs are stored, so the result must never change.
+// recordID is stored, so its result must never change.
 func recordID(g store.GroupName) int64 {
 	sum := sha256.Sum256([]byte(g.Stream + "\x00" + g.Group))
 	return int64(binary.BigEndian.Uint64(sum[:]) >> 1)
