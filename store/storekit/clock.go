@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// Lease expiry and retry delays depend on the current time, and the clocks of different machines disagree, so all
-// processes use the database's clock. Reading it before every call would cost a round trip, so DatabaseClock reads it
-// every 10 seconds and extrapolates in between.
+// Because machines' clocks disagree, all processes time leases and retries by the database's clock. Reading it before
+// every call would cost a round trip, so DatabaseClock reads it every 10 seconds and extrapolates.
 
 // Clock provides the current time. Every store accepts one in its options, so that the conformance suite can
 // advance time.
@@ -116,7 +115,6 @@ func (c *DatabaseClock) Now(ctx context.Context, ask func(context.Context) error
 	return c.timeAt(time.Now()).Truncate(time.Microsecond), nil
 }
 
-// timeAt converts a local time to the database's time.
 func (c *DatabaseClock) timeAt(moment time.Time) time.Time {
 	return c.database.Add(moment.Sub(c.sampledAt))
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A database takes about as long to commit 100 events as to commit one. If 100 goroutines each append an event, the
-// first append runs immediately, and the other 99 share the next commit. There is no batching timer, so a lone caller
-// is never delayed.
+// A database takes about as long to commit 100 events as to commit one, so batching pays off. There is no batching
+// timer, so a lone caller is never delayed.
 
 // Combiner implements group commit: it batches concurrent appends so that they share a round trip and a flush to
 // disk. When the combiner is idle, an append runs immediately on the caller's goroutine. Appends that arrive in the
@@ -66,7 +65,6 @@ func (c *Combiner[C]) Do(ctx context.Context, call C, size Size) (finished bool,
 	return true, err
 }
 
-// runWaiting starts a goroutine for any calls that arrived while the first call was running.
 func (c *Combiner[C]) runWaiting() {
 	c.mu.Lock()
 	c.busy = len(c.waiting) > 0
@@ -134,7 +132,6 @@ func isRefusal(err error) bool {
 	return errors.Is(err, rheo.ErrRefused) || errors.Is(err, rheo.ErrInvalid) || errors.Is(err, rheo.ErrConflict)
 }
 
-// untilAllLeave returns a context that is cancelled once all of the callers' contexts have been cancelled.
 func untilAllLeave[C any](calls []*combinedCall[C]) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(calls[0].ctx))
 	var left atomic.Int64
@@ -155,8 +152,8 @@ func untilAllLeave[C any](calls []*combinedCall[C]) (ctx context.Context, stop f
 	}
 }
 
-// wait blocks until the call is done or its context is cancelled. A call that is still queued is withdrawn, whereas a
-// call that is already running has an unknown outcome.
+// wait withdraws a call that is still queued when its context is cancelled. If the call is already running by then, its
+// outcome is unknown.
 func (c *Combiner[C]) wait(call *combinedCall[C]) (finished bool, err error) {
 	select {
 	case <-call.done:

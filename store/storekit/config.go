@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// Programs call EnsureStream and EnsureGroup on every start, often with only a few fields set. This file computes the
-// resulting settings for all stores. For example, if a group has MaxAttempts 5 and MaxPerKey 2, and the call sets only
-// MaxAttempts 10, the result has MaxAttempts 10 and MaxPerKey 2.
+// Programs call EnsureStream and EnsureGroup on every start, often with only a few fields set. This file merges those
+// fields into the stored settings, in the same way for all stores.
 //
 // Package settings may widen the filter afterwards. It also fills in defaults by passing every stored group to
 // MergeGroupConfig as if it were new, so a new error in that function can make stored groups unreadable.
@@ -45,7 +44,6 @@ func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (r
 	return merged, nil
 }
 
-// isApplied reports whether the wanted revision, or a later one, has already been applied.
 func isApplied(existing, wanted int) bool { return wanted > 0 && wanted <= existing }
 
 // mergeLimit returns a limit's new value. Zero keeps the existing limit, and a negative value removes it. "No limit" is
@@ -57,7 +55,6 @@ func mergeLimit[T ~int | ~int64](existing, wanted T) T {
 	return max(0, wanted)
 }
 
-// mergeRate is like mergeLimit, for a rate.
 func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 	switch {
 	case wanted.Events == 0:
@@ -127,7 +124,6 @@ func WithOrdering(c rheo.GroupConfig, ordering rheo.Ordering) rheo.GroupConfig {
 	return c
 }
 
-// keepSetting returns an error if wanted would change a stream setting that is fixed at creation.
 func keepSetting[T comparable](setting string, existing, wanted T) error {
 	var unset T
 	if wanted == unset || wanted == existing {

@@ -8,9 +8,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// All stores must return the same errors in the same situations. This file defines the errors for missing streams and
-// groups, and for conflicting appends.
-
 // ErrNoStream is the error to return when the stream does not exist.
 var ErrNoStream = fmt.Errorf("%w: the stream does not exist; create it with EnsureStream", rheo.ErrNotFound)
 

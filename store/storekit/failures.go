@@ -23,7 +23,7 @@ type FailureLog struct {
 	Task, Effect string
 
 	mu       sync.Mutex
-	failures int       // consecutive failures
+	failures int
 	loggedAt time.Time // when the last warning was logged; zero if none has been since the last success
 }
 

@@ -224,8 +224,7 @@ func (f *Fetch) leaseIDs(partition int, spans []ledger.Span, n int) (ids string,
 	return string(buf), ends
 }
 
-// init installs the hooks through which package delivery sets bits in a fetch's fencing token. They are hooks rather
-// than methods so that they stay out of the public API.
+// Package delivery sets bits in a fetch's fencing token through these hooks, which keeps that out of the public API.
 func init() {
 	storehook.TagClaim = func(plan any, tag uint16) {
 		f := plan.(*Fetch)

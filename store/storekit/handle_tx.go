@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// The SQL stores offer handlers that do their work and acknowledge the event in one transaction, which gives
-// exactly-once effects. This file contains the part that is common to all database/sql drivers.
+// A handler that does its work and acknowledges the event in one transaction has exactly-once effects. This file
+// implements that for all database/sql drivers.
 
 // ErrRolledBack means that the database has rolled back a transaction that the caller is still using.
 var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+

@@ -6,9 +6,8 @@ import (
 	"github.com/rheo-go/rheo/internal/caches"
 )
 
-// A wake-up notification ("hint") tells this process's consumers that a stream may have new events, so that they need
-// not wait for their next poll. An append calls Wake, and each consumer waits on a channel from Watch. Notifications
-// carry no data and may be lost, which is safe because the consumer always gets its events from the store.
+// A wake-up notification ("hint") spares consumers the wait for their next poll. It carries no data and may be lost,
+// which is safe because consumers always get their events from the store.
 
 // Hubs keeps one [Hub] per stream. A hub is dropped once nothing watches or references it, so deleted streams leak
 // no memory. The zero value is ready to use, and it is safe for concurrent use.

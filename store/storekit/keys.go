@@ -13,15 +13,14 @@ import (
 )
 
 // To keep each key's events in order, a fetch needs the key of every unfinished event, but the ledger contains only
-// sequence numbers. KeyMemory caches the keys between fetches. Before claiming events, the store calls Missing to find
-// out which keys are not cached, reads them from the log, and passes them to Learn.
+// sequence numbers, so the keys have to be read from the log.
 
 // KeyMemory caches the keys of a group's pending events in one partition. A group ordered by key needs them on
 // every fetch, and the cache lets it read each key only once. The zero value is empty. It is not safe for
 // concurrent use.
 type KeyMemory struct {
 	keys map[int64]uint64 // sequence number → hash of the key, or 0 if the event has no key
-	last int64            // the highest sequence number in keys
+	last int64
 }
 
 // find implements [ledger.Keys].Of. A hash collision merely makes the two keys' events wait for each other

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Fetching from cached ledgers saves a read, but misses what other processes have appended to other partitions.
-// LastLook bounds that staleness: after 8 such fetches or 50 ms, the next fetch polls the database.
+// Fetching from cached ledgers saves a read, but misses what other processes have appended to other partitions. MaySkip
+// bounds that staleness.
 
 // LastLook tracks when a group last polled the database for due events. Because other processes also append, a
 // group must not fetch from cached ledgers for long. The zero value is ready to use, and it is safe for concurrent
 // use.
 type LastLook struct {
 	at      atomic.Int64 // the last poll, in Unix microseconds
-	skipped atomic.Int64 // fetches since the last poll
+	skipped atomic.Int64
 }
 
 // Set records that the group has just polled.

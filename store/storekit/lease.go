@@ -30,7 +30,6 @@ func newClaim() uint64 {
 	}
 }
 
-// leasePrefix appends the part of a lease ID that precedes the sequence number.
 func leasePrefix(b []byte, claim uint64, partition int) []byte {
 	const hex = "0123456789abcdef"
 	for shift := 60; shift >= 0; shift -= 4 {
@@ -45,8 +44,7 @@ func ParseLease(l *store.Lease, partitions int) (partition int, ref ledger.Ref, 
 	return new(leaseParser).parseLease(l, partitions)
 }
 
-// leaseParser parses the leases of one request. It caches the last claim that it parsed, because consecutive leases
-// usually share a claim.
+// leaseParser caches the last claim that it parsed, because consecutive leases in a request usually share a claim.
 type leaseParser struct {
 	digits string
 	claim  uint64

@@ -9,9 +9,6 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is for stores that keep each ledger in a row or document. It decodes the stored value, and generates the
-// versions for compare-and-swap.
-
 // DecodeLedger decodes the ledger stored in a database row. An empty value stands for a ledger on which everything
 // up to the cursor is finished.
 func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, error) {

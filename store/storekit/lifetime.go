@@ -8,9 +8,6 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A store has goroutines that outlive any call, such as its listener for notifications. Close must stop them and wait
-// for them, and later calls must fail with ErrClosed. Lifetime does this in the same way for all stores.
-
 // Lifetime tracks a store from New to Close. It rejects calls after Close, and waits for background goroutines to
 // exit. The zero value is ready to use, and it is safe for concurrent use.
 type Lifetime struct {

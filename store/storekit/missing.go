@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A fetch first leases sequence numbers and then reads the events, so an event may be erased or trimmed in between. No
-// handler can use such an event, but unless it is acknowledged, it is redelivered forever.
+// An event may be erased or trimmed after a fetch has leased it but before the fetch reads it. Unless it is
+// acknowledged, such an event is redelivered forever.
 
 // SkipMissing acknowledges the deliveries that have no payload, because their event was erased or is no longer in
 // the log, and returns the rest. Call it at the end of Fetch, passing the store's Settle method.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Waiting for a sync.Mutex cannot be cancelled, so if its holder were stuck on an unresponsive database, every other
-// caller would miss its deadline. This mutex is a channel, which lets a waiter give up when its context is cancelled.
+// A sync.Mutex would not do here: if its holder were stuck on an unresponsive database, every waiter would miss its
+// deadline.
 
 // Mutex is an in-process lock whose Lock method honours context cancellation, which makes it safe to hold during a
 // database call.

@@ -7,9 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A page of query results ends at the requested number of events, or at 8 MiB. For a query by time, a store may have to
-// scan events in a different order from the result's. Page then keeps only those that sort first so far, so that
-// finding the first 100 of a million events never needs more than about 200 in memory.
+// For a query by time, a store may have to scan events in a different order from the result's. Page keeps only the best
+// so far, so finding the first 100 of a million events needs only about 200 in memory.
 
 // PageSize counts a page's events and bytes, to tell when it has reached [store.MaxPageBytes]. The zero value is an
 // empty page.
@@ -86,7 +85,6 @@ func (p *Page) Finish() (events []rheo.Event, more bool) {
 	return p.events, p.more
 }
 
-// cut drops the events that do not fit on the page.
 func (p *Page) cut() {
 	if p.plan.Request.ByTime {
 		slices.SortFunc(p.events, func(a, b rheo.Event) int { return p.plan.CompareByTime(&a, &b) })

@@ -7,8 +7,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// An operator can pause a group, giving a reason and optionally an end time. While the pause is active, the group's
-// fetches return nothing, so consumers need not know about it.
+// While a pause is active, the group's fetches return nothing, so consumers need not know about it.
 
 // The stores' SQL and Lua also read paused_until, and duplicate the logic of IsActive.
 

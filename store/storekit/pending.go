@@ -7,9 +7,6 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// Group.Pending lists the events that a group has reached but not finished. A ledger stores them as runs (ranges of
-// events in the same state), which this file expands, so that the run 21..23 becomes three entries.
-
 // PendingEvents appends one partition's pending events to the page requested by r. Call it for each partition in
 // order until the page is full.
 func PendingEvents(page []store.PendingEvent, r store.PendingRequest, partition int, l *ledger.Ledger, now time.Time) []store.PendingEvent {

@@ -11,9 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file answers queries for stores that have no query language. The store provides only a Source, and Query scans
-// the partitions and tests each event in Go. Bounds on the sequence number and lookups by ID keep it from reading more
-// than necessary.
+// This file answers queries for stores that have no query language, by scanning the partitions and testing each event
+// in Go.
 
 // Source is the log of one stream, as [Query] reads it.
 type Source interface {
@@ -61,8 +60,6 @@ type query struct {
 	source Source
 }
 
-// yieldCandidates yields a partition's events that may match the query. If the query names IDs and the source has an
-// index by ID, it reads only those events.
 func (q *query) yieldCandidates(ctx context.Context, partition int) iter.Seq2[*rheo.Event, error] {
 	return func(yield func(*rheo.Event, error) bool) {
 		end, err := q.source.Last(ctx, partition)
@@ -91,8 +88,8 @@ func (q *query) yieldCandidates(ctx context.Context, partition int) iter.Seq2[*r
 	}
 }
 
-// yieldEvents yields the events in a range, and reports whether the caller wants more. It checks ctx periodically,
-// because an in-memory source never does.
+// yieldEvents reports whether the caller wants more events. It checks ctx periodically, because an in-memory source
+// never does.
 func (q *query) yieldEvents(ctx context.Context, partition int, first, last int64, yield func(*rheo.Event, error) bool) bool {
 	const interval = 1024
 	seen := 0

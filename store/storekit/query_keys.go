@@ -8,10 +8,6 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A stream with IndexKeys has an index from keys to sequence numbers. This file uses that index for queries such as key
-// = "order-7", by wrapping the store's Source so that scanning a partition yields only that key's events. The rest of
-// the query works as usual.
-
 // Keys returns the keys to look up in a stream's IndexKeys index; every matching event has one of them. It returns
 // nil if the index cannot help, because the query names no keys, names more than 100, or includes events without a
 // key.
@@ -81,7 +77,6 @@ func (s onlyKeys) Walk(ctx context.Context, partition int, first, last int64, de
 	}
 }
 
-// readPage returns a lookup's next events, and advances the lookup past them.
 func (s onlyKeys) readPage(ctx context.Context, partition int, lookup *KeyLookup) (events []rheo.Event, more bool, err error) {
 	sequences, err := s.LocateKeys(ctx, partition, *lookup)
 	if err != nil || len(sequences) == 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A store listens for notifications on a dedicated connection, which breaks whenever the database restarts. The
-// reconnection delays have jitter, so that the processes do not all reconnect at the same moment.
+// A database restart breaks the listener connections of all processes together. The delays have jitter, so that they do
+// not all reconnect at the same moment.
 
 // Reconnect calls listen repeatedly until ctx is cancelled or listen returns [rheo.ErrUnsupported]. The listen
 // function should connect, and block until the connection is lost. After an error, Reconnect backs off from 50ms up

@@ -8,9 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A renewal request may contain leases from several partitions, each of which has its own ledger. The plan groups the
-// leases by partition, and collects the results in request order. It can be applied again after losing a
-// compare-and-swap to another process.
+// Because each partition has its own ledger, the plan groups a request's leases by partition, and collects the results
+// in request order.
 
 // Renew is the plan for a renewal. Apply it to each of its Partitions.
 type Renew struct {
@@ -19,7 +18,6 @@ type Renew struct {
 	parts   []renewPart
 }
 
-// renewPart contains the leases from one partition.
 type renewPart struct {
 	partition int
 	items     []int // each lease's index in the request

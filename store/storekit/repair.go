@@ -13,9 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file applies a repair, such as a replay or redrive, to a ledger, and tells the store what to do with its dead
-// letters. For example, redriving 7..9 makes those events unfinished again and returns 7..9 in Removed, so that the
-// store deletes their dead letters in the same atomic step.
+// A repair can affect both the ledger and the dead letters. For example, redriving 7..9 makes those events unfinished
+// again and returns 7..9 in Removed, so that the store deletes their dead letters in the same atomic step.
 
 // Repaired describes what a repair changes in one partition, apart from the ledger.
 type Repaired struct {

@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Scheduled events wait outside the log, sorted by time and version. This file contains the code that stores share for
-// sorting and paging through them. For databases that can sort only strings, a sort key ("place") combines the two: 18
-// digits of microseconds, followed by the version. Redis and MongoDB store these keys, so their format must not change.
+// Scheduled events are sorted by time and version. For databases that can sort only strings, a sort key ("place")
+// combines the two: 18 digits of microseconds, followed by the version. Redis and MongoDB store these keys, so their
+// format must not change.
 
 // CompareScheduled orders scheduled events as [rheo.Scheduler] returns them.
 func CompareScheduled(a, b *rheo.ScheduledEvent) int {

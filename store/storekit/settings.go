@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Some database settings silently break Rheo's guarantees, as when Redis evicts keys because its memory is full. For a
-// new installation we return an error, because the setting is easy to change at that point. An installation that
-// already has streams gets only a warning, because upgrading Rheo must not stop a running service.
+// Some database settings silently break Rheo's guarantees, as when Redis evicts keys because its memory is full. A new
+// installation is refused, because the setting is still easy to change, but upgrading Rheo must not stop a running
+// service.
 
 // BadSetting is a database setting that can break Rheo's guarantees.
 type BadSetting struct {

@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A settlement request may contain leases from several partitions, each of which has its own ledger. The plan groups
-// the settlements by partition, and collects the results in request order. It can be applied again after losing a
-// compare-and-swap to another process.
+// Because each partition has its own ledger, the plan groups a request's settlements by partition, and collects the
+// results in request order.
 
 // Settle is the plan for a settlement request. Apply it to each of its Partitions.
 type Settle struct {
@@ -20,7 +19,6 @@ type Settle struct {
 	parts   []settlePart
 }
 
-// settlePart contains the settlements for one partition.
 type settlePart struct {
 	partition int
 	items     []int // each settlement's index in the request
@@ -45,8 +43,7 @@ func NewSettle(r store.SettleRequest, g Group, now time.Time) *Settle {
 	return s
 }
 
-// findPart returns a partition's part, creating it if necessary. A new part is preallocated for the settlements in rest
-// that belong to the partition.
+// findPart preallocates a new part for the settlements in rest that belong to its partition.
 func (s *Settle) findPart(partition int, rest []store.Settlement) *settlePart {
 	for i := range s.parts {
 		if s.parts[i].partition == partition {

@@ -9,8 +9,7 @@ import (
 )
 
 // A fetch has a byte limit, but has to lease events before it reads them, so it estimates their size from the previous
-// fetch. With a limit of 8 MiB and events of 1 MiB, it leases 8 events even if the request allows 500. If the estimate
-// was too low, it releases the excess.
+// fetch. If the estimate was too low, it releases the excess.
 
 // EventBytes is duplicated by sizeOf in package rheo, and by the stores that limit a fetch in SQL or Lua; see
 // docs/design/rules.md.

@@ -2,8 +2,8 @@ package storekit
 
 import "github.com/rheo-go/rheo/store"
 
-// Retention removes events in small steps, to keep transactions short. With a limit of 1,000 and 700 old events in each
-// of two partitions, a step removes 700 events from the first partition and 300 from the second.
+// Retention removes events in small steps, to keep transactions short. A step uses up its limit on one partition after
+// another.
 
 // PlanTrim returns the sequence number through which to trim each partition and the total number of events to
 // remove, given each partition's first and last sequence numbers. Anything beyond the request's limit is left for

@@ -12,9 +12,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Callers act on an error's kind: they give up after ErrRefused, retry after ErrUnavailable, and repeat the identical
-// call after ErrAmbiguous. This file defines how stores classify their databases' errors into those kinds, and helps
-// them drop connections to a former primary after a failover.
+// Stores must classify errors carefully, because callers give up after ErrRefused, retry after ErrUnavailable, and
+// repeat the identical call after ErrAmbiguous.
 
 // UnknownError returns the error for a server error code that the store does not recognize.
 //

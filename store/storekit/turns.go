@@ -29,7 +29,6 @@ func (f *Fetch) countLeasable() int {
 	return f.missing
 }
 
-// countWantedNew returns how many more new events the fetch can use from a partition.
 func (f *Fetch) countWantedNew() int {
 	if f.takesTurns() {
 		return f.request.CountWantedNew()

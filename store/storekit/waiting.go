@@ -11,8 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// These functions are for stores that park waiting events in rows outside the ledger; see package waiting. Each is the
-// counterpart of a function that handles only the ledger.
+// These functions are for stores that park waiting events in rows outside the ledger; see package waiting.
 
 // NeedsRows reports whether a store with waiting rows must call [Fetch.ApplyWithRows] instead of [Fetch.Apply].
 func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
