@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/internal/changes"
 )
 
-// The settings record who changed them last, so that `rheo group info` can say which process lowered MaxAttempts, for
-// example. A store's methods have no parameter for the author, so it is passed in the context.
+// The settings record who changed them last, for `rheo group info` to display. A store's methods have no parameter for
+// the author, so it is passed in the context.
 
 // Author identifies which process made a call, and when. The client adds it to the context, from which it is copied
 // into [rheo.ConfigChange]. A store needs it only to forward calls to another process.

@@ -36,8 +36,7 @@ func (g Group) mayWiden(wanted *rheo.GroupConfig) bool {
 	return storedErr == nil && wantedErr == nil && match.Covers(wider, stored) && !match.Covers(stored, wider)
 }
 
-// isPinned reports whether the filter is pinned. If the last change set the filter, it infers the answer from that
-// change, because earlier releases set filters without updating FilterOrigin.
+// isPinned also consults the last change, because earlier releases set filters without updating FilterOrigin.
 func (g Group) isPinned() bool {
 	if !g.hasLastChanged("Filter") {
 		return g.FilterOrigin.IsPinned
@@ -45,7 +44,6 @@ func (g Group) isPinned() bool {
 	return !g.hasLastChanged("Revision") && !g.LastChange.Time.Equal(g.FilterOrigin.WidenedAt)
 }
 
-// hasLastChanged reports whether the most recent change affected the named setting.
 func (g Group) hasLastChanged(name string) bool {
 	last := g.LastChange
 	return last != nil && slices.ContainsFunc(last.Settings, func(s rheo.SettingChange) bool { return s.Name == name })

@@ -31,7 +31,6 @@ func newFilterAuthor(role string, filter *rheo.Filter) filterAuthor {
 	return filterAuthor{Role: role, Digest: digestFilter(filter)}
 }
 
-// filterRole returns the role of the client that set the filter, or "" if it is unknown.
 func (g Group) filterRole() string {
 	if g.filterAuthor.Role != "" && g.filterAuthor.Digest == digestFilter(&g.Filter) {
 		return g.filterAuthor.Role

@@ -13,9 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file defines a group's settings document. Every call that changes the document is expressed as a GroupEdit, a
-// function from the stored document to the new one. A store runs the edit under a lock, or reruns it after losing a
-// compare-and-swap, and does not need to know any of the fields.
+// Every change to a group's document is expressed as a GroupEdit, so that a store need not know any of the fields. The
+// store runs the edit under a lock, or reruns it after losing a compare-and-swap.
 
 // Group is a group's settings document, together with the decoded fields that this release knows. A store may keep
 // the pause elsewhere.
@@ -113,8 +112,6 @@ func PauseGroup(reason string, until time.Time) GroupEdit {
 	}
 }
 
-// withConfig returns the settings with the new configuration config, and records the change. The argument wanted is
-// what the caller asked for.
 func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *rheo.GroupConfig) (Group, error) {
 	trace := changes.FindTrace[rheo.GroupConfig](ctx)
 	trace.Report(changes.Result[rheo.GroupConfig]{Before: g.GroupConfig, After: config})

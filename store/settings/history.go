@@ -74,7 +74,6 @@ func widenSpan(spans map[int]store.Span, partition int, span store.Span) map[int
 	return spans
 }
 
-// cutSpan shortens a partition's span so that it ends no later than last, and deletes the span if nothing is left.
 func cutSpan(spans map[int]store.Span, partition int, last int64) {
 	span, ok := spans[partition]
 	if !ok || span.First > last {

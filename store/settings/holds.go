@@ -77,7 +77,6 @@ func newProcessHolds(consumer string, holds []rheo.Hold, room int, until time.Ti
 
 func (p *ProcessHolds) hasExpired(now time.Time) bool { return p.Until <= now.UnixMicro() }
 
-// addTo adds the holds to a group's description, unless they have expired.
 func (p *ProcessHolds) addTo(info *rheo.GroupInfo, now time.Time) {
 	if p.hasExpired(now) || len(p.Holds) == 0 {
 		return

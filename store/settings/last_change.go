@@ -8,9 +8,8 @@ import (
 	"github.com/rheo-go/rheo/internal/changes"
 )
 
-// A document records its last change, such as "MaxAttempts from 25 to 3, by billing-7 at 09:00", for people who wonder
-// why a group is behaving differently. The record is not only for display: isPinned and filterRole rely on its time,
-// and on the setting names "Filter" and "Revision".
+// A document records its last change, such as "MaxAttempts from 25 to 3, by billing-7 at 09:00". The record is not only
+// for display: isPinned and filterRole rely on its time, and on the setting names "Filter" and "Revision".
 
 // describeChange returns the record of a change. It returns nil if there is no trace, because such a call did not come
 // from a client and has no author.
@@ -35,7 +34,6 @@ func shorten(value string) string {
 	return value
 }
 
-// cloneChange returns a copy that the store's caller may modify.
 func cloneChange(change *rheo.ConfigChange) *rheo.ConfigChange {
 	if change == nil || len(change.Settings) == 0 {
 		return nil

@@ -10,9 +10,6 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file defines a stream's settings document. It works like a group's document, except that only EnsureStream
-// changes it.
-
 // Stream is a stream's settings document, together with the decoded fields that this release knows.
 type Stream struct {
 	rheo.StreamConfig
