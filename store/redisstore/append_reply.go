@@ -16,17 +16,17 @@ import (
 // A duplicate is an event whose ID is already in the partition. Producers must be able to retry, so a duplicate is an
 // error only if its content differs. The script can't compare JSON by value, so this file makes that decision.
 
-// duplicate is one element of the reply's list of duplicates, which is sorted by index.
+// duplicate is one element of the reply's list of duplicates, which is sorted by batchIndex.
 type duplicate struct {
-	place    int   // the index in partitionAppend.indexes
-	sequence int64 // the stored event's sequence
-	entry    any   // the stored XRANGE entry, or nil if it was removed from the log
+	batchIndex int   // the index in partitionAppend.indexes
+	sequence   int64 // the stored event's sequence
+	entry      any   // the stored XRANGE entry, or nil if it was removed from the log
 }
 
 func parseDuplicate(item any) duplicate {
 	const fields = 3
 	numbers := leadingIntegers(item)
-	d := duplicate{place: int(numbers[0]) - 1, sequence: numbers[1]} // Lua counts from 1
+	d := duplicate{batchIndex: int(numbers[0]) - 1, sequence: numbers[1]} // Lua counts from 1
 	list, _ := item.([]any)
 	if len(list) == fields {
 		d.entry = list[2]
@@ -47,11 +47,11 @@ func (a *partitionAppend) useStoredTexts(c *call, events []rheo.Event) error {
 	texts := c.args[len(c.args)-len(a.indexes):] // the events are the last arguments
 	for _, item := range duplicates {
 		d := parseDuplicate(item)
-		e := events[a.indexes[d.place]]
+		e := events[a.indexes[d.batchIndex]]
 		if err := a.readDuplicate(d, &e); err != nil {
 			return err
 		}
-		texts[d.place] = encodeEvent(&e)
+		texts[d.batchIndex] = encodeEvent(&e)
 	}
 	return nil
 }
@@ -68,10 +68,10 @@ func (a *partitionAppend) readReply(r store.AppendRequest, reply any, stored []r
 		return 0, storekit.UnexpectedLast(a.part.number, r.Expected[a.part.number], last)
 	}
 	count := len(duplicates) + len(a.repeats)
-	for place, index := range a.indexes {
+	for batchIndex, index := range a.indexes {
 		if len(duplicates) > 0 {
 			next := parseDuplicate(duplicates[0])
-			if next.place == place {
+			if next.batchIndex == batchIndex {
 				if err := a.readDuplicate(next, &stored[index]); err != nil {
 					return 0, err
 				}

@@ -74,7 +74,7 @@ func (rs *redisStore) newBlockingClient(connections int) redis.UniversalClient {
 func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.UniversalClient) error {
 	const (
 		// The pause between reads, since a busy stream doesn't need a notification for every event.
-		hintDelay = 5 * time.Millisecond
+		notifyDelay = 5 * time.Millisecond
 		// The pause after another program's entry, which XREAD keeps returning until the next append.
 		foreignDelay = time.Second
 	)
@@ -107,7 +107,7 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 		rs.listener.failures.NoteSuccess(ctx)
 		delay := foreignDelay
 		if hasGrown {
-			delay = hintDelay
+			delay = notifyDelay
 		}
 		timer.Reset(delay)
 		select {

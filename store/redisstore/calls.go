@@ -92,18 +92,18 @@ func (rs *redisStore) sendCalls(ctx context.Context, calls []*call) []result {
 	}
 	rs.sendCommands(ctx, commands)
 	var repeated []command
-	var places []int
+	var indexes []int
 	for i, c := range commands {
 		if errorCode(c.Err()) == codeNoScript {
 			args := append([]any{"eval", scripts[i].text}, c.Args()[2:]...)
 			repeated = append(repeated, command{redis.NewCmd(ctx, args...)})
-			places = append(places, i)
+			indexes = append(indexes, i)
 		}
 	}
 	if len(repeated) > 0 {
 		rs.sendCommands(ctx, repeated)
-		for i, place := range places {
-			commands[place] = repeated[i]
+		for i, index := range indexes {
+			commands[index] = repeated[i]
 		}
 	}
 	results := make([]result, len(commands))

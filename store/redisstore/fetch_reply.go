@@ -131,8 +131,8 @@ func (f *fetch) addDeliveries(partition int, r *fetchReply, selected *selection)
 	if selected != nil {
 		events = selected.findTexts(r.sequences)
 	}
-	isInARow := r.first != 0
-	if !isInARow && len(r.sequences) != len(events) {
+	isConsecutive := r.first != 0
+	if !isConsecutive && len(r.sequences) != len(events) {
 		return fetchScript.unexpectedReply()
 	}
 	d := partitionDeliveries{
@@ -149,7 +149,7 @@ func (f *fetch) addDeliveries(partition int, r *fetchReply, selected *selection)
 	}
 	for i, event := range events {
 		sequence := r.first + int64(i)
-		if !isInARow {
+		if !isConsecutive {
 			sequence = r.sequences[i]
 		}
 		d.add(sequence, event, 1, "", "")

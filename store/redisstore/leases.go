@@ -131,8 +131,8 @@ func (p *partitionLeases) readRefusals(reply any, results []error) bool {
 		return false
 	}
 	for i, list := range lists {
-		for _, place := range leadingIntegers(list) {
-			results[p.leases[place-1].item] = reasons[i]
+		for _, index := range leadingIntegers(list) {
+			results[p.leases[index-1].item] = reasons[i]
 		}
 	}
 	return true

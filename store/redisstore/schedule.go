@@ -129,8 +129,8 @@ func (rs *redisStore) tryAppendScheduled(
 			appended += len(appends[i].indexes)
 		default:
 			gone := leadingIntegers(pair[1])
-			for place, index := range appends[i].indexes {
-				_, isGone := slices.BinarySearch(gone, int64(place+1))
+			for batchIndex, index := range appends[i].indexes {
+				_, isGone := slices.BinarySearch(gone, int64(batchIndex+1))
 				if !isGone {
 					again = append(again, scheduled[index])
 				}
@@ -171,7 +171,7 @@ func (rs *redisStore) FindIDs(ctx context.Context, name string, ids map[int][]st
 		}
 		for _, item := range duplicates {
 			d := parseDuplicate(item)
-			e := events[appends[i].indexes[d.place]]
+			e := events[appends[i].indexes[d.batchIndex]]
 			err := appends[i].readDuplicate(d, &e)
 			if err != nil && !errors.Is(err, rheo.ErrConflict) { // a conflict is expected, because e has only an ID
 				return nil, err

@@ -204,8 +204,8 @@ end
 
 local function has_other_content(duplicates)
   for _, duplicate in ipairs(duplicates) do
-    local place, _, entry = unpack(duplicate)
-    if entry and not is_same_content(fields_of(entry), argv[OPTIONS + place]) then
+    local index, _, entry = unpack(duplicate)
+    if entry and not is_same_content(fields_of(entry), argv[OPTIONS + index]) then
       return true
     end
   end
@@ -234,9 +234,9 @@ local function is_as_expected(batch)
   return true
 end
 
--- keep_id decides how to track the ID of the event at batch.last. It returns the value for the entry's mi field (the
+-- track_id decides how to track the ID of the event at batch.last. It returns the value for the entry's mi field (the
 -- highest ID so far), or nil if the entry doesn't need the field.
-local function keep_id(batch, id)
+local function track_id(batch, id)
   local time = uuid_time(id)
   if time and id > batch.top_in_log and time <= batch.now + MAX_AHEAD then
     batch.top_in_log = id
@@ -253,7 +253,7 @@ local function keep_id(batch, id)
 end
 
 -- append_event adds one log entry, with the running maximums mx and mi where they are needed (see entries.lua).
-local function append_event(batch, i, id_keeping)
+local function append_event(batch, i, id_tracking)
   local event = argv[OPTIONS + i]
   local later -- the latest timestamp so far, if this event is older
   if not batch.times_ascend then
@@ -265,7 +265,7 @@ local function append_event(batch, i, id_keeping)
     end
   end
   batch.last = batch.last + 1
-  local highest = id_keeping == ALL_LATE and batch.top_in_log or keep_id(batch, id_at(batch, i))
+  local highest = id_tracking == ALL_LATE and batch.top_in_log or track_id(batch, id_at(batch, i))
   if later and highest then
     call('XADD', log, batch.last, 'e', event, 'mx', later, 'mi', highest)
   elseif later then
@@ -277,9 +277,9 @@ local function append_event(batch, i, id_keeping)
   end
 end
 
-local function append_events(batch, id_keeping)
-  local last_place = batch.count -- the batch index of the last event appended
-  if id_keeping == ALL_HIGHEST and batch.times_ascend then -- the common case: no entry needs mx or mi
+local function append_events(batch, id_tracking)
+  local last_index = batch.count -- the batch index of the last event appended
+  if id_tracking == ALL_HIGHEST and batch.times_ascend then -- the common case: no entry needs mx or mi
     -- This fast path matters to BenchmarkStore/append/batch=100.
     local base = batch.last_before
     for i = 1, batch.count do
@@ -290,13 +290,13 @@ local function append_events(batch, id_keeping)
   else
     for i = 1, batch.count do
       if not batch.duplicates[i] then
-        last_place = i
-        append_event(batch, i, id_keeping)
+        last_index = i
+        append_event(batch, i, id_tracking)
       end
     end
   end
   if batch.times_ascend then
-    batch.latest = timestamp_of(argv[OPTIONS + last_place])
+    batch.latest = timestamp_of(argv[OPTIONS + last_index])
   end
 end
 
@@ -341,7 +341,7 @@ local function run()
   if failure then
     return failure
   end
-  local id_keeping = find_duplicates(batch)
+  local id_tracking = find_duplicates(batch)
   local duplicates = describe_duplicates(batch)
   if batch.expectation == 'find' then
     return {batch.last_before, duplicates}
@@ -352,11 +352,11 @@ local function run()
   elseif batch.expectation ~= '' and not is_as_expected(batch) then
     return {batch.last_before, false}
   end
-  append_events(batch, id_keeping)
+  append_events(batch, id_tracking)
   if call('EXISTS', by_key) == 1 then
     index_keys(batch)
   end
-  if id_keeping == ALL_LATE then
+  if id_tracking == ALL_LATE then
     save_late_batch(batch)
   end
   if #batch.hashed > 0 then

@@ -31,8 +31,8 @@ local function count_gap(fetch, first, last)
   end
 end
 
--- pass_gap advances the position to last, across events that are missing from the log.
-local function pass_gap(fetch, last)
+-- skip_gap advances the position to last, across events that are missing from the log.
+local function skip_gap(fetch, last)
   count_gap(fetch, fetch.progress.position + 1, last)
   Progress.advance(fetch, last)
 end
@@ -43,7 +43,7 @@ local function move_before(fetch, id)
   if string.sub(id, -2) ~= '-0' then
     return false
   end
-  pass_gap(fetch, sequence_of(id) - 1)
+  skip_gap(fetch, sequence_of(id) - 1)
   return true
 end
 
@@ -71,8 +71,8 @@ local function load_entry_keys(fetch, entries)
   return found
 end
 
--- note_passed counts a new event whose key is busy, and returns whether the search should stop.
-local function note_passed(search, keys, key)
+-- note_busy_event counts a new event whose key is busy, and returns whether the search should stop.
+local function note_busy_event(search, keys, key)
   -- If this many distinct keys are busy, another fetch probably holds most of the partition's keys. Searching further
   -- would let the few free keys run far ahead, and then stall until the others catch up. BenchmarkJoinAndKill shows
   -- such stalls, and TestFetchStopsAtManyBusyKeys checks the rule.
@@ -82,7 +82,7 @@ local function note_passed(search, keys, key)
     search.busy_keys = search.busy_keys + 1
   end
   search.is_busy[key] = true
-  search.passed = search.passed + 1
+  search.busy_events = search.busy_events + 1
   return search.busy_keys == MOST_BUSY_KEYS
 end
 
@@ -110,7 +110,7 @@ local function choose_from_page(fetch, search, entries)
         if batch.events_left == 0 then
           return bytes, true
         end
-      elseif note_passed(search, fetch.keys, key) then
+      elseif note_busy_event(search, fetch.keys, key) then
         return bytes, true
       end
     end
@@ -120,13 +120,13 @@ end
 
 -- search_log reads the log a page at a time until the batch is full. It returns the IDs and the events to lease.
 local function search_log(fetch)
-  local MOST_PASSED = 1000 -- the most events with busy keys to step over, to avoid blocking the server
+  local MOST_BUSY_EVENTS = 1000 -- the most events with busy keys to step over, to avoid blocking the server
   local KEYED_PAGE = 100   -- the minimum page size under a key rule, since events with busy keys don't fill the batch
   local SAMPLE_PAGE = 4    -- the first page's size under a byte limit; it shows how large the events are
   local batch, progress = fetch.batch, fetch.progress
-  local search = {ids = {}, events = {}, passed = 0, busy_keys = 0, is_busy = {}}
+  local search = {ids = {}, events = {}, busy_events = 0, busy_keys = 0, is_busy = {}}
   local fitting = batch.bytes_left < NEVER and SAMPLE_PAGE or PAGE -- an estimate of how many more events fit
-  while batch.events_left > 0 and progress.position < progress.last and search.passed < MOST_PASSED do
+  while batch.events_left > 0 and progress.position < progress.last and search.busy_events < MOST_BUSY_EVENTS do
     local wanted = progress.has_key_rule and max(batch.events_left, KEYED_PAGE) or batch.events_left
     local count = min(wanted, fitting, PAGE)
     local entries = read_next(fetch, count)
@@ -134,11 +134,11 @@ local function search_log(fetch)
     if is_over then
       break
     elseif #entries < count then
-      pass_gap(fetch, progress.last)
+      skip_gap(fetch, progress.last)
     end
     fitting = max(2, floor(batch.bytes_left * #entries / (bytes + 1)) + 1) -- bytes left / average event size
   end
-  if search.passed > 0 then
+  if search.busy_events > 0 then
     Batch.note_busy_key(batch)
   end
   return search.ids, search.events
@@ -154,8 +154,8 @@ local function lease_from_log(fetch)
   end)
   Batch.note_skipped(fetch.batch, fetch.progress.position - before - #ids)
 
-  local is_in_a_row = #ids > 0 and sequence_of(ids[#ids]) - sequence_of(ids[1]) == #ids - 1
-  if is_in_a_row then
+  local is_consecutive = #ids > 0 and sequence_of(ids[#ids]) - sequence_of(ids[1]) == #ids - 1
+  if is_consecutive then
     return {count = #ids, events = events, first = sequence_of(ids[1])}
   end
   local sequences = {}

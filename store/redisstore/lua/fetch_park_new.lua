@@ -12,8 +12,9 @@ local function new_parked(sequence, event)
   return {sequence = sequence, lane = key_of(event) or NO_KEY, failures = 0, due = AT_ONCE}
 end
 
--- pass_next advances the position by about round_robin.new_events events, and returns them as input for park_events.
-local function pass_next(fetch)
+-- read_new_to_park advances the position by about round_robin.new_events events, and returns them as input for
+-- park_events.
+local function read_new_to_park(fetch)
   local MAX_BYTES = 8 * 1024 * 1024 -- whole events are read, so this limits how long the server is blocked
   local STEP = 25                   -- events per read; small, so as not to overshoot MAX_BYTES by much
   local progress, events, bytes = fetch.progress, {}, 0
@@ -32,7 +33,7 @@ local function pass_next(fetch)
       end
     end
     if #entries < STEP then
-      pass_gap(fetch, progress.last)
+      skip_gap(fetch, progress.last)
     end
   end
   return events
@@ -44,7 +45,7 @@ local function park_new(fetch)
   skip_trimmed(fetch)
   local before = progress.position
   if not needs_selection(fetch) then
-    events = pass_next(fetch)
+    events = read_new_to_park(fetch)
   elseif is_selection_valid(fetch) then
     -- If an event has disappeared from the log since the selection, '' stands in for it, and park_events reports it as
     -- missing.
@@ -53,7 +54,7 @@ local function park_new(fetch)
         events[#events + 1] = new_parked(sequence, event_at(fetch, sequence) or '')
       end
     end
-    pass_selection(fetch, fetch.selection.through)
+    advance_over_selection(fetch, fetch.selection.through)
   else
     return progress.position >= progress.last -- at the end of the log, there is nothing to filter
   end

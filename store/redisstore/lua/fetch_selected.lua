@@ -60,8 +60,9 @@ local function is_selection_valid(fetch)
   return string.sub(last_event, 1, #selection.beginning) == selection.beginning
 end
 
--- pass_selection advances the position to "through", and counts the gaps that the caller found in the log up to there.
-local function pass_selection(fetch, through)
+-- advance_over_selection advances the position to "through", and counts the gaps that the caller found in the log up to
+-- there.
+local function advance_over_selection(fetch, through)
   for first, last in string.gmatch(fetch.selection.gaps, '(%d+):(%d+)') do
     count_gap(fetch, max(tonumber(first), fetch.progress.position + 1), min(tonumber(last), through))
   end
@@ -106,7 +107,7 @@ local function lease_selected(fetch)
       count_gap(fetch, sequence, sequence)
     end
   end)
-  pass_selection(fetch, through)
+  advance_over_selection(fetch, through)
   Batch.note_skipped(fetch.batch, through - before - #leased)
   return {count = #leased, sequences = leased}
 end

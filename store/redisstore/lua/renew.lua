@@ -34,11 +34,11 @@ local function find_leases(result, run, first, last)
     end
   end
   for sequence = first, last do
-    local row, place = rows[sequence], run.leases_before + sequence - run.first + 1
+    local row, index = rows[sequence], run.leases_before + sequence - run.first + 1
     if not row then
-      table.insert(result.lost, place)
+      table.insert(result.lost, index)
     elseif token_of(row) ~= run.token then -- the token differs, so is_given_up matched
-      table.insert(result.given_up, place)
+      table.insert(result.given_up, index)
     end
   end
   return rows

@@ -65,13 +65,13 @@ local function read_run(i, leases_before)
   }
 end
 
-local function place_of(run, sequence)
+local function lease_index(run, sequence)
   return run.leases_before + sequence - run.first + 1
 end
 
 local function note_lost(result, run, first, last)
   for sequence = first, last do
-    table.insert(result.lost, place_of(run, sequence))
+    table.insert(result.lost, lease_index(run, sequence))
   end
 end
 
@@ -133,7 +133,7 @@ local function remove_early(result, run, events)
       add_event(kept, sequence, events.attempts[i])
       is_finished[sequence] = finishes
     else
-      table.insert(result.early, place_of(run, sequence))
+      table.insert(result.early, lease_index(run, sequence))
     end
   end
   return kept
@@ -182,7 +182,7 @@ end
 local function end_given_up(result, run, events)
   for i, sequence in ipairs(events.sequences) do
     if run.outcome == 'acknowledge' then
-      table.insert(result.refused, place_of(run, sequence))
+      table.insert(result.refused, lease_index(run, sequence))
     else
       reject_events({sequences = {sequence}, attempts = {events.attempts[i]}}, GIVEN_UP)
       call('HDEL', strikes, sequence)
