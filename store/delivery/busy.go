@@ -61,7 +61,9 @@ func (g *Group) noteVersions(rows []Row) {
 }
 
 // watchLedgers reads the ledgers regularly while a call is slow, because a call that waits for a lock sees nothing.
-func (g *Group) watchLedgers(ctx context.Context, partitions []int) (stop func()) {
+// It reads every partition, since the call's own can stand still while the process that has locked them is queueing for
+// another partition.
+func (g *Group) watchLedgers(ctx context.Context) (stop func()) {
 	if g.swapper == nil || g.locker == nil {
 		return func() {}
 	}
@@ -69,6 +71,10 @@ func (g *Group) watchLedgers(ctx context.Context, partitions []int) (stop func()
 	done := make(chan struct{})
 	timer := time.AfterFunc(2*slowCall, func() {
 		defer close(done)
+		partitions := make([]int, len(g.partitions))
+		for i := range partitions {
+			partitions[i] = i
+		}
 		for ctx.Err() == nil {
 			s, err := g.storage.Load(ctx, &Query{Partitions: partitions, OnlyReads: true})
 			if err != nil {

@@ -139,7 +139,7 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 	if err := f.checkPartitions(partitions); err != nil {
 		return nil, err
 	}
-	defer f.watchLedgers(ctx, partitions)()
+	defer f.watchLedgers(ctx)()
 	f.partitionCount = len(partitions)
 	f.start = partitions[f.fetchCount.Add(1)%uint64(len(partitions))]
 	for ; ctx.Err() == nil; f.passes++ {

@@ -62,7 +62,7 @@ func (e *Engine) finishNotes(ctx context.Context, stream, group string, q Query)
 		if err := g.checkPartitions(q.Partitions); err != nil {
 			return err
 		}
-		defer g.watchLedgers(ctx, q.Partitions)()
+		defer g.watchLedgers(ctx)()
 		if !g.expectsConflicts() { // other calls of this process may swap cached ledgers
 			if err := g.lockPartitions(ctx, q.Partitions); err != nil {
 				return err

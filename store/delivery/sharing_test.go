@@ -160,6 +160,42 @@ func TestHangingStoreIsNotBusy(t *testing.T) {
 	})
 }
 
+// lockedStorage answers reads, but its writes wait for a lock that is never released.
+type lockedStorage struct {
+	both
+	isLocked *bool
+}
+
+func (s lockedStorage) Swap(ctx context.Context, w *delivery.Write) error {
+	return hangingStorage{swapper(s.locker), s.isLocked}.Swap(ctx, w)
+}
+
+// A settlement waits for the ledger of partition 0, while another process writes only that of partition 1.
+func TestWritesInOtherPartitionsShowThatTheStoreIsBusy(t *testing.T) {
+	for _, otherWrites := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDatabase(rheo.GroupConfig{})
+			isLocked := false
+			p := newProcessOn(d, lockedStorage{both{locker{d}}, &isLocked}, delivery.Options{})
+			d.appendEvents(0, "a")
+			deliveries, _ := mustFetch(t, p, 1, 1)
+			isLocked = true
+			if otherWrites {
+				d.afterLoad = func() {
+					d.appendEvents(1, "b")
+					mustFetch(t, newProcess(d, "locker"), 1, 1)
+				}
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 4500*time.Millisecond)
+			defer cancel()
+			err := p.settle(ctx, store.Acknowledge, deliveries)
+			if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errkind.ErrBusy) != otherWrites {
+				t.Errorf("another process writes: %v; the settlement returns %v", otherWrites, err)
+			}
+		})
+	}
+}
+
 // The leases of five processes have just expired when a sixth gets the ledger, after a wait of two seconds.
 func TestGracePeriodEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

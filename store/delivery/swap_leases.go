@@ -53,7 +53,7 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err
 	}
-	defer g.watchLedgers(ctx, q.Partitions)()
+	defer g.watchLedgers(ctx)()
 	q.WithConfig = q.WithConfig || g.writesDependOnConfig() // whether to read the group's configuration, too
 	retries := backoff{isUrgent: c.isUrgent}
 	if g.expectsConflicts() { // the cache is stale, so the other calls of this process need not wait for it
