@@ -163,6 +163,17 @@ func meetsAll(where []store.Predicate, e *Event) bool {
 	return match.All(where, (*match.Event)(e))
 }
 
+func selectsAny(where []store.Predicate, events []Event) bool {
+	for i := range events {
+		if meetsAll(where, &events[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+func isOnPayload(p store.Predicate) bool { return p.Field == "payload" }
+
 func (c *Condition) parse() (store.Predicate, error) {
 	p := store.Predicate{Op: c.Op}
 	var err error

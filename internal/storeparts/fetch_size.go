@@ -1,9 +1,11 @@
 package storeparts
 
 import (
+	"context"
 	"math"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -15,6 +17,10 @@ func ChooseReplyLimit(maxBytes int) int64 {
 	}
 	return int64(maxBytes + maxBytes/8)
 }
+
+// MayOmitPayloads reports whether the caller of Store.Read ignores payloads, so that the store need not download them.
+// The store may then return any bytes in place of a payload, and may include erased events.
+func MayOmitPayloads(ctx context.Context) bool { return storehook.MayOmitPayloads(ctx) }
 
 // NeedsPayload reports whether a filter looks at payloads. Otherwise a fetch need not read them to apply it.
 func NeedsPayload(where []store.Predicate) bool {

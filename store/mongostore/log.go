@@ -99,8 +99,27 @@ func (m *mongoStore) findCommits(ctx context.Context, s *stream, ranges []eventR
 }
 
 func (m *mongoStore) findCommitsWhere(ctx context.Context, filter bson.D, o *options.FindOptionsBuilder) ([]*commit, error) {
+	return m.findProjectedCommits(ctx, filter, o.SetProjection(withoutHashes))
+}
+
+// findCommitsWithoutPayloads gives every event the payload "null", because an entry without one counts as missing.
+// The result must not get into the commit cache.
+func (m *mongoStore) findCommitsWithoutPayloads(ctx context.Context, filter bson.D, o *options.FindOptionsBuilder) ([]*commit, error) {
+	projection := bson.D{{Key: "terms", Value: 0}, {Key: "events.payload", Value: 0}}
+	found, err := m.findProjectedCommits(ctx, filter, o.SetProjection(projection))
+	for _, c := range found {
+		for i := range c.Events {
+			if c.Events[i].At != 0 { // a trim leaves empty entries behind
+				c.Events[i].Payload = "null"
+			}
+		}
+	}
+	return found, err
+}
+
+func (m *mongoStore) findProjectedCommits(ctx context.Context, filter bson.D, o *options.FindOptionsBuilder) ([]*commit, error) {
 	var found []*commit
-	cursor, err := m.collections.log.Find(ctx, filter, o.SetProjection(withoutHashes))
+	cursor, err := m.collections.log.Find(ctx, filter, o)
 	if err == nil {
 		err = cursor.All(ctx, &found)
 	}

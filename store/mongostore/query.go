@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -67,7 +68,11 @@ func (m *mongoStore) readEvents(ctx context.Context, r store.ReadRequest) ([]rhe
 func (m *mongoStore) readRange(ctx context.Context, s *stream, wanted eventRange) ([]rheo.Event, error) {
 	filter, _ := s.selectRanges(s.splitAtFirst([]eventRange{wanted}))
 	closing := bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: wanted.partition}, {Key: "last", Value: int64(closedLast)}}
-	found, err := m.findCommitsWhere(ctx, bson.D{{Key: "$or", Value: bson.A{filter, closing}}}, options.Find())
+	find := m.findCommitsWhere
+	if storeparts.MayOmitPayloads(ctx) {
+		find = m.findCommitsWithoutPayloads
+	}
+	found, err := find(ctx, bson.D{{Key: "$or", Value: bson.A{filter, closing}}}, options.Find())
 	if err != nil {
 		return nil, err
 	}

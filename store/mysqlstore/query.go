@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -23,7 +24,11 @@ func (m *mysqlStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Even
 		return nil, err
 	}
 	if store.AllowsShortPage(ctx) {
-		events, _, err := s.queryPage(ctx, m.pool, "query", s.id, m.throughIndex("PRIMARY"),
+		statement := "query"
+		if storeparts.MayOmitPayloads(ctx) {
+			statement = "query-without-payload"
+		}
+		events, _, err := s.queryPage(ctx, m.pool, statement, s.id, m.throughIndex("PRIMARY"),
 			newClause("part = $1 AND seq > $2", r.Partition, r.After), newClause("seq"), r.Limit)
 		return events, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -28,6 +29,9 @@ func (rs *redisStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 	if r.Partition >= len(s.partitions) { // it was deleted and created again
 		rs.streams.CompareAndDelete(s.name, s)
 		return nil, storekit.ErrNoStream
+	}
+	if storeparts.MayOmitPayloads(ctx) && r.StreamID == "" {
+		return rs.readHeaders(ctx, part{s, r.Partition}, min(r.After, maxSequence)+1, r.Limit)
 	}
 	page, err := rs.readLog(ctx, part{s, r.Partition}, min(r.After, maxSequence)+1, maxSequence, r.Limit, false)
 	hasResult := err == nil || len(page.events) > 0

@@ -110,8 +110,8 @@ func countAhead(last *selection, next *newRange) int {
 	return int(min(2*passed, most))
 }
 
-// selectEvents compares new events with the filter of the group, until it has as many as the fetch still needs, and ahead more. It reads them without a
-// script, because Redis then needs a quarter of the time. If another fetch leases them meanwhile, fetch.lua notices.
+// selectEvents compares new events with the filter of the group, until it has as many as the fetch still needs, and ahead more. If another fetch
+// leases them meanwhile, fetch.lua notices.
 func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange, ahead int) (*selection, error) {
 	if !next.isFilterKnown {
 		if err := f.confirmFilter(ctx); err != nil {
@@ -131,12 +131,11 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 	for from := s.after + 1; from <= s.through; {
 		expected := int(max(lastSize, eventBytes.Load(), 1))
 		size.count = min(size.count, max(pageLimit/expected, 1))
-		entries, isLast, err := f.readNewPage(ctx, p, next, store.Range{From: from, To: s.through}, size.count)
+		entries, pageBytes, err := f.readNewPage(ctx, p, next, store.Range{From: from, To: s.through}, size.count, expected)
 		if err != nil {
 			eventBytes.Store(int64(pageLimit / max(size.count/4, 1))) // the page may have been too large
 			return nil, err
 		}
-		pageBytes := countEntryBytes(entries)
 		eventBytes.Store(max(eventBytes.Load(), int64(pageBytes/max(len(entries), 1))))
 		for _, entry := range entries {
 			sequence, text := splitEntry(entry)
@@ -154,7 +153,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 				return s, nil
 			}
 		}
-		if isLast {
+		if next.entries != nil || len(entries) < size.count {
 			break
 		}
 		from = max(from, s.last) + 1
@@ -164,13 +163,23 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 	return s, nil
 }
 
-// readNewPage returns the first entries of a part of next.
-func (f *fetch) readNewPage(ctx context.Context, p part, next *newRange, r store.Range, count int) (entries []any, isLast bool, err error) {
+// readNewPage returns the first entries of a part of next, and the size of their events in the log.
+//
+// A backlog of small events is read without a script, because Redis then needs a quarter of the time. If the events are
+// large, or too few for that time to matter, the payloads of the types that the filter excludes stay on the server.
+func (f *fetch) readNewPage(ctx context.Context, p part, next *newRange, r store.Range, count, eventBytes int) (entries []any, bytes int, err error) {
+	const largeEvent = 2048 // bytes
 	if next.entries != nil {
-		return next.entries, true, nil
+		return next.entries, countEntryBytes(next.entries), nil
 	}
-	entries, err = f.readEntries(ctx, p, r.From, r.To, count)
-	return entries, len(entries) < count, err
+	types := listWantedTypes(storekit.FilterOf(f.request, f.group.where))
+	hasManySmall := r.To-r.From >= firstPage && eventBytes < largeEvent
+	if len(types) == 0 || hasManySmall {
+		entries, err = f.readEntries(ctx, p, r.From, r.To, count)
+		return entries, countEntryBytes(entries), err
+	}
+	page, err := f.readHeaderPage(ctx, p, r, count, wantedPayloads{through: next.cursor, types: types})
+	return page.entries, page.bytes, err
 }
 
 func countEntryBytes(entries []any) (bytes int) {

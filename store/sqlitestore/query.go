@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -24,7 +25,7 @@ func (s *sqliteStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
 	}
 	if store.AllowsShortPage(ctx) && r.After < maxSequence {
-		src := &source{stream: st, session: s.session}
+		src := &source{stream: st, session: s.session, omitsPayloads: storeparts.MayOmitPayloads(ctx)}
 		places := []any{st.placeOf(r.Partition, r.After), st.placeOf(r.Partition, maxSequence)}
 		events, _, err := src.readChunk(ctx, "place > ? AND place <= ? AND payload <> '' ORDER BY place", places, r.Limit)
 		return events, err
@@ -67,6 +68,8 @@ type source struct {
 	byKey      bool        // whether it uses the index by key
 	chunkSize  int         // the number of events that Walk reads with one statement
 	partitions []partition // only for queries that are not by time
+
+	omitsPayloads bool
 }
 
 func (s *source) Last(_ context.Context, partition int) (int64, error) {
@@ -123,8 +126,11 @@ func (s *source) Walk(ctx context.Context, partition int, first, last int64, des
 // readChunk reads up to limit events, or fewer if they have the bytes of a page. The text where ends with ORDER BY.
 func (s *source) readChunk(ctx context.Context, where string, args []any, limit int) (events []rheo.Event, more bool, err error) {
 	statement := "events"
-	if s.byKey {
+	switch {
+	case s.byKey:
 		statement = "events-by-key"
+	case s.omitsPayloads:
+		statement = "events-without-payload"
 	}
 	reader := newEventReader(s.stream)
 	var size storekit.PageSize

@@ -89,6 +89,32 @@ func TestLoneGroupFetchesOnceForEachEvent(t *testing.T) {
 	})
 }
 
+func TestGroupsAreNotWokenForOtherPayloads(t *testing.T) {
+	t.Parallel()
+	withPlainStore(t, func(b *testbed) {
+		var handled atomic.Int64
+		for _, country := range []string{"DE", "FR"} {
+			filter := rheo.Filter{Where: []rheo.Condition{{Field: "payload", Op: "=", Value: country}}}
+			group, err := b.group.Stream().EnsureGroup(t.Context(), country, &rheo.GroupConfig{Filter: filter})
+			b.must(err)
+			defer b.run(rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error {
+				handled.Add(1)
+				return nil
+			}, nil)).stop()
+		}
+		b.appendLive(20, "order")
+		before := b.store.Count(faultstore.Fetch)
+		b.appendLive(50, "order")
+		_, err := b.direct.Stream().Append(t.Context(), rheo.Event{Type: "order", Payload: rheo.JSON("FR")})
+		b.must(err)
+		b.pass(50 * time.Millisecond)
+		fetches := b.store.Count(faultstore.Fetch) - before
+		if fetches > 2 || handled.Load() != 1 {
+			t.Errorf("%d fetches have found %d events, want at most 2 that find 1", fetches, handled.Load())
+		}
+	})
+}
+
 // No event waits for a poll, whatever happens to the shared read: bursts, failures, and consumers that come and go.
 func TestSelectedEventsArrivePromptly(t *testing.T) {
 	t.Parallel()

@@ -78,5 +78,8 @@ PRAGMA data_version;
 -- name: events
 SELECT place, id, timestamp, key, type, metadata, payload FROM {events} WHERE
 
+-- name: events-without-payload
+SELECT place, id, timestamp, key, type, metadata, 'null' FROM {events} WHERE
+
 -- name: events-by-key
 SELECT place, id, timestamp, key, type, metadata, payload FROM {events} INDEXED BY {events_by_key} WHERE is_indexed = 1 AND
