@@ -15,6 +15,7 @@ type awaitedEvent struct {
 	isUnknown bool // the last look has not found its ID
 	// verifiedError is the last error at its place for which the event was known to be there.
 	verifiedError string
+	isCompared    bool // with the group's filter; see wait_filter.go
 }
 
 func (e *awaitedEvent) String() string {

@@ -188,15 +188,10 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 	if !slices.ContainsFunc(waiters, lacksSequences) { // else the store must first number the events of transactions
 		ctx = store.AllowPending(ctx)
 	}
-	// By its second look, the group has usually reached the events of a waiter, unless its filter excludes them.
-	// The consumers of this client are woken to skip such events now. The mark makes pgstore wake those of others, too.
+	// By its second look, the group has usually reached a waiter's events, unless its filter excludes them. The mark
+	// makes pgstore wake the group to skip such events, even if they are too many for dropExcluded.
 	if slices.ContainsFunc(waiters, isAtSecondLook) {
 		ctx = storehook.MarkAwaited(ctx)
-		for _, r := range g.stream.client.listRuns() {
-			if r.Name == g.storeName() {
-				r.SkipNow()
-			}
-		}
 	}
 	info, err := g.readInfo(ctx)
 	if err != nil {
@@ -211,6 +206,7 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 		return err
 	}
 	waiters = withoutDone(waiters)
+	g.dropExcluded(store.AllowPending(ctx), waiters, &info)
 	var places []place
 	for _, w := range waiters {
 		for _, e := range w.listAwaited(&info) {

@@ -24,14 +24,6 @@ func (r *Run) subscribe() *selective.Subscription {
 	return r.Client.streams.Subscribe(r.Name.Stream, r.Group, r.wakeups.plans)
 }
 
-// SkipNow makes a run with a filter fetch, for a caller that waits until the group has skipped an event.
-func (r *Run) SkipNow() {
-	config := r.config.Load()
-	if config != nil && len(config.Filter.Where) > 0 {
-		timing.TrySend(r.wakeups.events)
-	}
-}
-
 // NeedsPoll reports whether the client's poll should look for events of this run.
 func (r *Run) NeedsPoll() bool { return r.wakeups.isIdle.Load() }
 

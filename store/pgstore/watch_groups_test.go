@@ -125,7 +125,8 @@ func TestWaitMakesAGroupPassOtherTypes(t *testing.T) {
 		stored, err := writer.Stream("orders").Append(ctx, rheo.Event{Type: "seen"})
 		failOn(t, err)
 		failOn(t, group.Wait(ctx, stored...))
-		failOn(t, errorOf(writer.Stream("orders").Append(ctx, rheo.Event{Type: "seen"})))
-		failOn(t, group.WaitFor(ctx, rheo.End))
 	}
+	const many = 2500 // more than WaitFor compares with the filter itself
+	failOn(t, errorOf(writer.Stream("orders").Append(ctx, slices.Repeat([]rheo.Event{{Type: "seen"}}, many)...)))
+	failOn(t, group.WaitFor(ctx, rheo.End))
 }

@@ -28,6 +28,7 @@ func groupWaitCases() []testCase {
 		{name: "Wait needs the sequence of an event that is removed", run: waitForRemoved},
 		{name: "Wait finds an erased event by its key and ID", needs: []ability{scheduler}, run: waitByErasedID},
 		{name: "Wait returns for events that are filtered or erased", run: waitForSkipped},
+		{name: "Wait returns for filtered events that the group has not reached", run: waitForExcluded},
 		{name: "Wait waits again after a replay, a redrive or a seek", run: waitAfterReplay},
 		{name: "Wait ends if the group is deleted", run: waitForDeleted},
 		{name: "WaitFor returns when all events before the position are finished", run: waitForPosition},
@@ -252,6 +253,28 @@ func waitForSkipped(s *subject) {
 	result := s.beginWait(s.Context(), forEvents(events[1:]...))
 	s.erase("bob")
 	s.noError(result())
+}
+
+func waitForExcluded(s *subject) {
+	s.createStream(1)
+	order := rheo.Event{Type: "order", Payload: []byte(`{"total":5}`)}
+	for _, filter := range []rheo.Filter{
+		{Types: []string{"order"}},
+		{Where: []rheo.Condition{{Field: "payload.total", Op: "exists"}}},
+	} {
+		s.createGroup("g", rheo.GroupConfig{Filter: filter})
+		s.finishAll("g")
+		events := s.appendEvents(rheo.Event{Type: "view"}, order, rheo.Event{Type: "view"})
+		s.noError(s.tryWait(events[0], rheo.Event{ID: events[2].ID}))
+		s.checkWaits(forEvents(events...), "has not been delivered yet")
+		s.checkWaits(forEvents(rheo.Event{ID: "lost", Sequence: events[2].Sequence}), "has not been delivered yet")
+		s.checkWaits(forPosition(rheo.End), "has not been delivered yet")
+
+		s.finishAll("g")
+		s.appendEvents(rheo.Event{Type: "view"}, rheo.Event{Type: "view"})
+		s.noError(s.stream.Group("g").WaitFor(s.Context(), rheo.End))
+		s.noError(s.stream.Group("g").Delete(s.Context()))
+	}
 }
 
 func waitAfterReplay(s *subject) {

@@ -1,0 +1,98 @@
+package rheo
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/store"
+)
+
+// A filtered group may skip the events that it doesn't want only at its next poll, and a waiter cannot wake the
+// consumers of other processes. The waiter therefore applies the group's stored filter itself, and stops waiting for
+// the events that the group is going to skip.
+//
+// This only shortens the wait. If an event cannot be read, the wait still ends when the group has skipped it.
+
+// maxUnreached limits how many events of a partition WaitFor compares with the filter. A group that is further behind
+// than this is busy catching up, and skips events as it goes.
+const maxUnreached = 2000
+
+// dropExcluded makes the waiters stop waiting for the events that the group has not reached and its filter excludes.
+// It leaves out new waiters, because by their second look the group has usually reached the events that it wants.
+func (g *Group) dropExcluded(ctx context.Context, waiters []*waiter, info *GroupInfo) {
+	where, err := info.Config.Filter.parse()
+	if err != nil || len(where) == 0 {
+		return
+	}
+	ctx = store.AllowShortPage(ctx)
+	if !slices.ContainsFunc(where, isOnPayload) {
+		ctx = storehook.AllowOmittedPayloads(ctx)
+	}
+	unreached := make(map[int][]place) // by partition
+	for _, w := range waiters {
+		if w.looks == 0 {
+			continue
+		}
+		for _, at := range w.takeUnreached(info) {
+			unreached[at.partition] = append(unreached[at.partition], at)
+		}
+	}
+	excluded := make(map[place]string) // the IDs of the events
+	for partition, places := range unreached {
+		places = sortPlaces(places)
+		limit := min(len(places), maxPageSize)
+		readPage := func(after place) ([]Event, error) {
+			request := store.ReadRequest{Stream: g.stream.name, Partition: partition, After: after.sequence, Limit: limit}
+			return g.stream.client.store.Read(ctx, request)
+		}
+		found, _ := findInPages(places, limit, readPage, func(e *Event) place { return place{e.Partition, e.Sequence} })
+		for at, e := range found {
+			if !meetsAll(where, &e) {
+				excluded[at] = e.ID
+			}
+		}
+	}
+	for _, w := range waiters {
+		w.dropEvents(excluded)
+	}
+}
+
+// takeUnreached returns the awaited events that the group has not reached. It returns each of them only once, so that
+// a long wait does not keep reading them.
+func (w *waiter) takeUnreached(info *GroupInfo) (places []place) {
+	for i := range w.events {
+		e := &w.events[i]
+		if !e.isCompared && e.sequence > 0 && e.sequence > cursorOf(&info.Partitions[e.partition]) {
+			e.isCompared = true
+			places = append(places, e.place)
+		}
+	}
+	if !isAtSecondLook(w) {
+		return places
+	}
+	for partition, last := range w.through {
+		cursor := cursorOf(&info.Partitions[partition])
+		if last-cursor > maxUnreached {
+			continue
+		}
+		for sequence := cursor + 1; sequence <= last; sequence++ {
+			places = append(places, place{partition, sequence})
+		}
+	}
+	return places
+}
+
+// dropEvents takes the IDs of the events that need no waiting for. Wait compares the IDs, because after a failover
+// another event can have the awaited sequence number. WaitFor moves its position back to the last remaining event.
+func (w *waiter) dropEvents(ids map[place]string) {
+	w.events = slices.DeleteFunc(w.events, func(e awaitedEvent) bool {
+		id, ok := ids[e.place]
+		return ok && (e.id == "" || e.id == id)
+	})
+	for partition := range w.through {
+		for ids[place{partition, w.through[partition]}] != "" {
+			w.through[partition]--
+		}
+	}
+}
