@@ -92,5 +92,5 @@ func (d *Delivery) describeHandler() dbpool.Handler {
 		return dbpool.Handler{Logger: slog.Default(), Meter: new(dbpool.Meter)}
 	}
 	run := consumer.RunOf(d.held)
-	return dbpool.Handler{Logger: groupOf(run).stream.client.logger, Meter: &run.Pool}
+	return dbpool.Handler{Logger: groupOf(run).stream.client.logger, Meter: &run.Pool, BeginQueueing: d.held.BeginQueueing}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/store"
 )
@@ -26,10 +27,11 @@ const timeoutGrace = 10 * time.Second
 
 // handlerCall is the current call of a worker. The worker's lock guards it.
 type handlerCall struct {
-	state  callState
-	cancel context.CancelCauseFunc // cancels the context of the handler
-	leases []*lease.Lease          // the events of the handler; the slice is reused for the next call
-	due    time.Time               // when the timer fires
+	state   callState
+	cancel  context.CancelCauseFunc // cancels the context of the handler
+	leases  []*lease.Lease          // the events of the handler; the slice is reused for the next call
+	due     time.Time               // when the timer fires
+	excused time.Duration           // by how much excuseQueueing has extended the call
 }
 
 type callState int
@@ -45,6 +47,7 @@ func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*lease.Leas
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.call.state = inTime
+	w.call.excused = 0
 	w.call.cancel = cancel
 	w.call.leases = append(w.call.leases[:0], leases...)
 	w.startTimer(w.run.timeout.after)
@@ -75,6 +78,9 @@ func (w *worker) enforceTimeout() {
 	switch w.call.state {
 	case noCall: // the handler has just returned
 	case inTime:
+		if w.excuseQueueing() {
+			return
+		}
 		w.call.state = cancelled
 		w.call.cancel(w.run.timeout)
 		w.startTimer(timeoutGrace)
@@ -82,6 +88,22 @@ func (w *worker) enforceTimeout() {
 		w.run.retryHanging(w.handling, w.call.leases)
 		w.replace()
 	}
+}
+
+// excuseQueueing extends the call by the time that its handler has queued for the database, so that the event keeps its
+// attempt and its position in that queue. The extension has a limit, because the handler ahead of it may be hanging.
+func (w *worker) excuseQueueing() (isExtended bool) {
+	var queued time.Duration
+	for _, l := range w.call.leases {
+		queued += l.TimeQueued()
+	}
+	extension := min(queued, activity.DefaultCallLimit) - w.call.excused
+	if extension <= 0 {
+		return false
+	}
+	w.call.excused += extension
+	w.startTimer(extension)
+	return true
 }
 
 // replaceExited treats a handler that ends the goroutine of the worker like one that panics.

@@ -17,6 +17,15 @@ import (
 type Handler struct {
 	Logger *slog.Logger
 	Meter  *Meter
+	// BeginQueueing stops the clock of HandlerTimeout until end is called. It may be nil.
+	BeginQueueing func() (end func())
+}
+
+func (h Handler) beginQueueing() (end func()) {
+	if h.BeginQueueing == nil {
+		return func() {}
+	}
+	return h.BeginQueueing()
 }
 
 // Limiter is a semaphore for the transactions of handlers on one pool. It has one slot fewer than the pool has connections, but at least one.
@@ -47,6 +56,9 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 			l.freeSlot()
 		}
 	}()
+	if pool.isFull() { // otherwise a slow beginTx means a slow database, which HandlerTimeout must catch
+		defer h.beginQueueing()()
+	}
 	askedAt := time.Now()
 	err = beginTx()
 	if pool.isFull() { // other code uses the pool, too, so beginTx has waited in spite of the slot
@@ -95,6 +107,7 @@ func (l *Limiter) requestSlot(pool Pool) (granted chan struct{}, mustWait bool) 
 
 // awaitSlot also reports the wait while it lasts, so that the warning does not depend on its end. If it returns an error, the caller has no slot.
 func (l *Limiter) awaitSlot(ctx context.Context, h Handler, describePool func() Pool, granted chan struct{}) error {
+	defer h.beginQueueing()()
 	tick := time.NewTicker(notableWait)
 	defer tick.Stop()
 	for {

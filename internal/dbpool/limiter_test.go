@@ -29,7 +29,7 @@ func runHandlers(t *testing.T, size, handlers int) (most int, log string, shorta
 			most = max(most, inUse)
 			return Pool{Size: size, InUse: inUse, Setting: "pool_max_conns"}
 		}
-		h := Handler{slog.New(slog.NewTextHandler(&text, nil)), new(Meter)}
+		h := Handler{Logger: slog.New(slog.NewTextHandler(&text, nil)), Meter: new(Meter)}
 		end := time.Now().Add(time.Minute)
 		var all sync.WaitGroup
 		for range handlers {
@@ -98,7 +98,7 @@ func TestTimeoutsAndFailuresLoseNoSlot(t *testing.T) {
 				for range 200 {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(random.IntN(6))*time.Second)
 					result := []error{nil, nil, errRefused}[random.IntN(3)]
-					release, err := l.Begin(ctx, Handler{slog.New(slog.DiscardHandler), new(Meter)}, describe, func() error { return result })
+					release, err := l.Begin(ctx, Handler{Logger: slog.New(slog.DiscardHandler), Meter: new(Meter)}, describe, func() error { return result })
 					cancel()
 					switch {
 					case err == nil:

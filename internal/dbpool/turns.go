@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/sqliteerr"
@@ -56,7 +57,9 @@ type turns struct {
 type beginFunc func() (tx Tx, release func(), err error)
 
 // run calls begin and then finish, which must end the transaction, when it is the handler's turn.
-func (t *turns) run(ctx context.Context, begin beginFunc, finish func() error) error {
+func (t *turns) run(ctx context.Context, h Handler, begin beginFunc, finish func() error) error {
+	endQueueing := sync.OnceFunc(h.beginQueueing())
+	defer endQueueing()
 	select {
 	case t.current <- struct{}{}:
 		defer func() { <-t.current }()
@@ -67,6 +70,7 @@ func (t *turns) run(ctx context.Context, begin beginFunc, finish func() error) e
 	if err != nil {
 		return err
 	}
+	endQueueing()
 	defer release()
 	defer t.addBusyTime(time.Now())
 	return finish()

@@ -41,7 +41,7 @@ func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func()
 	}
 	finishTx := func() error { return RunAndCommit(tx, work) }
 	if turns := limiter.turns.Load(); turns != nil {
-		return turns.run(ctx, beginTx, finishTx)
+		return turns.run(ctx, h, beginTx, finishTx)
 	}
 	_, release, err := beginTx()
 	if err != nil {

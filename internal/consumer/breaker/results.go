@@ -59,7 +59,7 @@ func isSuccess(d *lease.Decision) bool {
 
 // noteSuccess takes each event that has succeeded. IsFirst is true once for each call.
 func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
-	call := circuits.Call{Event: describeEvent(l), Took: l.TimeSinceBegin()}
+	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked()}
 	if isFirst {
 		b.speed.NoteSuccess(call.Took, now)
 	}
@@ -89,7 +89,7 @@ func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) 
 	l := s.Lease
 	group := b.config.Owner.DescribeGroup()
 	group.HasBacklog = b.HasIncident() && b.areManyWaiting()
-	call := circuits.Call{Event: describeEvent(l), Took: l.TimeSinceBegin(), Reason: s.Decision.Reason}
+	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked(), Reason: s.Decision.Reason}
 	call.IsSlow = !b.ignoresTime && b.speed.IsSlowFailure(call.Took)
 	if isFirst {
 		if call.IsSlow {

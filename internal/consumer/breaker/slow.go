@@ -57,7 +57,7 @@ func (b *Breaker) scanIfDue() {
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.slow.counted, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
 	for _, l := range leases {
-		if took := l.TimeSinceBegin(); !l.IsDecided() && b.isSlow(took) {
+		if took := l.TimeWorked(); !l.IsDecided() && b.isSlow(took) {
 			b.noteSlow(l, &circuits.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
 		}
 	}

@@ -48,6 +48,7 @@ type Lease struct {
 
 	mu       sync.Mutex // guards the next fields, and each change of state, tx and inbox
 	begun    time.Time  // when a handler or caller got the event
+	queueing queueing
 	contexts contexts
 
 	isRenewalBehind atomic.Bool // its last renewal has failed
