@@ -21,6 +21,7 @@ func TestFilteredGroupsDownloadNoOtherPayloads(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
 		document := rheo.Event{Type: "uploaded", Payload: rheo.JSON(strings.Repeat("a", documentBytes))}
+		check(t, errorOf(stream.AppendTo(ctx, 1, rheo.Event{}))) // loads scripts and prepares statements
 		beforeUpload := d.proxy.Bytes()
 		check(t, errorOf(stream.AppendTo(ctx, 1, document)))
 		uploadBytes := d.proxy.Bytes() - beforeUpload // the proxy counts both directions
