@@ -13,21 +13,21 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Callers ask for events by sequence, but the log consists of commits, which have several events each. This file finds
-// the commits for ranges of sequences, in the cache or in the database:
+// Callers ask for events by sequence number, but the log consists of commits, each with one or more events. This file
+// finds the commits that cover given ranges, in the cache or in the database:
 //
 //	commits:  1-3, 4-4, 5-9, 10-12
 //	wanted:   events 3 to 6
 //	read:     the commits 1-3, 4-4 and 5-9
 
-// eventRange is a range of sequences of one partition. It includes both ends.
+// eventRange is an inclusive range of sequence numbers in one partition.
 type eventRange struct {
 	partition int
 	from, to  int64
 }
 
-// selectCommits returns a filter for the commits that have events of the range. No commit has more than MaxBatch events, so the
-// last one ends before to + MaxBatch. With this bound, MongoDB reads only a small part of an index.
+// selectCommits returns a filter for the commits that overlap the range. A commit has at most MaxBatch events, which
+// lets us bound first and last on both sides and keeps the index scan short.
 func (r eventRange) selectCommits(log string) bson.D {
 	return bson.D{
 		{Key: "stream", Value: log},
@@ -37,7 +37,7 @@ func (r eventRange) selectCommits(log string) bson.D {
 	}
 }
 
-// add returns the sum of a sequence and a positive number, or the largest sequence if that is less.
+// add returns sequence+n for a positive n, saturating at math.MaxInt64.
 func add(sequence, n int64) int64 {
 	if sequence > math.MaxInt64-n {
 		return math.MaxInt64
@@ -45,7 +45,7 @@ func add(sequence, n int64) int64 {
 	return sequence + n
 }
 
-// joinRanges sorts the ranges and joins those that touch.
+// joinRanges sorts the ranges in place, and merges those that overlap or are adjacent.
 func joinRanges(ranges []eventRange) []eventRange {
 	slices.SortFunc(ranges, func(x, y eventRange) int {
 		return cmp.Or(cmp.Compare(x.partition, y.partition), cmp.Compare(x.from, y.from))
@@ -61,7 +61,8 @@ func joinRanges(ranges []eventRange) []eventRange {
 	return joined
 }
 
-// selectRanges returns a filter for the commits that have events of the ranges, and the number of events in the ranges.
+// selectRanges returns a filter for the commits that overlap the ranges, and the number of events in the ranges. For a
+// range that has been trimmed from the log, the filter selects the retained copies.
 func (s *stream) selectRanges(ranges []eventRange) (filter bson.D, count int64) {
 	filters := make(bson.A, len(ranges))
 	for i, r := range ranges {
@@ -75,7 +76,7 @@ func (s *stream) selectRanges(ranges []eventRange) (filter bson.D, count int64) 
 	return anyOf(filters), count
 }
 
-// splitAtFirst splits the ranges at the first event of the partition. The part before it has the events that Trim has kept.
+// splitAtFirst splits each range at the start of its partition, because earlier events exist only as retained copies.
 func (s *stream) splitAtFirst(ranges []eventRange) []eventRange {
 	split := make([]eventRange, 0, len(ranges))
 	for _, r := range ranges {
@@ -88,12 +89,12 @@ func (s *stream) splitAtFirst(ranges []eventRange) []eventRange {
 	return split
 }
 
-// findCommits reads the commits that have events of the ranges, by partition and sequence.
+// findCommits reads the commits that overlap the ranges, ordered by partition and sequence number.
 func (m *mongoStore) findCommits(ctx context.Context, s *stream, ranges []eventRange) ([]*commit, error) {
 	filter, count := s.selectRanges(s.splitAtFirst(ranges))
 	o := options.Find().SetSort(bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}})
 	if count <= 10*store.MaxBatch {
-		o.SetLimit(count).SetBatchSize(int32(count) + 1) // all commits in one reply
+		o.SetLimit(count).SetBatchSize(int32(count) + 1) // fetch all commits in one reply
 	}
 	return m.findCommitsWhere(ctx, filter, o)
 }
@@ -137,7 +138,7 @@ func (m *mongoStore) findProjectedCommits(ctx context.Context, filter bson.D, o 
 	return found, nil
 }
 
-// loadedCommits has commits in memory, sorted, by log and partition.
+// loadedCommits groups commits by log and partition, each list sorted by sequence number.
 type loadedCommits map[partitionName][]*commit
 
 func newLoadedCommits(all []*commit) loadedCommits {
@@ -153,7 +154,7 @@ func newLoadedCommits(all []*commit) loadedCommits {
 	return loaded
 }
 
-// findCommit returns the commit that has the content of an event, or nil.
+// findCommit returns the commit or retained copy that has an event's content, or nil.
 func (l loadedCommits) findCommit(s *stream, partition int, sequence int64) *commit {
 	for _, log := range []string{s.log, keptLog(s.log)} {
 		if c := searchCommits(l[partitionName{log, partition}], sequence); c != nil && c.hasEvent(sequence) {
@@ -163,7 +164,7 @@ func (l loadedCommits) findCommit(s *stream, partition int, sequence int64) *com
 	return nil
 }
 
-// findEvent returns an event. If it is missing or was erased, the result is empty.
+// findEvent returns the zero Event if the event is missing or erased.
 func (l loadedCommits) findEvent(s *stream, partition int, sequence int64) rheo.Event {
 	if c := l.findCommit(s, partition, sequence); c != nil {
 		return c.eventAt(sequence)
@@ -171,7 +172,6 @@ func (l loadedCommits) findEvent(s *stream, partition int, sequence int64) rheo.
 	return rheo.Event{}
 }
 
-// hasAll reports whether no event of the ranges is missing.
 func (l loadedCommits) hasAll(s *stream, ranges []eventRange) bool {
 	for _, r := range ranges {
 		for sequence := r.from; sequence <= r.to; sequence++ {
@@ -183,8 +183,9 @@ func (l loadedCommits) hasAll(s *stream, ranges []eventRange) bool {
 	return true
 }
 
-// loadCommits returns the commits that have events of the ranges. It takes them from the cache, and reads the
-// others with one command. If some are missing, it looks whether another process has removed them from the log meanwhile.
+// loadCommits returns the commits that overlap the ranges, reading those that aren't cached with one command. If events
+// are missing, another process may have trimmed them, so it refreshes the stream's bounds and tries the retained
+// copies.
 func (m *mongoStore) loadCommits(ctx context.Context, s *stream, ranges []eventRange) (loadedCommits, error) {
 	known, unknown := s.splitRanges(ranges)
 	if len(unknown) == 0 {
@@ -204,7 +205,7 @@ func (m *mongoStore) loadCommits(ctx context.Context, s *stream, ranges []eventR
 	return m.readCommits(ctx, s, ranges, nil)
 }
 
-// readCommits reads the commits of the ranges from the database, and returns them together with the known commits.
+// readCommits reads and caches the ranges' commits, and returns them together with known.
 func (m *mongoStore) readCommits(ctx context.Context, s *stream, ranges []eventRange, known []*commit) (loadedCommits, error) {
 	erasedAt := s.erasedAt.Load()
 	found, err := m.findCommits(ctx, s, ranges)
@@ -215,7 +216,8 @@ func (m *mongoStore) readCommits(ctx context.Context, s *stream, ranges []eventR
 	return newLoadedCommits(append(known, found...)), nil
 }
 
-// cacheCommits puts commits into the cache, unless events were erased after they were read.
+// cacheCommits adds commits to the cache, unless an erasure has happened since they were read. The caller must have
+// loaded erasedAt before the read.
 func (s *stream) cacheCommits(found []*commit, erasedAt int64) {
 	for _, c := range found {
 		if s.erasedAt.Load() == erasedAt {
@@ -224,7 +226,7 @@ func (s *stream) cacheCommits(found []*commit, erasedAt int64) {
 	}
 }
 
-// splitRanges returns the commits of the ranges that are in the cache, and the parts of the ranges that it lacks.
+// splitRanges returns the ranges' cached commits, and the parts of the ranges that still have to be read.
 func (s *stream) splitRanges(ranges []eventRange) (known []*commit, unknown []eventRange) {
 	for _, r := range s.splitAtFirst(ranges) {
 		log := s.log
@@ -244,7 +246,7 @@ func (s *stream) splitRanges(ranges []eventRange) (known []*commit, unknown []ev
 	return known, unknown
 }
 
-// intersectRanges returns the parts of the ranges that lie between from and to. The ranges are sorted.
+// intersectRanges returns the parts of the sorted ranges that lie between from and to.
 func intersectRanges(ranges []store.Range, from, to int64) []store.Range {
 	var parts []store.Range
 	first, _ := slices.BinarySearchFunc(ranges, from, func(r store.Range, from int64) int { return cmp.Compare(r.To, from) })

@@ -16,8 +16,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Read and Query return events without any group. MongoDB can select only whole commits. So a query asks for the
-// commits that may have a wanted event, and then compares each of their events in this process.
+// Read and Query return events without involving a group. MongoDB can only select whole commits, so a query asks for
+// the commits that may contain a match and then checks their events in this process.
 
 // Read implements [rheo.Store].
 func (m *mongoStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
@@ -35,7 +35,8 @@ func (m *mongoStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Even
 	return events, nil
 }
 
-// readEvents reads so many sequences as it needs events. If some are missing, it goes on after them.
+// readEvents reads one range after another until it has r.Limit events or reaches the end of the partition. More than
+// one range is needed if events have been trimmed or erased.
 func (m *mongoStore) readEvents(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	s, err := m.stream(ctx, r.Stream)
 	if err != nil || r.After == math.MaxInt64 {
@@ -64,7 +65,8 @@ func (m *mongoStore) readEvents(ctx context.Context, r store.ReadRequest) ([]rhe
 	}
 }
 
-// readRange reads the events of a range. It also looks for the closing commit, because another process may have deleted the stream.
+// readRange reads the events in a range. The query also selects the closing commit, to detect that another process has
+// deleted the stream.
 func (m *mongoStore) readRange(ctx context.Context, s *stream, wanted eventRange) ([]rheo.Event, error) {
 	filter, _ := s.selectRanges(s.splitAtFirst([]eventRange{wanted}))
 	closing := bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: wanted.partition}, {Key: "last", Value: int64(closedLast)}}
@@ -89,10 +91,12 @@ func (m *mongoStore) readRange(ctx context.Context, s *stream, wanted eventRange
 	return events, nil
 }
 
-// skipMissing is called if there were no events up to a sequence. It returns after which sequence there may be some.
+// skipMissing is called when the last range that was read had no events. It skips any trimmed events that follow, and
+// returns the sequence number after which to continue reading.
 func (m *mongoStore) skipMissing(ctx context.Context, s *stream, partition int, after int64) (int64, error) {
 	const interval = 5 * time.Second
-	if time.Now().UnixNano()-s.readAt.Load() > int64(interval) { // another process may have removed events before this one knew them
+	// Another process may have trimmed events that this process never saw, so refresh the stream's bounds.
+	if time.Now().UnixNano()-s.readAt.Load() > int64(interval) {
 		if _, err := m.findStream(ctx, s.name); err != nil {
 			return 0, err
 		}
@@ -120,8 +124,7 @@ func (m *mongoStore) skipMissing(ctx context.Context, s *stream, partition int, 
 	return after, nil
 }
 
-// Query implements [rheo.Store]. MongoDB selects the commits that may have events of the result, and storekit decides about the
-// events.
+// Query implements [rheo.Store].
 func (m *mongoStore) Query(ctx context.Context, r store.QueryRequest) (events []rheo.Event, more bool, err error) {
 	ctx, err = m.begin(ctx)
 	if err != nil {
@@ -153,7 +156,8 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	default:
 		err = q.bySequence(ctx)
 	}
-	if err == nil && (q.page.Len() == 0 || q.sawOther) { // perhaps another process has deleted the stream
+	// An empty result, or a commit from another stream, can mean that our stream has been deleted.
+	if err == nil && (q.page.Len() == 0 || q.sawOther) {
 		_, err = m.findSameStream(ctx, s.name, s.identity)
 	}
 	if err != nil {
@@ -163,16 +167,16 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	return events, more, nil
 }
 
-// query is a query under way.
+// query is the state of a running query.
 type query struct {
 	storekit.QueryPlan
 	store    *mongoStore
 	stream   *stream
-	page     *storekit.Page // nil for the selection of a fetch
-	sawOther bool           // see stream.isOther
+	page     *storekit.Page // nil in groupStorage.Select
+	sawOther bool           // a commit may belong to another stream; see stream.isOther
 }
 
-// readRanges fills the page with events of the ranges that a search has chosen.
+// readRanges fills the page from the ranges that a search has chosen.
 func (q *query) readRanges(ctx context.Context) error {
 	filters := make(bson.A, len(q.Partitions))
 	for i, partition := range q.Partitions {
@@ -190,19 +194,19 @@ func (q *query) sortDirection() int {
 	return 1
 }
 
-// bySequence fills the page.
+// bySequence fills the page in order of partition and sequence number.
 func (q *query) bySequence(ctx context.Context) error {
 	filter := q.filterSequences(q.Partitions)
 	narrowed := q.filterContent()
 	second := "last"
 	if len(narrowed) > 0 {
-		second = "first" // this is the same order, and the indexes for the narrower filters have this field
+		second = "first" // gives the same order, and lets MongoDB sort with the content indexes
 	}
 	direction := q.sortDirection()
 	return q.eachCommit(ctx, append(filter, narrowed...), bson.D{{Key: "partition", Value: direction}, {Key: second, Value: direction}}, q.addMatches)
 }
 
-// addMatches adds the events of a commit that belong to the page, and reports whether that is complete.
+// addMatches adds a commit's matching events to the page, and reports whether the page is complete.
 func (q *query) addMatches(c *commit) (done bool) {
 	first, last := q.Bounds(c.Partition, c.Last)
 	first = max(first, c.First, q.stream.first(c.Partition))
@@ -225,14 +229,14 @@ func (q *query) addMatches(c *commit) (done bool) {
 func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func(c *commit) (done bool)) error {
 	const maxBatchSize = 1000
 	batchSize := int32(min(q.Request.Limit, maxBatchSize) + 1)
-	if q.Request.ByTime && q.Within != nil { // it needs all commits of the ranges
+	if q.Request.ByTime && q.Within != nil { // sorting by time needs every commit in the ranges
 		batchSize = maxBatchSize
 	}
 	cursor, err := q.store.collections.log.Find(ctx, filter, options.Find().SetSort(order).SetBatchSize(batchSize).SetProjection(withoutHashes))
 	if err != nil {
 		return q.store.readError(ctx, err)
 	}
-	defer func() { _ = cursor.Close(ctx) }() // if it fails, the server closes the cursor later
+	defer func() { _ = cursor.Close(ctx) }() // on failure, the server times the cursor out
 	for cursor.Next(ctx) {
 		c := new(commit)
 		if err := cursor.Decode(c); err != nil {
@@ -249,7 +253,7 @@ func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func
 			return nil
 		}
 		isFull := q.page != nil && q.page.HasMore()
-		if cursor.RemainingBatchLength() == 0 && !isFull { // few commits have matched, so the page may need many more
+		if cursor.RemainingBatchLength() == 0 && !isFull { // matches are sparse, so use larger batches
 			batchSize = min(8*batchSize, maxBatchSize)
 			cursor.SetBatchSize(batchSize)
 		}
@@ -257,10 +261,10 @@ func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func
 	return q.store.readError(ctx, cursor.Err())
 }
 
-// filterSequences selects commits by partition and sequence.
+// filterSequences returns a filter for the query's sequence number ranges in these partitions.
 func (q *query) filterSequences(partitions []int) bson.D {
 	var filters bson.A
-	var whole []int // partitions that the page before does not limit
+	var whole []int // partitions whose range doesn't depend on where the previous page ended
 	for _, p := range partitions {
 		if q.Request.ByTime || q.Request.AfterSequence == 0 || p != q.Request.AfterPartition {
 			whole = append(whole, p)
@@ -275,7 +279,7 @@ func (q *query) filterSequences(partitions []int) bson.D {
 	return anyOf(filters)
 }
 
-// filterRange limits both ends of the commits, so that MongoDB reads only a part of each index.
+// filterRange bounds both first and last, so that the scan is short whichever index MongoDB picks.
 func (q *query) filterRange(partition any, from, to int64) bson.D {
 	first := bson.D{{Key: "$gt", Value: from - store.MaxBatch}}
 	last := bson.D{{Key: "$gte", Value: from}}
