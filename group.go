@@ -124,15 +124,15 @@ type GroupInfo struct {
 	// NotReached is the number of events that the group has not read yet, including those that its filter will skip.
 	NotReached int64 `json:"not_reached"`
 	// Ready is the number of events that the group has read and that are waiting only for a consumer, because a
-	// retry is due, a lease has expired or a consumer has released them. A group-wide pause or rate limit affects
-	// Claimable, but not Ready.
+	// retry is due, a lease has expired, a consumer has released them, or they are the backlog of idle keys. A
+	// group-wide pause or rate limit affects Claimable, but not Ready.
 	Ready int64 `json:"ready"`
 	// InFlight is the number of events currently leased by consumers.
 	InFlight int64 `json:"in_flight"`
 	// WaitingForTime is the number of events that are waiting out a delay caused by a failure, a [Release] or a [Hold].
 	WaitingForTime int64 `json:"waiting_for_time"`
-	// WaitingForKey is the number of events that are queued behind another event with the same key, or whose key is
-	// paused, throttled or at its limit. With [OrderingPartition], the partition acts as the key.
+	// WaitingForKey is the number of events whose key is busy with an earlier event, or is paused, throttled or at its
+	// limit. With [OrderingPartition], the partition acts as the key.
 	WaitingForKey int64 `json:"waiting_for_key"`
 	// Estimated is true if the split between Ready, WaitingForTime and WaitingForKey is an estimate, because exact
 	// counts would require reading every waiting event. Their sum is always exact.
@@ -218,7 +218,7 @@ type PartitionInfo struct {
 	Estimated      bool  `json:"estimated,omitempty"`
 	// EstimatedByKey is for store implementations. It indicates that the store estimated the counts of waiting events
 	// from a sample of keys, so the client does not adjust those counts for the group's ordering.
-	EstimatedByKey bool `json:"-"`
+	EstimatedByKey bool `json:"estimated_by_key,omitempty"`
 	// Missed is the number of events that were removed before the group could read them.
 	Missed int64 `json:"missed,omitempty"`
 	// OldestUnfinished is the timestamp of the event that follows Frontier. It is zero if there is none.

@@ -15,6 +15,7 @@ import (
 // A store can tell most of the five apart by its own state. But whether an event
 // without a delay is ready or waits for its key depends on the keys of all events before it, and reading these would cost as much as the
 // backlog is long. So a store may mark a partition as Estimated, and this file corrects the estimate by the settings of the group.
+// The correction assumes that the keys are busy, so a store that has found idle keys also sets EstimatedByKey.
 //
 // The lag views of PostgreSQL and MySQL repeat these rules. TestLagViewHasTheCountsOfInfo compares them.
 

@@ -85,7 +85,7 @@ func (g *group) newDescribeCalls(testTime string) []*call {
 	calls := make([]*call, len(g.keys))
 	for p := range g.keys {
 		k := &g.keys[p]
-		calls[p] = newCall(describeGroupScript, []string{k.meta, k.log, k.state, k.dead, k.parked, k.turns}, g.name, testTime)
+		calls[p] = newCall(describeGroupScript, []string{k.meta, k.log, k.state, k.dead, k.parked, k.turns, k.keys}, g.name, testTime)
 	}
 	return calls
 }
@@ -100,6 +100,7 @@ type description struct {
 	pauseReason, pausedUntil                  string
 	nowMillis, lastFailureMillis              int64
 	forTime, parkedForKey, parkedDue          int64
+	lanes, queuedLanes, idleLanes             int64
 }
 
 func parseDescription(reply any) (d description, ok bool) {
@@ -111,7 +112,8 @@ func parseDescription(reply any) (d description, ok bool) {
 		&d.oldestUnfinished,
 		&d.pauseReason, &d.pausedUntil,
 		&d.nowMillis, &d.lastFailureMillis,
-		&d.forTime, &d.parkedForKey, &d.parkedDue)
+		&d.forTime, &d.parkedForKey, &d.parkedDue,
+		&d.lanes, &d.queuedLanes, &d.idleLanes)
 	return d, ok
 }
 
@@ -132,7 +134,6 @@ func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime st
 		d.expired += moreExpired
 
 		now := time.UnixMilli(d.nowMillis)
-		info.Partitions = append(info.Partitions, d.partitionInfo(p))
 		storekit.Pause{Reason: d.pauseReason, Until: parseInt(d.pausedUntil)}.AddTo(&info, now)
 		info.DeadLetters += d.deadLetters
 		if d.lastFailureMillis > 0 {
@@ -142,6 +143,7 @@ func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime st
 			info.Idle = time.Duration(max(0, d.idleMillis)) * time.Millisecond
 			g.record.Config.Describe(&info, now)
 		}
+		info.Partitions = append(info.Partitions, d.partitionInfo(p, &info))
 	}
 	storekit.SumPartitions(&info)
 	return info, nil
@@ -164,7 +166,7 @@ func (rs *redisStore) countExpired(ctx context.Context, g *group, partition int,
 	return expired, nil
 }
 
-func (d *description) partitionInfo(partition int) rheo.PartitionInfo {
+func (d *description) partitionInfo(partition int, g *rheo.GroupInfo) rheo.PartitionInfo {
 	// A replay can move the position back. The events up to the cursor then wait, too, although they are not pending.
 	replayed := max(0, min(d.cursor, d.last)-d.position)
 	info := rheo.PartitionInfo{
@@ -181,6 +183,11 @@ func (d *description) partitionInfo(partition int) rheo.PartitionInfo {
 		WaitingForTime: d.forTime,
 		WaitingForKey:  d.parkedForKey,
 	}
+	idleBacklog := d.estimateIdleBacklog(g, info.InFlight)
+	if idleBacklog > 0 {
+		info.WaitingForKey = max(0, min(d.inLine, info.Retrying-info.WaitingForTime)-idleBacklog)
+		info.EstimatedByKey = true
+	}
 	info.Ready = info.Retrying - info.WaitingForTime - info.WaitingForKey
 	info.NotReached = info.Unfinished - info.InFlight - info.Retrying
 	info.Estimated = info.Behind > 0 || d.parkedDue > 0
@@ -188,4 +195,27 @@ func (d *description) partitionInfo(partition int) rheo.PartitionInfo {
 		info.OldestUnfinished = time.UnixMicro(oldest).UTC()
 	}
 	return info
+}
+
+// estimateIdleBacklog returns how many queued events are waiting for a handler rather than for their key. It assumes
+// that all lanes are equally long, and counts each with the share of its slots that is free.
+func (d *description) estimateIdleBacklog(g *rheo.GroupInfo, inFlight int64) int64 {
+	const eventsPerSlot = 100 // as in count_idle_backlog.sql of pgstore
+	c := &g.Config
+	hasKeyRule := c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0
+	// If keys are waiting for their rate, those that look idle will do so, too, as soon as a fetch comes to them.
+	isRateBound := c.RatePerKey.Events > 0 && d.queuedLanes < d.lanes
+	if d.queuedLanes == 0 || isRateBound || c.Ordering == rheo.OrderingPartition || !hasKeyRule && !g.HasLimits {
+		return 0
+	}
+	slotsPerKey := int64(max(c.MaxPerKey, 1))
+	free := d.queuedLanes*slotsPerKey - inFlight
+	if c.Ordering == rheo.OrderingKey { // a busy key can have many events in flight
+		free = max(free, d.idleLanes)
+	}
+	backlog := int64(float64(d.inLine) * float64(free) / float64(d.lanes*slotsPerKey))
+	if d.queuedLanes == 1 { // a hot key is idle for a moment between an acknowledgement and the next fetch
+		return min(backlog, eventsPerSlot*(free-1))
+	}
+	return backlog
 }

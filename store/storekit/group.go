@@ -78,7 +78,8 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 //
 // For the events that are parked in waiting rows, the ledger knows only when the earliest one is due. If that time has
 // only just passed, perhaps just one event in a million is due, so we count one. If it passed long ago, consumers are
-// not keeping up with the rows, so we count them all as ready.
+// not keeping up with the rows, so we count them all as ready. If the last fetch found idle keys, the rows without a
+// delay are waiting for a handler, whatever the ordering is.
 func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 	const (
 		overdue = 10 * time.Second
@@ -86,10 +87,15 @@ func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 		// a row is always due, and the value says since when, in units of 16 microseconds.
 		microsecondsPerPosition = 16
 		lastPosition            = 1 << 48
+		// Copies from waiting/idle_keys.go. A Due between these bounds is in seconds, and says that keys are idle.
+		firstMarkedDue, lastMarkedDue = 1 << 29, 1 << 33
 	)
 	rows := l.Rows()
 	dueSince := rows.Due
-	if dueSince <= lastPosition {
+	hasIdleKeys := firstMarkedDue <= rows.Due && rows.Due <= lastMarkedDue
+	if hasIdleKeys {
+		dueSince *= time.Second.Microseconds()
+	} else if dueSince <= lastPosition {
 		dueSince *= microsecondsPerPosition
 	}
 	delayedRows := rows.Failed + rows.PutOff
@@ -101,7 +107,10 @@ func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 		dueRows = 1
 	}
 	info.WaitingForTime = max(0, delayedRows-dueRows)
-	info.WaitingForKey = rows.Count - dueRows - info.WaitingForTime
+	if !hasIdleKeys {
+		info.WaitingForKey = rows.Count - dueRows - info.WaitingForTime
+	}
+	info.EstimatedByKey = hasIdleKeys
 	for run := range l.All() {
 		if run.State == ledger.Available && run.At > now.UnixMicro() {
 			info.WaitingForTime += run.To - run.From + 1

@@ -37,6 +37,7 @@ func limitCases() []testCase {
 		{name: "the events of one key can be retried and given up", run: keyIsRepaired},
 		{name: "consumers share the rates", run: consumersShareRates},
 	}
+	cases = append(cases, claimableCases()...)
 	for _, config := range []rheo.GroupConfig{{Ordering: rheo.OrderingNone}, {Ordering: rheo.OrderingKey}, {Ordering: rheo.OrderingNone, MaxPerKey: 5}} {
 		with := fmt.Sprintf(", with ordering %s and MaxPerKey %d", config.Ordering, config.MaxPerKey)
 		cases = append(cases,

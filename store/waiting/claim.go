@@ -65,6 +65,9 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	default:
 		claimed, w, err = f.claimFromLogAndLanes(ctx, claim)
 	}
+	if w != nil && f.hasIdleKeys { // the mark alone is not worth a write
+		l.SetRows(markIdleKeys(l.Rows(), claim.Now))
+	}
 	claimed.ChangedRows = w != nil || l.Rows() != before
 	return claimed, w, err
 }
@@ -76,6 +79,7 @@ type fetch struct {
 	waits   keyWaits
 	// hasFreeBacklog says that a key with parked events, other than retries, competes with the new events.
 	hasFreeBacklog bool
+	hasIdleKeys    bool // see idle_keys.go
 }
 
 func newFetch(l *ledger.Ledger, s Storage, now int64) *fetch {

@@ -88,7 +88,8 @@ func (m *Memory) readHeads(ctx context.Context, source Source, summary ledger.Ro
 		return cached, nil
 	}
 	asked := wanted + spareHeads
-	rows, err := source.Heads(ctx, summary.Set, max(summary.Due, earliestTurn), asked) // no head has its turn before summary.Due
+	from := max(removeMark(summary.Due), earliestTurn) // no head has an earlier turn
+	rows, err := source.Heads(ctx, summary.Set, from, asked)
 	if err != nil {
 		return nil, err
 	}

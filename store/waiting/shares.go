@@ -22,8 +22,9 @@ import (
 
 // A dueLane has its turn.
 type dueLane struct {
-	id   int64
-	room int64 // how many more events the fetch could lease from it
+	id        int64
+	room      int64 // how many more events the fetch could lease from it
+	wasClosed bool  // it has just waited for a rate limit, a throttle or a pause
 }
 
 func (d dueLane) hasNoRoom() bool { return d.room == 0 }
@@ -33,6 +34,7 @@ func (d dueLane) hasNoRoom() bool { return d.room == 0 }
 func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueLane, places, perKey int64) (ledger.Claimed, error) {
 	hasBusyKey := slices.ContainsFunc(lanes, dueLane.hasNoRoom)
 	lanes = slices.DeleteFunc(lanes, dueLane.hasNoRoom)
+	withRoom := slices.Clone(lanes)
 	for i, d := range lanes {
 		if d.id != laneWithoutKey {
 			lanes[i].room = min(d.room, perKey)
@@ -41,6 +43,7 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 	if err := f.loadShares(ctx, lanes, places, rand.Int64N(2)); err != nil {
 		return ledger.Claimed{}, err
 	}
+	f.hasIdleKeys = f.findsIdleKeys(withRoom, perKey, hasBusyKey)
 	claimed, err := f.claimOnLedger(ctx, claim)
 	if err != nil {
 		return ledger.Claimed{}, err

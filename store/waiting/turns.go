@@ -43,7 +43,7 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 	}
 	lanes = make([]dueLane, len(heads))
 	for i, head := range heads {
-		lanes[i] = dueLane{id: head.Lane, room: f.findRoom(&head, claim.Keys, busy[head.Lane])}
+		lanes[i] = dueLane{id: head.Lane, room: f.findRoom(&head, claim.Keys, busy[head.Lane]), wasClosed: f.wasClosed(head)}
 		if claim.Keys != nil && head.Due == dueAtOnce && lanes[i].room > 0 {
 			f.hasFreeBacklog = true
 		}

@@ -35,6 +35,8 @@ func listViewCases() []viewCase {
 		{"unordered", 1, 2, rheo.GroupConfig{}, (*viewCheck).failFirst, 399},
 		{"by-key", 1, 2, byKey, (*viewCheck).failFirst, -1},
 		{"many-keys", 1, 400, byKey, (*viewCheck).releaseAllButFirst, -1},
+		{"idle-keys", 1, 40, byKey, (*viewCheck).serveInTurn, -1},
+		{"idle-slots", 1, 4, rheo.GroupConfig{MaxPerKey: 5}, (*viewCheck).serveInTurn, -1},
 		{"by-partition", 1, 2, rheo.GroupConfig{Ordering: rheo.OrderingPartition}, (*viewCheck).failFirst, 0},
 		{"many-retries", 1, 2, rheo.GroupConfig{}, (*viewCheck).failMany, 90},
 		{"rate", 4, 40, rheo.GroupConfig{Rate: rheo.Rate{Events: 90, Per: time.Minute}}, (*viewCheck).failFirst, 2},
@@ -135,6 +137,20 @@ func (v *viewCheck) failFirst() {
 func (v *viewCheck) leaseOne() { v.fetch(1) }
 
 func (v *viewCheck) releaseAllButFirst() { v.settle(giveBack, v.fetch(400)[1:]...) }
+
+// serveInTurn queues the whole backlog, and leases fewer events than the keys have room for.
+func (v *viewCheck) serveInTurn() {
+	request := store.FetchRequest{
+		Stream: v.group.Stream().Name(), Group: Group, Consumer: "worker", Max: 5, LeaseDuration: time.Hour,
+		Turns: &store.Turns{New: 400, PerKey: store.MaxBatch},
+	}
+	_, _, err := v.store.Fetch(v.Context(), request)
+	v.must(err)
+	info := v.compare()
+	if info.Claimable < 200 {
+		v.Errorf("%s: %d events are claimable, want most of them", info.Stream, info.Claimable)
+	}
+}
 
 func (v *viewCheck) failMany() {
 	v.settle(retryLater, v.fetch(300)...)

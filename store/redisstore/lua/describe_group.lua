@@ -1,6 +1,6 @@
 -- Reports the progress and the backlog of a group in one partition. Besides monitoring, Wait, drains and retention
 -- rely on the sequences, the pending count and the time since "seen". So estimate only why events wait.
--- KEYS: metadata, log, the group's hash, dead letters, parked, turns
+-- KEYS: metadata, log, the group's hash, dead letters, parked, turns, last_leased
 -- ARGV: group, time in tests
 -- Returns the list in the last statement. parseDescription in describe.go reads it in that order, so change both together.
 --
@@ -14,7 +14,7 @@
 -- has created the group without it.
 -- Includes: group_state.lua, entries.lua, expired.lua, lanes.lua
 
-local meta, log, state, dead, parked, turns = unpack(KEYS)
+local meta, log, state, dead, parked, turns, last_leased = unpack(KEYS)
 local group, test_time = unpack(ARGV)
 
 local stored_high, stored_first = unpack(call('HMGET', meta, 'high', 'first'))
@@ -53,6 +53,21 @@ local function add_parked(waiting, count)
   waiting.for_time = waiting.for_time + for_time
   waiting.parked_for_key = count - due - for_time
   waiting.parked_due = due
+end
+
+-- count_idle_lanes returns how many of the next lanes in the round-robin queue have no event in flight, judging by the
+-- event that each has had last (fetch_keys_stored.lua). That judgement holds only for keys that are handled in order.
+local function count_idle_lanes()
+  local SAMPLE = 32
+  local idle = 0
+  for _, lane in ipairs(call('ZRANGEBYSCORE', turns, '-inf', '(0', 'LIMIT', 0, SAMPLE)) do
+    local sequence = string.match(call('HGET', last_leased, lane) or '', '(%d+)%D*$')
+    local row = sequence and call('XPENDING', log, group, sequence, sequence, 1)[1]
+    if not row or is_waiting(row[OWNER]) then
+      idle = idle + 1
+    end
+  end
+  return idle
 end
 
 -- add_unparked counts why the events in some rows wait.
@@ -118,6 +133,10 @@ end
 local frontier = find_frontier(log, group, position)
 local oldest_unfinished = frontier < high and find_timestamp(frontier + 1) or ''
 local last_failure = find_last_failure()
+local all_lanes, queued_lanes, idle_lanes = 0, 0, 0
+if waiting.parked_due > 0 then
+  all_lanes, queued_lanes, idle_lanes = call('ZCARD', turns), call('ZCOUNT', turns, '-inf', '(0'), count_idle_lanes()
+end
 
 return {
   high,                      -- the partition's last sequence
@@ -141,4 +160,7 @@ return {
   waiting.for_time,          -- events that wait for a time
   waiting.parked_for_key,    -- parked events that wait for their key
   waiting.parked_due,        -- parked events that are due
+  all_lanes,                 -- keys with parked events, or 0 if none of these events is due
+  queued_lanes,              -- those of them in the round-robin queue
+  idle_lanes,                -- at least so many of those have no event in flight
 }

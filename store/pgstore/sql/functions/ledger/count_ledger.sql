@@ -9,6 +9,9 @@
 --     waiting_for_key   the waiting rows that count neither as due nor as waiting for a time
 --     estimated         the last two counts may be inexact
 --
+-- If the last fetch has found idle keys, no event counts as behind or as waiting for its key, because the view would
+-- otherwise assume that the keys are busy.
+--
 -- The first byte is the version of the format (store/ledger/format.go). It is 4 if the ledger has waiting rows.
 CREATE OR REPLACE FUNCTION {count_ledger}(
     ledger bytea, now bigint, OUT in_flight bigint, OUT retrying bigint, OUT behind bigint, OUT waiting_for_time bigint,
@@ -21,6 +24,7 @@ DECLARE
     parked  bigint := 0;
     delayed bigint := 0;
     due     bigint := 0;
+    is_idle boolean := false;
 BEGIN
     IF get_byte(nullif(ledger, ''), 0) = 4 THEN
         FOR i IN 1 .. 9 LOOP -- cursor, missed, set, stamp, count, failed, put off, floor, due time
@@ -30,7 +34,10 @@ BEGIN
         parked := header[5];
         delayed := header[6] + header[7];
         -- A due time up to 2^48 is a position; see store/waiting/position.go.
-        due := CASE WHEN header[9] * CASE WHEN header[9] <= 1::bigint << 48 THEN 16 ELSE 1 END <= now - 10000000 THEN parked
+        -- One in this range is in seconds, and says that keys are idle; see store/waiting/idle_keys.go.
+        is_idle := header[9] BETWEEN 1 << 29 AND 1::bigint << 33;
+        due := CASE WHEN header[9] * CASE WHEN is_idle THEN 1000000 WHEN header[9] <= 1::bigint << 48 THEN 16 ELSE 1 END
+                         <= now - 10000000 THEN parked
                     WHEN header[9] <= now THEN 1 ELSE 0 END;
     END IF;
     SELECT coalesce(sum(r.events) FILTER (WHERE r.state = 'leased' AND r.at_micros > now), 0),
@@ -41,6 +48,10 @@ BEGIN
     FROM (SELECT d.*, d.to_sequence - d.from_sequence + 1 AS events FROM {ledger_runs}(({split_ledger}(ledger)).runs) d) r;
     waiting_for_key := parked - greatest(delayed, due);
     estimated := behind > 0 OR due > 0;
+    IF is_idle THEN
+        behind := 0;
+        waiting_for_key := 0;
+    END IF;
 END $$;
 
 CALL {set_search_path}($n${count_ledger}$n$);

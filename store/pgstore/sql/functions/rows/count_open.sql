@@ -23,6 +23,9 @@ DECLARE
     progress     {cursors};
     expired      bigint;
     ready_queued bigint := 0;
+    slots        integer;
+    idle_backlog bigint;
+    has_key_rate CONSTANT boolean := coalesce((config -> 'rate_per_key' ->> 'events')::integer > 0, false);
 BEGIN
     SELECT * INTO progress FROM {find_cursor}(of_group, in_partition);
     IF NOT FOUND THEN
@@ -37,6 +40,13 @@ BEGIN
         IF config ->> 'ordering' = 'partition' THEN -- all wait for the first, unless that can be leased
             SELECT CASE WHEN in_flight = 0 AND head.due <= now THEN ready_queued ELSE 0 END INTO ready_queued FROM {queued} head
             WHERE head.group_id = of_group AND head.partition = in_partition AND head.sequence = progress.first_queued;
+        END IF;
+        slots := CASE WHEN progress.has_key_order THEN 1 ELSE (config ->> 'max_per_key')::integer END;
+        -- If keys are waiting for their rate, those that look idle will do so, too, as soon as a fetch comes to them.
+        IF slots > 0 AND NOT (has_key_rate AND EXISTS (SELECT FROM {queues_by_turn}(progress, true, now))) THEN
+            idle_backlog := least({count_idle_backlog}(progress, slots), progress.queued_count - ready_queued - waiting_for_time);
+            ready_queued := ready_queued + idle_backlog;
+            estimated := estimated OR idle_backlog > 0;
         END IF;
     END IF;
     cursor := progress.cursor;
