@@ -49,6 +49,10 @@ type Sample struct {
 	IsPaused   bool  `json:"paused,omitempty"`
 	// HandlerTime is [Activity].HandlerTime averaged over all processes.
 	HandlerTime time.Duration `json:"handler_time,omitempty"`
+	// SuccessRate is the number of events per second that the handlers were finishing successfully, averaged over
+	// [Activity].Span. It is set only for a group with a filter, because there the counts above include the events that
+	// the group skips. It is nil if no process was running, or if a process did not report its calls.
+	SuccessRate *float64 `json:"success_rate,omitempty"`
 }
 
 // DrainRun describes a run of [Consumer.Drain].
@@ -126,7 +130,7 @@ func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
 	for _, s := range t.Samples {
 		described.Samples = append(described.Samples, Sample{
 			At: convert(s.At), Appended: s.Appended, Unfinished: s.Unfinished, InFlight: s.InFlight, Retrying: s.Retrying,
-			IsPaused: s.IsPaused, HandlerTime: time.Duration(s.HandlerTime) * time.Microsecond,
+			IsPaused: s.IsPaused, HandlerTime: time.Duration(s.HandlerTime) * time.Microsecond, SuccessRate: s.SuccessRate,
 		})
 	}
 	for _, d := range t.Drains {
@@ -142,12 +146,32 @@ func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
 func (info *GroupInfo) Sample(at time.Time) Sample {
 	s := Sample{
 		At: at, Unfinished: info.Unfinished, InFlight: info.InFlight, Retrying: info.Retrying,
-		IsPaused: info.Paused != "", HandlerTime: info.sumActivity().HandlerTime,
+		IsPaused: info.Paused != "", HandlerTime: info.sumActivity().HandlerTime, SuccessRate: info.measureSuccessRate(),
 	}
 	for i := range info.Partitions {
 		s.Appended += info.Partitions[i].Last
 	}
 	return s
+}
+
+// measureSuccessRate returns [Sample].SuccessRate. A process without a success in the last minute counts as 0, because
+// its average would otherwise hide the first minutes of an outage.
+func (info *GroupInfo) measureSuccessRate() *float64 {
+	if info.Config.Filter.isEmpty() || len(info.Processes) == 0 {
+		return nil
+	}
+	var rate float64
+	for i := range info.Processes {
+		p := &info.Processes[i]
+		a := p.Activity
+		if a == nil {
+			return nil
+		}
+		if a.Span > 0 && p.LastSeen.Add(p.Idle).Sub(a.LastProgress) < time.Minute {
+			rate += float64(a.Succeeded) / a.Span.Seconds()
+		}
+	}
+	return &rate
 }
 
 func (info *GroupInfo) sumActivity() *activity.Report {

@@ -94,7 +94,7 @@ func (c *Client) addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Ru
 	s := info.Sample(now)
 	sample := timeline.Sample{
 		At: now.UnixMilli(), Appended: s.Appended, Unfinished: s.Unfinished, InFlight: s.InFlight, Retrying: s.Retrying,
-		IsPaused: s.IsPaused, HandlerTime: report.HandlerTime.Microseconds(),
+		IsPaused: s.IsPaused, HandlerTime: report.HandlerTime.Microseconds(), SuccessRate: s.SuccessRate,
 	}
 	if !r.IsDrain() && !t.HasNews(sample, report) {
 		return false

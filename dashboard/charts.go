@@ -210,13 +210,13 @@ func roundUp(v float64) float64 {
 }
 
 // newCharts returns the charts of the last hour. It returns nil if nothing is known yet.
-func newCharts(points []point) []*chart {
+func newCharts(points []point, isFiltered bool) []*chart {
 	if len(points) < 2 {
 		return nil
 	}
 	formatCount := func(v float64) string { return formatNumber(int64(v)) }
 	charts := []*chart{
-		newChart("Events per second", points, formatRate, handledSeries, series{"arriving", func(p point) float64 { return p.Appended }}),
+		newRateChart(points, isFiltered),
 		newChart("Unfinished events", points, formatCount, series{"unfinished", func(p point) float64 { return p.Unfinished }}),
 	}
 	if timed := slices.DeleteFunc(slices.Clone(points), func(p point) bool { return p.HandlerTime == 0 }); len(timed) > 1 {
@@ -224,4 +224,20 @@ func newCharts(points []point) []*chart {
 			series{"average", func(p point) float64 { return float64(p.HandlerTime) }}))
 	}
 	return charts
+}
+
+// newRateChart compares the handled events with the arriving ones. For a group with a filter, it leaves out the
+// arriving events, because it is not known how many of them the group wants.
+func newRateChart(points []point, isFiltered bool) *chart {
+	const title = "Events per second"
+	arriving := series{"arriving", func(p point) float64 { return p.Appended }}
+	if !isFiltered {
+		return newChart(title, points, formatRate, handledSeries, arriving)
+	}
+	reported := selectReported(points)
+	if len(reported) > 1 && !points[len(points)-1].IsUnreported {
+		return newChart(title, reported, formatRate, handledSeries)
+	}
+	passed := series{"handled or skipped", func(p point) float64 { return p.Passed }}
+	return newChart(title, points, formatRate, passed, arriving)
 }

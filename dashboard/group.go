@@ -57,7 +57,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	state := &states[0]
-	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(id, state.Timeline.Samples)), Settings: describeSettings(g)}
+	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(g, state.Timeline.Samples), hasFilter(g)), Settings: describeSettings(g)}
 	page.Changed = describeLastChange(g.Config.Revision, g.LastChange)
 	page.Sample = describeSample(pending)
 	if pendingErr != nil {

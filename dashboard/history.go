@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -41,6 +42,10 @@ type point struct {
 	Appended, Handled float64
 	Unfinished        float64
 	HandlerTime       time.Duration // 0 if it is not known
+	// For a group with a filter, Handled is what the handlers report, and Passed is the rate by the store's counts, which
+	// include skipped events. If there is no report, Handled is unknown and IsUnreported is true.
+	Passed       float64
+	IsUnreported bool
 }
 
 // add keeps one sample a minute, and the latest one. In the first minutes it keeps more, so that the charts appear soon.
@@ -87,8 +92,8 @@ func (h *history) samplesOf(id groupID) (own []rheo.Sample) {
 }
 
 // pointsOf returns what is known about the last hour of a group, the oldest point first. Stored is from its timeline.
-func (h *history) pointsOf(id groupID, stored []rheo.Sample) (points []point) {
-	own := h.samplesOf(id)
+func (h *history) pointsOf(g *rheo.GroupInfo, stored []rheo.Sample) (points []point) {
+	own := h.samplesOf(groupID{g.Stream, g.Name})
 	samples := slices.DeleteFunc(slices.Clone(stored), func(s rheo.Sample) bool {
 		return time.Since(s.At) > time.Hour+sampleInterval || len(own) > 0 && own[0].At.Sub(s.At) < minSpan
 	})
@@ -99,11 +104,27 @@ func (h *history) pointsOf(id groupID, stored []rheo.Sample) (points []point) {
 		seconds := max(s.At.Sub(before.At), time.Second).Seconds()
 		appended := s.Appended - before.Appended
 		finished := appended - (s.Unfinished - before.Unfinished) // a replay makes it negative
-		points = append(points, point{
+		p := point{
 			At: s.At, Unfinished: float64(s.Unfinished), HandlerTime: s.HandlerTime,
 			Appended: float64(max(0, appended)) / seconds,
-			Handled:  float64(max(0, finished)) / seconds,
-		})
+			Passed:   float64(max(0, finished)) / seconds,
+		}
+		switch {
+		case s.SuccessRate != nil:
+			p.Handled = *s.SuccessRate
+		case hasFilter(g) && p.Passed > 0:
+			p.IsUnreported = true
+		default:
+			p.Handled = p.Passed
+		}
+		points = append(points, p)
 	}
 	return points
+}
+
+func hasFilter(g *rheo.GroupInfo) bool { return !reflect.ValueOf(g.Config.Filter).IsZero() }
+
+// selectReported returns the points whose Handled is known.
+func selectReported(points []point) []point {
+	return slices.DeleteFunc(slices.Clone(points), func(p point) bool { return p.IsUnreported })
 }

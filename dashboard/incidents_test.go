@@ -1,9 +1,14 @@
 package dashboard
 
 import (
+	"context"
+	"errors"
 	"regexp"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/incidents"
@@ -46,6 +51,42 @@ func TestIncidents(t *testing.T) {
 	}
 }
 
+func TestFilteredGroupShowsItsOwnWork(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		orders := must(b.client.EnsureStream(b.Context(), "orders", nil))
+		config := &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed"}}}
+		billing := must(orders.EnsureGroup(b.Context(), "billing", config))
+		var isDown atomic.Bool
+		consumer := rheo.NewConsumer(billing, func(context.Context, *rheo.Delivery) error {
+			if isDown.Load() {
+				return errors.New("the service is down")
+			}
+			return nil
+		}, nil)
+		ctx, stop := context.WithCancel(b.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer stop()
+		running.Go(func() { _ = consumer.Run(ctx) })
+		feed := func(seconds int) {
+			for range seconds {
+				must(orders.Append(ctx, rheo.Event{Type: "placed"}, rheo.Event{Type: "seen"}, rheo.Event{Type: "seen"}))
+				b.pass(time.Second)
+			}
+		}
+
+		feed(200)
+		b.see(billingPage, "handled 1/s")
+		isDown.Store(true)
+		feed(100)
+		page := b.see(billingPage, "handled 0/s")
+		if strings.Contains(page, "arriving 3/s") {
+			b.Errorf("the chart shows the events of other groups")
+		}
+		b.see("", "3/s arriving", "<span>0/s</span>")
+	})
+}
+
 func TestSteadyGrowthIsAStraightLine(t *testing.T) {
 	t.Parallel()
 	var points []point
@@ -55,7 +96,7 @@ func TestSteadyGrowthIsAStraightLine(t *testing.T) {
 		p.Unfinished = float64(500 * i)
 		points = append(points, p)
 	}
-	if got, want := newCharts(points)[1].Main.Path, "M0.0 112.0L50.0 56.0L100.0 0.0"; got != want {
+	if got, want := newCharts(points, false)[1].Main.Path, "M0.0 112.0L50.0 56.0L100.0 0.0"; got != want {
 		t.Errorf("the line is %s, want %s", got, want)
 	}
 }

@@ -177,12 +177,12 @@ func (v *view) newGroupTable(s *streamProgress, streams int) groupTable {
 	for _, g := range s.Groups {
 		row := groupRow{GroupInfo: g, Age: v.Age(g.OldestUnfinished)}
 		row.X = ageX(row.Age)
-		if points := v.history.pointsOf(groupID{g.Stream, g.Name}, nil); len(points) > 0 {
+		if points := v.history.pointsOf(&g, nil); len(points) > 0 {
 			last := points[len(points)-1]
 			row.Handled = last.Handled
-			row.HasRate = true
+			row.HasRate = !last.IsUnreported
 			table.Arrives = last.Appended
-			row.Spark = drawSpark(points)
+			row.Spark = drawSpark(selectReported(points))
 		}
 		table.Rows = append(table.Rows, row)
 	}

@@ -18,11 +18,15 @@ import (
 
 // Outlook says where a backlog is heading.
 type Outlook struct {
-	// Arriving and Finishing are rates in events per second, measured over Span.
+	// Arriving and Finishing are rates in events per second, measured over Span. Both include the events that the
+	// group's filter skips.
 	Arriving  float64       `json:"arriving"`
 	Finishing float64       `json:"finishing"`
 	Span      time.Duration `json:"span"`
 	Grows     bool          `json:"grows"`
+	// SuccessRate is the group's present [rheo.Sample].SuccessRate, which leaves out skipped events. It is nil for a
+	// group without a filter.
+	SuccessRate *float64 `json:"success_rate,omitempty"`
 	// DoneAt is when the backlog will be cleared at these rates. It is zero unless the backlog is shrinking.
 	DoneAt time.Time `json:"done_at,omitzero"`
 	// Text summarizes the outlook in a sentence.
@@ -40,18 +44,28 @@ func (d *diagnosis) countQueued() int64 { return d.work.counts[forHandler] }
 
 func (d *diagnosis) hasBacklog() bool {
 	queued := d.countQueued()
-	isQuick := float64(queued) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds()
-	if isQuick || d.work.age < backlogAge || d.isBetweenDrains() {
+	if d.isQuicklyFinished(queued) || d.work.age < backlogAge || d.isBetweenDrains() {
 		return false
 	}
 	// A few events may have just arrived, while the age is that of another one.
 	return queued >= fewEvents || d.age >= normalAge && queued > d.Trend.Arrived && queued == d.g.Unfinished-d.g.InFlight
 }
 
+// isQuicklyFinished reports whether the queued events take less than backlogAge. A filter may skip those that the group
+// has not reached yet, but the others all need a handler, so the rate of skipped events says nothing about them.
+func (d *diagnosis) isQuicklyFinished(queued int64) bool {
+	reached := queued - d.work.backlogNotReached
+	if d.hasFilter() && reached >= fewEvents && float64(reached) > d.measureThroughput()*backlogAge.Seconds() {
+		return false
+	}
+	return float64(queued) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds()
+}
+
 func (d *diagnosis) showsThatItKeepsUp() bool {
 	const justArrived = 2 * time.Second
+	onlySkips := d.hasFilter() && d.g.InFlight+d.g.Retrying > 0 && !d.hasProgressWithin(trendSpan)
 	switch {
-	case d.age < justArrived, d.Trend.Finished > 0 && !d.Trend.grows():
+	case d.age < justArrived, d.Trend.Finished > 0 && !d.Trend.grows() && !onlySkips:
 		return true
 	case d.isBetweenDrains():
 		return d.countLeftByDrain() <= fewEvents
@@ -223,18 +237,27 @@ func (d *diagnosis) describeOutlook() *Outlook {
 		return nil
 	}
 	o := &Outlook{Arriving: t.perSecond(t.Arrived), Finishing: t.perSecond(t.Finished), Span: t.Span, Grows: t.grows()}
-	o.Text = fmt.Sprintf("In the last %s, %s arrived and %s were finished", wording.Duration(t.Span), wording.Rate(o.Arriving), wording.Rate(o.Finishing))
+	o.SuccessRate = d.samples[len(d.samples)-1].SuccessRate
+	rates := fmt.Sprintf("In the last %s, %s arrived and %s were finished",
+		wording.Duration(t.Span), wording.Rate(o.Arriving), wording.Rate(o.Finishing))
+	link := ", so"
+	if o.SuccessRate != nil {
+		rates = "The handlers are finishing " + wording.Rate(*o.SuccessRate)
+		link = ", and"
+	} else if d.hasFilter() && t.Finished > 0 {
+		rates += " or skipped by the filter"
+	}
 	switch {
 	case o.Grows:
-		o.Text += ", so the backlog is growing by " + wording.Rate(o.Arriving-o.Finishing) + "."
+		o.Text = rates + link + " the backlog is growing by " + wording.Rate(o.Arriving-o.Finishing) + "."
 	case t.shrinks():
 		left := max(t.timeFor(queued), time.Second)
 		o.DoneAt = d.Now.Add(left)
-		o.Text += ", so the backlog should clear in " + wording.Duration(left) + "."
+		o.Text = rates + link + " the backlog should clear in " + wording.Duration(left) + "."
 	case t.Arrived+t.Finished < fewEvents && t.Finished > 0:
-		o.Text += ". That is too few events to predict when the backlog will clear."
+		o.Text = rates + ". That is too few events to predict when the backlog will clear."
 	default:
-		o.Text += ", so the backlog is not shrinking."
+		o.Text = rates + link + " the backlog is not shrinking."
 	}
 	return o
 }

@@ -38,6 +38,9 @@ func (d *diagnosis) describeUnfinished() string {
 		return "No events are waiting."
 	}
 	text := wording.CountVerb(waiting, "event", "is waiting", "are waiting")
+	if d.hasFilter() && d.g.NotReached >= max(fewEvents, waiting/10) {
+		text += ", including any that the filter will skip"
+	}
 	if d.age < time.Second {
 		return text + "."
 	}

@@ -52,6 +52,9 @@ type Sample struct {
 	Retrying    int64 `json:"r,omitempty"`
 	HandlerTime int64 `json:"h,omitempty"` // in microseconds
 	IsPaused    bool  `json:"p,omitempty"`
+
+	// A release that does not know SuccessRate drops it from all samples when it adds one.
+	SuccessRate *float64 `json:"s,omitempty"`
 }
 
 // Drain is the stored form of a rheo.DrainRun.
