@@ -13,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reports the progress and the backlog of groups, for monitoring. describe_group.lua returns the raw counts of one
-// partition, and the functions here turn them into a [rheo.GroupInfo]. survey.go uses them for many groups at once.
+// This file reports groups' progress and backlog. describe_group.lua returns one partition's raw counts, and the
+// functions here combine them into a [rheo.GroupInfo]. survey.go uses them for many groups at once.
 //
 // Dashboards call this often, so its cost must not grow with the backlog. The script therefore estimates some counts.
 
@@ -26,7 +26,7 @@ var (
 // Groups implements [rheo.Store].
 func (rs *redisStore) Groups(ctx context.Context, streamName string, names ...string) ([]rheo.GroupInfo, error) {
 	infos, err := rs.describeGroups(ctx, streamName, names)
-	if errors.Is(err, rheo.ErrNotFound) { // the cached stream was deleted, and the name may have a new one
+	if errors.Is(err, rheo.ErrNotFound) { // the cached stream is gone, but may have been recreated
 		return rs.describeGroups(ctx, streamName, names)
 	}
 	return infos, err
@@ -39,7 +39,7 @@ func (rs *redisStore) describeGroups(ctx context.Context, streamName string, nam
 	}
 	records, err := rs.readFields(ctx, rs.groupsKey(streamName), names)
 	if err == nil && len(records) == 0 {
-		_, err = rs.readLast(ctx, s.parts()) // the stream may no longer exist
+		_, err = rs.readLast(ctx, s.parts()) // distinguishes a deleted stream from one without groups
 	}
 	if err != nil {
 		return nil, err
@@ -58,7 +58,6 @@ func (rs *redisStore) describeGroups(ctx context.Context, streamName string, nam
 	return infos, nil
 }
 
-// describeRecord describes the group of a record.
 func (rs *redisStore) describeRecord(ctx context.Context, s *stream, name, encoded string) (info rheo.GroupInfo, err error) {
 	g, err := rs.openRecord(ctx, s, name, encoded)
 	if err != nil {
@@ -80,7 +79,7 @@ func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupIn
 	return rs.readDescription(ctx, g, testTime, calls)
 }
 
-// newDescribeCalls returns a call for each partition.
+// newDescribeCalls returns one call per partition.
 func (g *group) newDescribeCalls(testTime string) []*call {
 	calls := make([]*call, len(g.keys))
 	for p := range g.keys {
@@ -90,7 +89,7 @@ func (g *group) newDescribeCalls(testTime string) []*call {
 	return calls
 }
 
-// description is the reply of describe_group.lua, whose last statement explains each field.
+// description is the reply of describe_group.lua, whose return statement documents each field.
 type description struct {
 	last, position, cursor, frontier          int64
 	pending, waiting, expired, countedThrough int64
@@ -117,7 +116,7 @@ func parseDescription(reply any) (d description, ok bool) {
 	return d, ok
 }
 
-// readDescription reads the replies to the calls of newDescribeCalls.
+// readDescription builds a GroupInfo from the replies to newDescribeCalls.
 func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime string, calls []*call) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{
 		Stream: g.stream.name, Name: g.name, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(), ID: g.identity,
@@ -139,7 +138,7 @@ func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime st
 		if d.lastFailureMillis > 0 {
 			storeparts.NoteFailure(&info, time.UnixMilli(d.lastFailureMillis))
 		}
-		if p == 0 { // KeepAlive writes only there
+		if p == 0 { // KeepAlive writes only to the first partition
 			info.Idle = time.Duration(max(0, d.idleMillis)) * time.Millisecond
 			g.record.Config.Describe(&info, now)
 		}
@@ -149,8 +148,8 @@ func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime st
 	return info, nil
 }
 
-// countExpired counts the expired leases that describe_group.lua has left, because one call counts only some thousands. After is the
-// sequence at which the script has stopped, or 0 if it has counted all.
+// countExpired counts the remaining expired leases, since describe_group.lua stops after a few thousand. after is the
+// sequence where the script stopped, or 0 if it counted them all.
 func (rs *redisStore) countExpired(ctx context.Context, g *group, partition int, testTime string, after int64) (expired int64, err error) {
 	for after > 0 {
 		reply, err := rs.runScript(ctx, readOnly, countExpiredScript, []string{g.keys[partition].log}, g.name, testTime, formatInt(after))
@@ -167,7 +166,8 @@ func (rs *redisStore) countExpired(ctx context.Context, g *group, partition int,
 }
 
 func (d *description) partitionInfo(partition int, g *rheo.GroupInfo) rheo.PartitionInfo {
-	// A replay can move the position back. The events up to the cursor then wait, too, although they are not pending.
+	// After a replay has moved the position back, the events up to the cursor are waiting too, although they aren't in
+	// the pending list.
 	replayed := max(0, min(d.cursor, d.last)-d.position)
 	info := rheo.PartitionInfo{
 		Partition:      partition,
@@ -198,23 +198,24 @@ func (d *description) partitionInfo(partition int, g *rheo.GroupInfo) rheo.Parti
 }
 
 // estimateIdleBacklog returns how many queued events are waiting for a handler rather than for their key. It assumes
-// that all lanes are equally long, and counts each with the share of its slots that is free.
+// that every key's queue (lane) is equally long, and scales the number of queued events by the fraction of per-key
+// concurrency slots that are free.
 func (d *description) estimateIdleBacklog(g *rheo.GroupInfo, inFlight int64) int64 {
-	const eventsPerSlot = 100 // as in count_idle_backlog.sql of pgstore
+	const eventsPerSlot = 100 // must match count_idle_backlog.sql in pgstore
 	c := &g.Config
 	hasKeyRule := c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0
-	// If keys are waiting for their rate, those that look idle will do so, too, as soon as a fetch comes to them.
+	// If some keys are rate-limited, the keys that look idle will hit their limit too as soon as a fetch serves them.
 	isRateBound := c.RatePerKey.Events > 0 && d.queuedLanes < d.lanes
 	if d.queuedLanes == 0 || isRateBound || c.Ordering == rheo.OrderingPartition || !hasKeyRule && !g.HasLimits {
 		return 0
 	}
 	slotsPerKey := int64(max(c.MaxPerKey, 1))
 	free := d.queuedLanes*slotsPerKey - inFlight
-	if c.Ordering == rheo.OrderingKey { // a busy key can have many events in flight
+	if c.Ordering == rheo.OrderingKey { // an ordered key can have many events in flight, which makes free too low
 		free = max(free, d.idleLanes)
 	}
 	backlog := int64(float64(d.inLine) * float64(free) / float64(d.lanes*slotsPerKey))
-	if d.queuedLanes == 1 { // a hot key is idle for a moment between an acknowledgement and the next fetch
+	if d.queuedLanes == 1 { // a hot key is briefly idle between an acknowledgement and the next fetch
 		return min(backlog, eventsPerSlot*(free-1))
 	}
 	return backlog

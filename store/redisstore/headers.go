@@ -7,12 +7,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Filters are applied in Go, but XRANGE can only return whole events. So that a process does not download documents just
-// to see that they have the wrong type, this file reads the log through a script that cuts off unwanted payloads.
+// Filters are evaluated in Go, but XRANGE can only return whole events. To avoid downloading large payloads just to
+// find that their events have the wrong type, this file reads the log through a script that strips the unwanted
+// payloads.
 
 var readHeadersScript = loadScript("read_headers")
 
-// wantedPayloads says which events keep their payloads. With the zero value, none does.
+// wantedPayloads says which events keep their payloads. The zero value strips them all.
 type wantedPayloads struct {
 	through int64    // the events up to this sequence
 	types   []string // and the events of these types
@@ -21,7 +22,7 @@ type wantedPayloads struct {
 // headerPage is the reply of read_headers.lua.
 type headerPage struct {
 	entries []any
-	bytes   int   // of the whole events, which Redis had to read
+	bytes   int   // the events' size before stripping, which Redis had to read
 	last    int64 // the partition's last sequence
 }
 
@@ -72,7 +73,7 @@ func (rs *redisStore) readHeaders(ctx context.Context, p part, first int64, limi
 	return all, nil
 }
 
-// listWantedTypes returns the only event types that a filter can select, or nil if it does not list them.
+// listWantedTypes returns the event types that a filter is restricted to, or nil if the filter doesn't list any.
 func listWantedTypes(where []store.Predicate) (types []string) {
 	for _, p := range where {
 		if p.Field != "type" || p.Op != "in" && p.Op != "=" {

@@ -13,12 +13,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Read and Query return events without any group, with plain XRANGE commands. Redis cannot filter entries, so a query
-// reads pages and compares the events in this process. It begins with a small page, because many queries want only the
-// last few events.
+// Read and Query return events independently of any group, using plain XRANGE commands. Redis can't filter entries, so
+// a query reads pages and filters them in this process. The first page is small, because many queries only want the
+// last few events. If the stream has a key index, query_keys.go reads the events instead.
 //
-// With an index by key, query_keys.go reads the events. select.go sizes its pages with pageSize, too.
-// The log can have entries before the partition's first event, which Trim has kept for a group. Read returns them, and a query must not.
+// The log can contain entries before the partition's first event, which Trim retained for a group. Read returns those
+// entries, but Query must not.
 
 // Read implements [rheo.Store].
 func (rs *redisStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
@@ -26,7 +26,7 @@ func (rs *redisStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 	if err != nil {
 		return nil, err
 	}
-	if r.Partition >= len(s.partitions) { // it was deleted and created again
+	if r.Partition >= len(s.partitions) { // the stream was deleted and recreated
 		rs.streams.CompareAndDelete(s.name, s)
 		return nil, storekit.ErrNoStream
 	}
@@ -35,29 +35,28 @@ func (rs *redisStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 	}
 	page, err := rs.readLog(ctx, part{s, r.Partition}, min(r.After, maxSequence)+1, maxSequence, r.Limit, false)
 	hasResult := err == nil || len(page.events) > 0
-	if r.StreamID != "" && hasResult { // after the read, so that it cannot return events of a later stream with this name
+	if r.StreamID != "" && hasResult { // checked after the read, so that we never return a recreated stream's events
 		if _, err := rs.loadStream(ctx, r.Stream, r.StreamID); err != nil {
 			return nil, err
 		}
 	}
 	if len(page.events) > 0 {
-		return page.events, nil // the next call will return the error
+		return page.events, nil // the next call will return any error
 	}
 	return nil, err
 }
 
-// logPage has events in a row.
 type logPage struct {
 	events []rheo.Event
-	more   bool  // whether there may be events after these
+	more   bool  // there may be more events after these
 	first  int64 // the partition's first sequence
 }
 
-// readLog returns up to limit events with first <= sequence <= last, ascending or descending. That includes events that Trim has removed and a
-// group still needs. If there is an event that it cannot read, it returns those before it and an error.
+// readLog returns up to limit events from first to last inclusive, including trimmed events that were retained for a
+// group. If an event is unreadable, it returns the events before that one, along with an error.
 func (rs *redisStore) readLog(ctx context.Context, p part, first, last int64, limit int, descending bool) (page logPage, err error) {
 	type answer struct {
-		exists  bool // whether the partition has metadata
+		exists  bool // the partition has metadata
 		ends    partitionEnds
 		entries any
 	}
@@ -93,7 +92,7 @@ func (rs *redisStore) readLog(ctx context.Context, p part, first, last int64, li
 	return page, err
 }
 
-// checkLog returns an error if a log that should have events does not exist.
+// checkLog returns an error if the log's key doesn't exist. Call it only for a log that should contain events.
 func (rs *redisStore) checkLog(ctx context.Context, key string) error {
 	n, err := runReads(ctx, rs, func() (int64, error) { return rs.client.Exists(ctx, key).Result() })
 	if err != nil || n > 0 {
@@ -132,7 +131,7 @@ type source struct {
 }
 
 func (s source) Last(ctx context.Context, partition int) (int64, error) {
-	if s.plan.Within != nil { // the search has read where the partitions end
+	if s.plan.Within != nil { // the search has already read the partitions' ends
 		return s.plan.Within[partition].To, nil
 	}
 	last, err := s.readLast(ctx, []part{{s.stream, partition}})
@@ -142,13 +141,14 @@ func (s source) Last(ctx context.Context, partition int) (int64, error) {
 	return last[0], nil
 }
 
-// Walk reads pages. It leaves out events that Trim has removed, although the log may still have them.
+// Walk reads the range page by page. It skips trimmed events, even if the log still retains them.
 func (s source) Walk(ctx context.Context, partition int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
 	p := part{s.stream, partition}
 	return func(yield func(*rheo.Event, error) bool) {
 		var err error
 		size := newPageSize()
-		size.count = min(size.count, max(shortestPage, s.plan.Request.Limit+1)) // the limit is low if the events are large
+		// If the events are large, the caller sets a low limit, so don't start with a bigger page than that.
+		size.count = min(size.count, max(shortestPage, s.plan.Request.Limit+1))
 		for first <= last {
 			var page logPage
 			page, err = s.readLog(ctx, p, first, last, size.count, descending)
@@ -177,10 +177,10 @@ func (s source) Walk(ctx context.Context, partition int, first, last int64, desc
 	}
 }
 
-// pageSize adapts the number of events in a page to their size.
+// pageSize adapts the number of events per page to their size.
 type pageSize struct{ count int }
 
-// The number of events in a page.
+// Page sizes, in events.
 const (
 	firstPage    = 128
 	shortestPage = 16
@@ -188,7 +188,8 @@ const (
 
 func newPageSize() pageSize { return pageSize{firstPage} }
 
-// adaptTo chooses the next page, after one with so many bytes. Small pages cost round trips, and large ones block the server.
+// adaptTo chooses the next page's size, given the bytes in the previous page. Small pages cost round trips, and large
+// ones block the server.
 func (p *pageSize) adaptTo(bytes int) {
 	const (
 		longest   = 1024
@@ -203,7 +204,8 @@ func (p *pageSize) adaptTo(bytes int) {
 	}
 }
 
-// Locate implements [storekit.Source]. Redis forgets some IDs earlier than their events, so there is no complete index.
+// Locate implements [storekit.Source]. It never finds anything, because Redis forgets some IDs before their events, so
+// there is no complete index.
 func (s source) Locate(context.Context, int, string) (sequence int64, ok bool, err error) {
 	return 0, false, nil
 }

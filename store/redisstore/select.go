@@ -12,39 +12,40 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Filters are Go code, so the script that leases events cannot apply them. A fetch of a group with a filter takes three
-// steps:
+// Filters are evaluated in Go, so the script that leases events can't apply them. A fetch for a filtered group
+// therefore takes three steps:
 //
-//  1. fetch.lua replies which events are new to the group, say 101 to 400. If they are few, the reply includes them.
-//  2. selectEvents reads them and finds that the filter selects 130 and 377.
-//  3. fetch.lua gets this selection, leases the two events, and passes the others.
+//   1. fetch.lua reports which events are new to the group, say 101 to 400. If there are few, the reply includes them.
+//   2. selectEvents reads those events, and finds that 130 and 377 match the filter.
+//   3. fetch.lua receives this selection, leases the two events, and skips the others.
 //
-// The group never sees an event again that a selection has passed, so a selection must have every match of its range.
-// fetch_selected.lua reads it, and must change with it.
+// The group never sees a skipped event again, so a selection must contain every match in its range. The encoding must
+// match fetch_selected.lua.
 
-// newRange says which events of a partition a group has not passed. It has had the events up to cursor before: they are replayed, so its filter
-// does not apply to them.
+// newRange is the range of events after a group's position, which need filtering. Those up to cursor are being
+// replayed, so the filter doesn't apply to them.
 type newRange struct {
 	after, cursor, last int64
-	isFilterKnown       bool  // the partition has confirmed the filter that this process has cached
-	fence               int64 // changes if a selection may be outdated; see group_state.lua
-	entries             []any // the whole range, if the script has read it
+	isFilterKnown       bool  // the partition confirmed that our cached filter is current
+	fence               int64 // the group's fencing token, whose change invalidates a selection (group_state.lua)
+	entries             []any // the whole range, if the script has already read it
 }
 
-// selection has the events that the filter of a group selects, among those after one sequence and up to another.
+// selection holds the events in the range (after, through] that match a group's filter.
 type selection struct {
 	after, through int64
-	fence          int64 // of its newRange
+	fence          int64 // copied from the newRange
 	sequences      []int64
-	texts          []any // of the events, as Redis has them
+	texts          []any // the encoded events
 	bytes          int
-	gaps           []byte // "first:last " for each range of events that the log does not have
-	// last and beginning are the sequence and the first bytes of the last event that was read. With them the script notices another log.
+	gaps           []byte // "first:last " for each range that is missing from the log
+	// last and beginning are the sequence and first bytes of the last event read. They let the script detect that a
+	// failover has replaced the log.
 	last      int64
 	beginning string
 }
 
-// appendTo adds the selection to the arguments of fetch.lua.
+// appendTo appends the selection to the arguments for fetch.lua.
 func (s *selection) appendTo(args []any) []any {
 	args = append(args, formatInt(s.after), formatInt(s.through), formatInt(s.last), s.beginning, string(s.gaps), formatInt(s.fence))
 	for _, sequence := range s.sequences {
@@ -53,7 +54,7 @@ func (s *selection) appendTo(args []any) []any {
 	return args
 }
 
-// noteRead notes the next event of the log, whether the filter selects it or not.
+// noteRead records that an event was read, whether or not it matches the filter.
 func (s *selection) noteRead(sequence int64, text string) {
 	const beginningBytes = 64 // enough for the timestamp and a UUID
 	s.noteGapBefore(sequence)
@@ -67,7 +68,7 @@ func (s *selection) add(sequence int64, text string) {
 	s.bytes += len(text)
 }
 
-// noteGapBefore notes that the log has no events between the last one that was read and this sequence.
+// noteGapBefore records any gap between the last event read and sequence.
 func (s *selection) noteGapBefore(sequence int64) {
 	first := max(s.after, s.last) + 1
 	if first < sequence {
@@ -75,7 +76,7 @@ func (s *selection) noteGapBefore(sequence int64) {
 	}
 }
 
-// findTexts returns the texts of the events with these sequences.
+// findTexts returns the encoded events for the given sequences.
 func (s *selection) findTexts(sequences []int64) []any {
 	texts := make([]any, len(sequences))
 	for i, sequence := range sequences {
@@ -86,7 +87,7 @@ func (s *selection) findTexts(sequences []int64) []any {
 	return texts
 }
 
-// confirmFilter reloads the group, whose cached filter may be stale.
+// confirmFilter reloads the group, because its cached filter may be stale.
 func (f *fetch) confirmFilter(ctx context.Context) error {
 	g, err := f.loadGroup(ctx, f.group.stream, f.group.name)
 	if err != nil {
@@ -99,8 +100,9 @@ func (f *fetch) confirmFilter(ctx context.Context) error {
 	return nil
 }
 
-// countAhead returns how many more matches a selection needs than its fetch, if other fetches have overtaken the last
-// one. They will probably pass as many events again, so the fetch would otherwise lose each race for the same few events.
+// countAhead returns how many extra matches to select after other fetches have overtaken the previous selection. They
+// will probably advance as far again, so without a margin this fetch would keep losing the race for the same few
+// events.
 func countAhead(last *selection, next *newRange) int {
 	const most = 1000
 	if last == nil {
@@ -110,8 +112,8 @@ func countAhead(last *selection, next *newRange) int {
 	return int(min(2*passed, most))
 }
 
-// selectEvents compares new events with the filter of the group, until it has as many as the fetch still needs, and ahead more. If another fetch
-// leases them meanwhile, fetch.lua notices.
+// selectEvents filters new events until it has as many matches as the fetch still needs, plus the margin in ahead. If
+// another fetch leases them in the meantime, fetch.lua notices.
 func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange, ahead int) (*selection, error) {
 	if !next.isFilterKnown {
 		if err := f.confirmFilter(ctx); err != nil {
@@ -124,7 +126,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected), fence: next.fence}
 	p := part{f.group.stream, partition}
 	size := newPageSize()
-	// XRANGE has no limit in bytes, so the size of the last events decides how many fit into a page.
+	// XRANGE has no byte limit, so we estimate how many events fit in a page from the size of recent ones.
 	pageLimit := cmp.Or(f.request.MaxBytes, math.MaxInt) / 4
 	eventBytes := &f.group.fetches.eventBytes
 	lastSize := eventBytes.Swap(0)
@@ -133,13 +135,14 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 		size.count = min(size.count, max(pageLimit/expected, 1))
 		entries, pageBytes, err := f.readNewPage(ctx, p, next, store.Range{From: from, To: s.through}, size.count, expected)
 		if err != nil {
-			eventBytes.Store(int64(pageLimit / max(size.count/4, 1))) // the page may have been too large
+			// The page may have been too large, so make the next one smaller.
+			eventBytes.Store(int64(pageLimit / max(size.count/4, 1)))
 			return nil, err
 		}
 		eventBytes.Store(max(eventBytes.Load(), int64(pageBytes/max(len(entries), 1))))
 		for _, entry := range entries {
 			sequence, text := splitEntry(entry)
-			if sequence == 0 { // another program has added the entry
+			if sequence == 0 { // another program added this entry
 				continue
 			}
 			s.noteRead(sequence, text)
@@ -163,10 +166,12 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 	return s, nil
 }
 
-// readNewPage returns the first entries of a part of next, and the size of their events in the log.
+// readNewPage returns up to count entries from r (or all of next's entries, if the script supplied them), and their
+// events' full size in bytes.
 //
-// A backlog of small events is read without a script, because Redis then needs a quarter of the time. If the events are
-// large, or too few for that time to matter, the payloads of the types that the filter excludes stay on the server.
+// A backlog of small events is read with a plain XRANGE, which takes Redis a quarter of the time that a script would.
+// If the events are large, or too few for that time to matter, a script strips the payloads of the types that the
+// filter excludes.
 func (f *fetch) readNewPage(ctx context.Context, p part, next *newRange, r store.Range, count, eventBytes int) (entries []any, bytes int, err error) {
 	const largeEvent = 2048 // bytes
 	if next.entries != nil {
@@ -190,7 +195,8 @@ func countEntryBytes(entries []any) (bytes int) {
 	return bytes
 }
 
-// matchesFilter reports whether the filter selects an event. It selects events that it cannot read, so that somebody notices them.
+// matchesFilter reports whether an event matches the filter. Unreadable events match, so that they aren't skipped
+// silently.
 func matchesFilter(where []store.Predicate, p part, sequence int64, text string) bool {
 	e := rheo.Event{Stream: p.name, Partition: p.number, Sequence: sequence}
 	return decodeEvent(&e, text) != nil || storekit.Match(where, &e)

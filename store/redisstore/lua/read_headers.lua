@@ -5,7 +5,7 @@
 -- Returns the entries, the size of their events before the cut, and the partition's last sequence.
 local meta, log = unpack(KEYS)
 local first, last, count, whole_through = unpack(ARGV, 1, 4)
-local BEGINNING = 64 -- bytes by which fetch_selected.lua recognizes an event; see noteRead in select.go
+local BEGINNING = 64 -- bytes to keep, by which fetch_selected.lua recognizes an event (noteRead in select.go)
 
 local is_wanted = {}
 for i = 5, #ARGV do
