@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/reasons"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -29,6 +30,7 @@ type groupState struct {
 	// failedEvents is how many events of the group waited for a retry at the last refreshGroup. The circuit breaker
 	// needs it, because each process sees only its share of the failures.
 	failedEvents atomic.Int64
+	isPaused     atomic.Bool // as of the last description of the group, or the last fetch with events
 
 	// awaitConfig sets these before the first fetch.
 	groupID        string
@@ -42,7 +44,7 @@ type groupState struct {
 // caller must check isStopping.
 func (r *Run) awaitConfig(ctx context.Context) error {
 	for !r.isStopping() {
-		if !r.slots.take() { // waits for a semaphore that limits how many idle runs call the store at once; false if the run stops
+		if !r.slots.take(ctx) { // waits for a semaphore that limits how many idle runs call the store at once; false if the run stops
 			return nil
 		}
 		info, err := r.describeGroup(ctx)
@@ -59,7 +61,8 @@ func (r *Run) awaitConfig(ctx context.Context) error {
 			return err
 		}
 		failures := r.descriptions.recordFailure(ctx, err)
-		r.wakeups.wait(waitFor{until: time.Now().Add(timing.StoreBackoff.Delay(failures))}, nil)
+		retryAt := time.Now().Add(timing.StoreBackoff.Delay(failures))
+		r.wakeups.wait(ctx, waitFor{reason: reasons.StoreFails, until: retryAt}, nil)
 	}
 	return nil
 }
@@ -99,6 +102,7 @@ func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	info, err := r.Group.Describe(store.AllowPending(ctx))
 	if err == nil {
 		r.places.SetLimit(info.Config.MaxConcurrent, began)
+		r.isPaused.Store(info.Paused != "")
 	}
 	return info, err
 }
@@ -159,7 +163,17 @@ func (r *Run) recordBlocked(ctx context.Context, partitions []PartitionInfo) {
 	r.report.partitionsUnblocked(ctx, ended)
 }
 
-func (r *Run) hasBlockedPartition() bool { return len(r.blocked) > 0 }
+// findObstacle returns what the run knows to keep the store from delivering events, or "". An empty fetch does not show
+// these obstacles, so the answer is only as recent as the last description of the group.
+func (r *Run) findObstacle() reasons.Reason {
+	switch {
+	case r.isPaused.Load():
+		return reasons.GroupPaused
+	case len(r.blocked) > 0:
+		return reasons.PartitionsBlocked
+	}
+	return ""
+}
 
 // followOrdering makes the run use the ordering by which the store has leased events, and reports whether that is a change.
 func (r *Run) followOrdering(ordering string) bool {

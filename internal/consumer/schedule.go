@@ -3,6 +3,7 @@ package consumer
 import (
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/reasons"
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
@@ -20,11 +21,12 @@ import (
 
 // schedule knows when a consumer may fetch next. A time in the past, such as the zero time, delays nothing.
 type schedule struct {
-	backoffEnds time.Time // of the backoff or the spacing; each overwrites the other
-	pace        *timing.Pace
-	rate        rateLimit
+	backoff waitFor // the backoff or the spacing; each overwrites the other
+	pace    *timing.Pace
+	rate    rateLimit
 
 	isIdle       bool
+	idleReason   reasons.Reason
 	checkedAt    time.Time // when the fetch that made it idle began; that fetch has seen all retries that were due by then
 	pollAt       time.Time // when it fetches at the latest, if it is idle
 	pollInterval time.Duration
@@ -35,12 +37,19 @@ type schedule struct {
 // findWait returns what to wait for, or nil if it is time to fetch. If the wait of an idle loop is over, it ends the idle state.
 func (s *schedule) findWait() *waitFor {
 	now := time.Now()
-	if earliest := timing.Later(s.backoffEnds, s.rate.nextFetch); now.Before(earliest) {
-		return &waitFor{until: earliest}
+	if now.Before(s.backoff.until) {
+		return &waitFor{reason: s.backoff.reason, until: s.backoff.until}
+	}
+	if now.Before(s.rate.nextFetch) {
+		return &waitFor{reason: reasons.RateLimit, until: s.rate.nextFetch}
 	}
 	if s.isIdle {
-		wait := waitFor{events: true, until: s.failures.delayPoll(s.pollAt)}
-		wait.endBy(s.retries.findNext(s.checkedAt))
+		wait := waitFor{reason: s.idleReason, events: true, until: s.failures.delayPoll(s.pollAt)}
+		nextRetry := s.retries.findNext(s.checkedAt)
+		wait.endBy(nextRetry)
+		if wait.reason == reasons.NoEvents && !nextRetry.IsZero() {
+			wait.reason = reasons.NotDue
+		}
 		if now.Before(wait.until) {
 			return &wait
 		}
@@ -51,14 +60,17 @@ func (s *schedule) findWait() *waitFor {
 
 // beginSpacing leaves the ledger to the other processes for a while.
 func (s *schedule) beginSpacing(fetchBegan time.Time) {
-	s.backoffEnds = fetchBegan.Add(s.pace.ChooseSpacing())
+	s.backoff = waitFor{reason: reasons.Contention, until: fetchBegan.Add(s.pace.ChooseSpacing())}
 }
 
-func (s *schedule) backOff(delay time.Duration) { s.backoffEnds = time.Now().Add(delay) }
+func (s *schedule) backOff(delay time.Duration, reason reasons.Reason) {
+	s.backoff = waitFor{reason: reason, until: time.Now().Add(delay)}
+}
 
 // becomeIdle lets the loop wait until there may be events that were not there when the last fetch began.
-func (s *schedule) becomeIdle(fetchBegan time.Time) {
+func (s *schedule) becomeIdle(fetchBegan time.Time, reason reasons.Reason) {
 	s.isIdle = true
+	s.idleReason = reason
 	s.checkedAt = fetchBegan
 	s.pollAt = time.Now().Add(s.pollInterval)
 }

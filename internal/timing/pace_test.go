@@ -29,11 +29,11 @@ func TestPaceFollowsTheReport(t *testing.T) {
 	} {
 		var pace Pace
 		for range 2 { // a single call counts half
-			pace.NoteFetch(20, 10, &test.report, 60*ms)
+			pace.NoteFetch(Fetch{Wanted: 20, Leased: 10, Took: 60 * ms}, &test.report)
 		}
 		linger := pace.LingerTime()
 		test.report.HasHotKeys = true
-		pace.NoteFetch(20, 10, &test.report, 60*ms)
+		pace.NoteFetch(Fetch{Wanted: 20, Leased: 10, Took: 60 * ms}, &test.report)
 		got := [...]time.Duration{pace.PrefetchTime(), linger, pace.LingerTime()}
 		if want := [...]time.Duration{test.prefetch, test.linger, test.lingerWithHotKeys}; got != want {
 			t.Errorf("%s: got %v, want %v", test.name, got, want)
@@ -51,7 +51,7 @@ func TestTransactionsSpaceOnlyLiveFetchesFurther(t *testing.T) {
 		pace.NoteAckInTx()
 		report := store.FetchReport{IsShared: true, Others: 9, HasBacklog: hasBacklog, IsCaughtUp: !hasBacklog, Ordering: "key"}
 		for range 2 { // a single call counts half
-			pace.NoteFetch(20, 10, &report, 60*ms)
+			pace.NoteFetch(Fetch{Wanted: 20, Leased: 10, Took: 60 * ms}, &report)
 		}
 		if pace.spacing != want {
 			t.Errorf("backlog %v: the spacing is %v, want %v", hasBacklog, pace.spacing, want)
@@ -64,7 +64,7 @@ func TestSpacingAfterAStall(t *testing.T) {
 	var pace Pace
 	report := store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true}
 	for _, fetch := range []struct{ took, mostSpacing time.Duration }{{10 * ms, 100 * ms}, {5000 * ms, 1200 * ms}, {10 * ms, 200 * ms}} {
-		pace.NoteFetch(20, 10, &report, fetch.took)
+		pace.NoteFetch(Fetch{Wanted: 20, Leased: 10, Took: fetch.took}, &report)
 		if spacing := pace.ChooseSpacing(); spacing > fetch.mostSpacing {
 			t.Errorf("after a fetch of %v, the spacing is %v", fetch.took, spacing)
 		}
@@ -75,9 +75,9 @@ func TestSpacingEndsWhenTheOthersAreGone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var pace Pace
-		pace.NoteFetch(20, 10, &store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true}, 60*ms)
+		pace.NoteFetch(Fetch{Wanted: 20, Leased: 10, Took: 60 * ms}, &store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true})
 		time.Sleep(time.Minute)
-		pace.NoteFetch(20, 0, &store.FetchReport{}, ms)
+		pace.NoteFetch(Fetch{Wanted: 20, Leased: 0, Took: ms}, &store.FetchReport{})
 		if spacing := pace.ChooseSpacing(); spacing > 0 {
 			t.Errorf("the spacing is %v", spacing)
 		}

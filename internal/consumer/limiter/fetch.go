@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/reasons"
 	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -34,10 +35,11 @@ var contentionBackoff = timing.Backoff{Min: 10 * time.Millisecond, Max: pollInte
 
 // groupWait says when the group as a whole may get events again. It follows from the group's record: its used quota and its throttle in the store.
 type groupWait struct {
-	mustWait bool       // at the last read, the group had to wait
-	pollAt   time.Time  // no read or fetch is useful before
-	ownStart rates.Time // when this process last charged the group; the record has the same Start until another process does
-	losses   int        // how many reads in a row have found the rate used up by another process
+	mustWait bool           // at the last read, the group had to wait
+	pollAt   time.Time      // no read or fetch is useful before
+	reason   reasons.Reason // for pollAt
+	ownStart rates.Time     // when this process last charged the group; the record has the same Start until another process does
+	losses   int            // how many reads in a row have found the rate used up by another process
 }
 
 // noteOwnCharge ends the backoff, because this process has won the quota.
@@ -48,6 +50,7 @@ func (w *groupWait) noteRefund() { w.pollAt = time.Now() }
 
 // backOff delays the next poll after some failed calls in a row.
 func (w *groupWait) backOff(failures int) {
+	w.reason = reasons.StoreFails
 	w.pollAt = time.Now().Add(timing.StoreBackoff.Delay(failures))
 }
 
@@ -57,7 +60,9 @@ func (m *Limiter) planPoll(s *rates.Snapshot) {
 	state := s.States[rates.Group]
 	until := m.rule.Until(rates.Group, state, s.Now)
 	yields := m.yields.Load()
+	w.reason = reasons.GroupRate
 	if yields {
+		w.reason = reasons.YieldsRate
 		until = max(until, m.rule.RateUntil(rates.Group, state, s.Now).Add(peerLead))
 	} else if w.losses > 1 { // after a single loss, it still competes
 		until = until.Add(ownerLead)
@@ -89,8 +94,9 @@ type lastFetch struct {
 
 // Plan says what to fetch.
 type Plan struct {
-	Max   int          // 0 if nothing
-	Turns *store.Turns // asks the store to queue events by key, and serve the keys round-robin; usually nil without limits
+	Max    int            // 0 if nothing
+	Reason reasons.Reason // why Max is less than the run wants
+	Turns  *store.Turns   // asks the store to queue events by key, and serve the keys round-robin; usually nil without limits
 	// Retry is when to ask again if Max is 0. Also ask after each TakeStep, which does the limiter's due work, and when [Config].Room gets a value.
 	Retry timing.Deadline
 	// HasNoPlace is true if the run has no share of MaxConcurrent. [SemaphoreConfig].Events says when it gets one.
@@ -133,8 +139,10 @@ func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, erro
 	switch {
 	case wanted == 0 && m.hasMaxConcurrent():
 		return m.planWithoutPlace(), m.group.Records.Unsupported
-	case wanted == 0, m.hasUnsaved(): // until a throttle is in the store (throttle.go), its events would come again and again
+	case wanted == 0:
 		return Plan{}, nil
+	case m.hasUnsaved(): // until a throttle is in the store (throttle.go), its events would come again and again
+		return Plan{Reason: reasons.SavingThrottle}, nil
 	case !m.IsLimited():
 		return Plan{Max: wanted}, nil
 	}
@@ -143,7 +151,7 @@ func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, erro
 	mayFetch := !m.admitted.awaitsCheck() && !time.Now().Before(m.groupWait.pollAt)
 	if mayFetch && (hasGroupRate || m.groupWait.mustWait || len(m.listLongWaits()) > 0) { // an operator may have ended a key's long wait
 		if err := m.callStore(ctx, m.refreshWaits); err != nil {
-			return Plan{Retry: timing.At(m.groupWait.pollAt)}, err
+			return Plan{Reason: reasons.StoreFails, Retry: timing.At(m.groupWait.pollAt)}, err
 		}
 	}
 	switch {
@@ -152,9 +160,9 @@ func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, erro
 	case hasGroupRate && (m.lastFetch.hasMore || time.Since(m.lastFetch.at) >= pollInterval):
 		return m.planQueueing(), nil
 	case m.admitted.awaitsCheck(): // those events go first, in a later TakeStep
-		return Plan{}, nil
+		return Plan{Reason: reasons.AwaitingQuota}, nil
 	}
-	return Plan{Retry: timing.At(m.groupWait.pollAt)}, nil
+	return Plan{Reason: m.groupWait.reason, Retry: timing.At(m.groupWait.pollAt)}, nil
 }
 
 // planQueueing returns a fetch that leases nothing. It reports new limits, and gives new keys their position in the
@@ -174,7 +182,7 @@ func (m *Limiter) planWithoutPlace() Plan {
 
 // planTurns returns a fetch in which keys take turns, and none gets more events than may go together.
 func (m *Limiter) planTurns(wanted, perKey int) Plan {
-	plan := Plan{Max: min(wanted, rates.Share(m.rule.Rate))}
+	plan := Plan{Max: min(wanted, rates.Share(m.rule.Rate)), Reason: reasons.GroupRate}
 	m.lastFetch.closed = m.listClosed()
 	plan.Turns = &store.Turns{New: plan.Max, PerKey: min(perKey, rates.Share(m.rule.PerKey)), Closed: m.lastFetch.closed}
 	if m.rule.HasRate() || m.hasMaxConcurrent() || m.lastFetch.hasMore { // otherwise it looks ahead only to get past keys that wait

@@ -9,13 +9,14 @@ import (
 
 // runtimeImports says which other packages of the consumer's runtime each of them may import. All are below internal.
 var runtimeImports = map[string][]string{
-	"consumer":  {"selective", "breaker", "limiter", "semaphore", "lease", "circuits", "suspects", "ratestate", "rates", "timing"},
+	"consumer":  {"selective", "breaker", "limiter", "semaphore", "lease", "circuits", "suspects", "ratestate", "rates", "reasons", "timing"},
 	"breaker":   {"lease", "circuits", "timing"},
-	"limiter":   {"lease", "ratestate", "semaphore", "rates", "timing"},
+	"limiter":   {"lease", "ratestate", "semaphore", "rates", "reasons", "timing"},
 	"lease":     {"timing"},
 	"circuits":  {"timing"},
 	"selective": {"timing"},
 	"suspects":  nil,
+	"reasons":   nil,
 	"ratestate": {"semaphore", "rates"},
 	"semaphore": {"rates"},
 	"rates":     nil,
