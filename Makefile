@@ -105,6 +105,10 @@ rolling-deploy: servers ## replace processes of earlier releases under load, and
 incidents: ## play INCIDENTS (500) generated incidents with and without the circuit breaker, in simulated time; SEED=0 is the first
 	@go test -v -count=1 -cpu 1 -timeout 0 -run '^TestHealthyEventsGoOn$$' ./internal/tests/simulation -args -seed=$(SEED) -incidents=$(INCIDENTS)
 
+.PHONY: twins
+twins: ## compare INCIDENTS (500) groups after an incident, or with one more process, with their twins; SEED=0 is the first
+	@go test -count=1 -cpu 1 -timeout 0 -run '^Test(SpecialModesEnd|HealthyProcessDoesNoHarm)$$' ./internal/tests/simulation -args -seed=$(SEED) -twins=$(INCIDENTS)
+
 .PHONY: alerts
 alerts: servers ## compare the alerts with the truth in INCIDENTS (500) generated services, in simulated time; SEED=0 is the first
 	@cd internal/tests/prometheustest && GOWORK=off go test -v -count=1 -cpu 1 -timeout 0 -run '^TestAlertsTellTheTruth$$' . -args -seed=$(SEED) -incidents=$(INCIDENTS)

@@ -4,6 +4,8 @@
 //	incident := simulation.Generate(seed)
 //	result := simulation.Play(t, incident, simulation.Options{})
 //
+// [GenerateShort] draws incidents after which a group is compared with its [Incident.Twin].
+//
 // For the tests of alerts, [GenerateOperation] draws services of more shapes, and [Watch] returns the truth about them.
 //
 // A trouble makes some calls of the handler fail or take long. An event is healthy if no trouble has hit it, nor an

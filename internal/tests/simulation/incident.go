@@ -20,6 +20,7 @@ type Incident struct {
 
 	Processes   int
 	Concurrency int // of each process
+	Partitions  int // 0 for the default
 	Config      rheo.GroupConfig
 
 	Troubles []Trouble
@@ -166,9 +167,10 @@ func (in *Incident) isInScope(trouble Trouble, e *Event, process int) bool {
 
 func (in *Incident) String() string {
 	return fmt.Sprintf("seed %d: %+v, calls of %v (spread %v), %d processes with %d handlers, "+
-		"ordering %s, %d per key, rate %v, troubles %+v, restarts %+v",
+		"%d partitions, ordering %s, %d per key, %d at once, rate %v, rate per key %v, types %v, troubles %+v, restarts %+v",
 		in.Seed, in.Traffic, in.CallTime, in.Spread, in.Processes, in.Concurrency,
-		in.Config.Ordering, in.Config.MaxPerKey, in.Config.Rate, in.Troubles, in.Restarts)
+		in.Partitions, in.Config.Ordering, in.Config.MaxPerKey, in.Config.MaxConcurrent, in.Config.Rate, in.Config.RatePerKey,
+		in.Config.Filter.Types, in.Troubles, in.Restarts)
 }
 
 func drawOne[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }

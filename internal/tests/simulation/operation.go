@@ -27,11 +27,16 @@ type Operation struct {
 	OverloadAt time.Duration // from then on, more events arrive than the service can handle; 0 for never
 	// From SlowStoreAt on, each fetch and settlement takes StoreLatency.
 	SlowStoreAt, StoreLatency time.Duration
+	SlowStoreUntil            time.Duration // 0 for until the end
+	StoreOutage               Period        // during which the consumers cannot reach the store
 	SteadyAt                  time.Duration // no further mishap starts after this time
 	Raise                     Raise
 	// Causes has the findings that would be a true explanation. It is empty for a healthy service.
 	Causes []string
 }
+
+// Period is a span of time since the start of the service.
+type Period struct{ From, Until time.Duration }
 
 // Raise doubles some limits while the service is running, as an operator would on Rheo's advice.
 type Raise struct {

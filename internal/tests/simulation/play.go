@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,6 +40,7 @@ type service struct {
 	store    *memstore.Store
 	start    time.Time
 	running  sync.WaitGroup
+	fetches  atomic.Int64
 
 	mu          sync.Mutex // guards what follows, and what changes in the events
 	events      []*Event
@@ -76,7 +78,7 @@ func newService(t *testing.T, incident *Incident, options Options) *service {
 }
 
 func (s *service) startService(ctx context.Context) *rheo.Group {
-	stream, err := newClient(s.store, "producer").EnsureStream(ctx, Stream, nil)
+	stream, err := newClient(s.store, "producer").EnsureStream(ctx, Stream, &rheo.StreamConfig{Partitions: s.incident.Partitions})
 	s.failOn(err)
 	group, err := stream.EnsureGroup(ctx, Group, &s.incident.Config)
 	s.failOn(err)
@@ -114,7 +116,7 @@ func (s *service) run(ctx context.Context) {
 func (s *service) appendEvents(ctx context.Context, stream *rheo.Stream) {
 	var batch []rheo.Event
 	for i, e := range s.events {
-		event := rheo.Event{ID: strconv.Itoa(i), Type: "type-" + strconv.Itoa(e.Type)}
+		event := rheo.Event{ID: strconv.Itoa(i), Type: typeName(e.Type)}
 		if s.incident.Traffic.Keys > 0 {
 			event.Key = "customer-" + strconv.Itoa(e.Key)
 		}
@@ -177,6 +179,7 @@ func (s *service) handleEvent(ctx context.Context, d *rheo.Delivery, process int
 	if !e.IsDone {
 		e.IsDone = true
 		e.Began = began
+		e.process = process
 	}
 	return nil
 }

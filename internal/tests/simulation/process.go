@@ -27,7 +27,7 @@ func (s *service) startProcess(ctx context.Context, number int) (old *process) {
 	s.processes[number] = &process{stop: stop, kill: kill}
 	s.starts++
 
-	client := newClient(&connection{Store: s.store, killed: alive.Done(), latency: s.storeLatency}, fmt.Sprintf("worker-%d-%d", number, s.starts))
+	client := newClient(&connection{Store: s.store, killed: alive.Done(), service: s}, fmt.Sprintf("worker-%d-%d", number, s.starts))
 	handler := func(ctx context.Context, d *rheo.Delivery) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -60,14 +60,23 @@ func (s *service) restartProcess(ctx context.Context, restart Restart) {
 type connection struct {
 	*memstore.Store
 	killed  <-chan struct{}
-	latency func() time.Duration
+	service *service
 }
 
 func (s *service) storeLatency() time.Duration {
-	if s.now() < s.incident.SlowStoreAt {
+	hasEnded := s.incident.SlowStoreUntil > 0 && s.now() >= s.incident.SlowStoreUntil
+	if s.now() < s.incident.SlowStoreAt || hasEnded {
 		return 0
 	}
 	return s.incident.StoreLatency
+}
+
+func (s *service) checkStore() error {
+	outage := s.incident.StoreOutage
+	if outage.From <= s.now() && s.now() < outage.Until {
+		return fmt.Errorf("%w: the store is down", rheo.ErrUnavailable)
+	}
+	return nil
 }
 
 func (c *connection) checkAlive() error {
@@ -75,20 +84,24 @@ func (c *connection) checkAlive() error {
 	case <-c.killed:
 		return fmt.Errorf("%w: the process was killed", rheo.ErrUnavailable)
 	default:
-		return nil
+		return c.service.checkStore()
 	}
 }
 
 func (c *connection) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	// A round trip with jitter, so that no process always wins.
-	if err := sleep(ctx, c.latency()+time.Millisecond+rand.N(time.Millisecond)); err != nil {
+	if err := sleep(ctx, c.service.storeLatency()+time.Millisecond+rand.N(time.Millisecond)); err != nil {
 		return nil, store.FetchReport{}, err
 	}
+	if err := c.service.checkStore(); err != nil {
+		return nil, store.FetchReport{}, err
+	}
+	c.service.fetches.Add(1)
 	return c.Store.Fetch(ctx, r)
 }
 
 func (c *connection) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
-	if latency := c.latency(); latency > 0 && sleep(ctx, latency) != nil {
+	if latency := c.service.storeLatency(); latency > 0 && sleep(ctx, latency) != nil {
 		return nil, ctx.Err()
 	}
 	if err := c.checkAlive(); err != nil {

@@ -25,6 +25,7 @@ type Event struct {
 	IsDone    bool          // a call has succeeded
 	Began     time.Duration // that call
 
+	process       int // that made the successful call
 	isRejected    bool
 	payload       float64 // from 0 to 1
 	callTime      time.Duration
