@@ -25,7 +25,7 @@ type speed struct {
 	working   int           // how many handlers work now; the isolation and the circuit breaker rely on it, too
 
 	counted    int64         // the value of handled at countedAt
-	progressAt time.Time     // when countWork has last found more handled events, or of ignoreIdleTime
+	progressAt time.Time     // when countWork has last found more handled events
 	usualTime  time.Duration // for one event, at progressAt
 }
 
@@ -44,13 +44,6 @@ func (s *speed) countWork() {
 		s.counted -= handled / 2
 		s.handled.Add(-handled / 2)
 		s.worked /= 2
-	}
-}
-
-// ignoreIdleTime makes the speed fresh if no handler works.
-func (s *speed) ignoreIdleTime() {
-	if s.working == 0 {
-		s.progressAt = time.Now()
 	}
 }
 

@@ -33,7 +33,7 @@ const (
 )
 
 // On a shared ledger, renewals are slowRenewalSpacing times their latency apart, as far as the leases allow. Under
-// overload, they would otherwise leave no time for other calls.
+// overload, they would otherwise leave no time for other calls (TestSlowRenewalsLeaveTimeForOtherCalls).
 const slowRenewalSpacing = 8
 
 // renewer renews all leases when a third of their time is over. While a handler is slow, it renews at least every slowRenewInterval.

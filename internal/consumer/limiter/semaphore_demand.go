@@ -23,7 +23,8 @@ type recentDemand struct {
 	pinnedAt   time.Time     // of the last [Semaphore.Pin], which keeps one place for a possible poison message
 }
 
-// adaptTurn makes turns longer on a slow store, so that the round trips of a handover stay a small part of them.
+// adaptTurn makes turns longer on a slow store, so that the round trips of a handover stay a small part of them
+// (TestTurnsAreLongerOnSlowStore).
 func (r *recentDemand) adaptTurn(readTime time.Duration) {
 	const (
 		roundTrips = 200

@@ -402,3 +402,24 @@ func TestPlaceReturnsWhenRequestIsWithdrawn(t *testing.T) {
 		}
 	})
 }
+
+// A slot is unused while it changes hands, so processes must take turns less often if that takes long.
+func TestTurnsAreLongerOnSlowStore(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 1}, func(b *testbed) {
+		b.append(numbered("e", 600)...)
+		b.store.Inject(faultstore.Delay(200 * time.Millisecond))
+		seen := newCalls()
+		var runs []*running
+		for range 3 {
+			runs = append(runs, b.startAnother(seen.of(takeTime(200*time.Millisecond)), nil))
+		}
+		b.pass(2 * time.Minute)
+		stopAll(runs)
+		const possible = 600
+		handled := len(seen.list())
+		if handled < possible*8/10 {
+			t.Errorf("%d events were handled, and one process could handle %d", handled, possible)
+		}
+	})
+}

@@ -275,3 +275,32 @@ func TestReleaseEndsLingering(t *testing.T) {
 		})
 	}
 }
+
+// On an overloaded ledger, a process that renewed all the time would add to the queue that makes its renewals slow.
+func TestSlowRenewalsLeaveTimeForOtherCalls(t *testing.T) {
+	t.Parallel()
+	withPlainStore(t, func(b *testbed) {
+		const renewalTime, span = 2 * time.Second, 2 * time.Minute
+		b.append("long")
+		b.store.Inject(faultstore.Delay(5*time.Second), faultstore.Fetch) // lengthens the leases
+		b.store.Inject(faultstore.Delay(renewalTime), faultstore.Renew)
+		_, stop := b.startFleet(1, time.Millisecond, func(_ context.Context, d *rheo.Delivery) error {
+			if d.ID == "long" {
+				passTime(span + time.Minute)
+			}
+			return nil
+		}, nil)
+		b.append(numbered("e", 2000)...)
+		passTime(time.Minute)
+		before := b.store.Count(faultstore.Renew)
+		passTime(span)
+		renewals := b.store.Count(faultstore.Renew) - before
+		stop()
+		if renewals == 0 || time.Duration(renewals)*renewalTime > span/4 {
+			t.Errorf("%d renewals of %v each in %v", renewals, renewalTime, span)
+		}
+		if slices.Contains(b.logs.at(slog.LevelWarn, ""), "leases lost") {
+			t.Error("the renewals came too late")
+		}
+	})
+}

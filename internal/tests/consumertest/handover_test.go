@@ -250,6 +250,7 @@ func TestPartlyBrokenProcessHandsOver(t *testing.T) {
 			b.pass(300 * time.Millisecond)
 			peer := inOwnProcess(rheo.New(unnotifiedStore{b.connect(b.store)}, &rheo.Options{Logger: slog.New(b.logs)}))
 			healthy := b.run(rheo.NewConsumer(groupOf(peer), newCalls().of(nil), nil))
+			b.pass(500 * time.Millisecond) // so that the orders, which make the broken process fetch, fall between the peer's polls
 			for i := range 10 {
 				b.appendLive(1, "order")
 				b.appendLive(1, "refund")
@@ -257,7 +258,7 @@ func TestPartlyBrokenProcessHandsOver(t *testing.T) {
 					b.pass(990 * time.Millisecond)
 					b.appendLive(1, "order")
 				}
-				b.pass(100 * time.Millisecond)
+				b.pass(980 * time.Millisecond)
 				info := b.info()
 				if info.Unfinished > 0 || info.DeadLetters > 0 {
 					t.Errorf("%s: refund %d: %d unfinished events and %d dead letters", name, i, info.Unfinished, info.DeadLetters)

@@ -187,7 +187,7 @@ var reasonCases = []reasonCase{
 	{
 		sizeMessage, reasons.StartInTime,
 		rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1000, Per: time.Second}},
-		withFault(faultstore.Delay(200*time.Millisecond), faultstore.Fetch, consumeFor(5*time.Second, 1000, takeTime(10*time.Millisecond), oneHandler)),
+		withFault(faultstore.Delay(200*time.Millisecond), faultstore.Fetch, consumeFor(20*time.Second, 3000, takeTime(10*time.Millisecond), oneHandler)),
 	},
 	{ // only a probe of the circuit breaker waits in the process
 		waitMessage, reasons.AwaitingQuota,
