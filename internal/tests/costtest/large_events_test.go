@@ -33,7 +33,11 @@ func TestLargeEvents(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := openDatabase(t, name, new(clock))
 			client := rheo.New(d.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
-			checkLargeAppend(t, client)
+			copies := 2.0
+			if name == "files" {
+				copies = 2.1 // bbolt rounds its copy up to whole pages
+			}
+			checkLargeAppend(t, client, copies)
 			checkLargePages(t, client, d.store)
 		})
 	}
@@ -49,7 +53,7 @@ func makeLargeEvents() []rheo.Event {
 	return events
 }
 
-func checkLargeAppend(t *testing.T, client *rheo.Client) {
+func checkLargeAppend(t *testing.T, client *rheo.Client, copies float64) {
 	t.Helper()
 	stream, err := client.EnsureStream(t.Context(), "uploads", &rheo.StreamConfig{Partitions: 8}) // MongoDB takes 15 MiB for each
 	check(t, err)
@@ -57,8 +61,8 @@ func checkLargeAppend(t *testing.T, client *rheo.Client) {
 	peak := measurePeakHeap(func() { _, err = stream.Append(t.Context(), events...) })
 	check(t, err)
 	t.Logf("an append of %d MiB needs %d MiB", largeEvents, peak/mebibyte)
-	if peak > 2*largeEvents*mebibyte {
-		t.Errorf("an append needs more than twice its size")
+	if float64(peak) > copies*largeEvents*mebibyte {
+		t.Errorf("an append needs more than %v times its size", copies)
 	}
 }
 
