@@ -39,8 +39,8 @@ test: servers $(if $(filter quick,$(TIER)),,browser) ## test the core, the CLI, 
 	@bash .ci/test $(TIER) $(TESTFLAGS)
 
 .PHONY: test-all
-test-all: ## run every test at full size with a fresh seed, then the libraries' ordinary tier with the race detector
-	@status=0; $(MAKE) test TIER=long || status=1; $(MAKE) test TIER=ordinary RACE=1 || status=1; exit $$status
+test-all: servers browser ## run every test at full size, then the libraries with the race detector; PARTS='redis chaos', RESUME=1
+	@bash .ci/test-all $(PARTS)
 
 .PHONY: test-newest
 test-newest: servers ## test the stores and their costs on the newest servers and MySQL 8.4; SERVERS='postgres mysql mysql-8.4 redis valkey mongo'
@@ -156,8 +156,9 @@ release: ## do the dry run, then commit and tag VERSION=v0.1.0; pushes nothing
 	@bash .ci/release '$(VERSION)'
 
 .PHONY: tidy
-tidy: ## run go mod tidy on every module
+tidy: ## run go mod tidy on every module, and complete go.work.sum
 	@$(EACH) bash $(CURDIR)/.ci/tidy
+	@go mod download
 
 .PHONY: clean
 clean: ## remove what make has built

@@ -18,3 +18,5 @@ jobs:
           fetch-depth: 0 # for tests that build the previous release
       - uses: ./.github/actions/setup
       - run: make ${{ matrix.target }}
+        env:
+          RHEO_TEST_SEED: ${{ github.run_id }} # fresh each night, and the same if you repeat the job

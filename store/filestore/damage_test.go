@@ -50,7 +50,7 @@ func TestDamagedDatabase(t *testing.T) {
 	cutToSize(t, s.Dir())
 	want, err := digestStore(t.Context(), s.Dir())
 	s.must(err)
-	seed := time.Now().UnixNano()
+	seed := int64(tier.Seed(t))
 	for p := range processes {
 		t.Run(fmt.Sprint(p), func(t *testing.T) {
 			t.Parallel()

@@ -53,6 +53,7 @@ func (s *testStore) killWithLeases(n int) *testStore {
 // next process is killed, too, the events come one by one.
 func TestKilledWithLeases(t *testing.T) {
 	tier.Ordinary(t)
+	tier.NoRerun(t)
 	t.Parallel()
 	const events, twice = 1000, 50
 	s := newStore(t, 1, rheo.GroupConfig{MaxAttempts: 1})
@@ -79,6 +80,7 @@ func TestKilledWithLeases(t *testing.T) {
 // would be a dead letter in the end.
 func TestKilledWithCompany(t *testing.T) {
 	tier.Ordinary(t)
+	tier.NoRerun(t)
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	s.fill(0, 1)

@@ -20,6 +20,7 @@ import (
 // there, once and complete, and that no attempt is forgotten. kill_load_test.go has the load.
 func TestKill(t *testing.T) {
 	tier.Ordinary(t)
+	tier.NoRerun(t)
 	t.Parallel()
 	stores, kills := 2, 110
 	if !tier.IsLong() {
@@ -28,10 +29,8 @@ func TestKill(t *testing.T) {
 	for i := range stores {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
-			seed := time.Now().UnixNano() + int64(i)
-			t.Logf("seed %d", seed)
 			k := &killer{
-				T: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(uint64(seed), 0)), model: newKillModel(),
+				T: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(tier.Seed(t), uint64(i))), model: newKillModel(),
 			}
 			k.createStore()
 			for n := range kills {

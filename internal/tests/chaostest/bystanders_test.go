@@ -76,6 +76,7 @@ var disturbances = []struct {
 func TestBystanders(t *testing.T) {
 	t.Parallel()
 	tier.Ordinary(t)
+	tier.NoRerun(t)
 	runSideBySide(t, append([]string{redisCluster}, durableStores...), func(t *testing.T, name string) {
 		t.Helper()
 		server := newSharedServer(t, name)

@@ -86,6 +86,7 @@ func runSideBySide(t *testing.T, names []string, play func(t *testing.T, name st
 func TestChaos(t *testing.T) {
 	t.Parallel()
 	tier.Ordinary(t)
+	tier.NoRerun(t)
 	runOnStores(t, slices.Concat(durableStores, slices.Sorted(maps.Keys(sqliteVariants))), playCampaigns)
 }
 

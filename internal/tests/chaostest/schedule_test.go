@@ -27,6 +27,7 @@ import (
 func TestChaosSchedule(t *testing.T) {
 	t.Parallel()
 	tier.Ordinary(t)
+	tier.NoRerun(t)
 	runOnStores(t, tier.Size([]string{fileStore}, durableStores), playSchedule)
 }
 

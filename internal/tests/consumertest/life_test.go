@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -209,8 +210,9 @@ func TestNoGoroutineLeft(t *testing.T) {
 // events.
 func TestStartAndStop(t *testing.T) {
 	t.Parallel()
-	for range 25 {
-		seed := rand.Uint64()
+	first := tier.Seed(t)
+	for n := range uint64(25) {
+		seed := first + n
 		random := rand.New(rand.NewPCG(seed, 0))
 		config := rheo.GroupConfig{
 			MaxAttempts: 1000, Ordering: []rheo.Ordering{rheo.OrderingNone, rheo.OrderingPartition}[random.IntN(2)],

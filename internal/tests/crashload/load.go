@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -49,6 +50,7 @@ type process struct {
 // Start starts a process for each store. The stores share one database, and the first one must work in the end.
 func Start(t *testing.T, stores ...rheo.Store) *Load {
 	t.Helper()
+	tier.NoRerun(t)
 	l := &Load{t: t, appended: make(map[string]*rheo.Event), acknowledged: make(map[string]bool)}
 	t.Cleanup(l.Stop)
 	for _, s := range stores {

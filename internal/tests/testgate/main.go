@@ -1,31 +1,40 @@
-// Command testgate fails if a test was skipped unexpectedly, which neither go test nor gotestsum can do. It reads the JSON output of one or
-// more runs, and ends with a line that counts their tests and subtests.
+// Command testgate has the last word on test runs. It reads the JSON files that gotestsum has written, lists the tests
+// that were rerun, and ends with a line that counts each test and subtest once. Unlike gotestsum, it fails if a test
+// was skipped unexpectedly, or if a rerun has passed without proving anything.
 //
-//	go test -json ./... | testgate .ci/allowed-skips
+//	testgate ALLOWED-SKIPS RESULTS...
+//	testgate -may-rerun PACKAGE RESULTS
+//
+// The second form fails if the package's tests must not be rerun.
 package main
 
 import (
-	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// alwaysAllowed matches the skips of package tier, and those for the one server that Debian lacks. In CI, a missing MongoDB is a failure.
+// alwaysAllowed matches the skips of package tier, and those for the one server that Debian lacks. In CI, a missing
+// MongoDB is a failure.
 var alwaysAllowed = regexp.MustCompile(`: (not in this tier|MongoDB is not installed):`)
 
 func main() {
-	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: go test -json | testgate ALLOWED-SKIPS")
-		os.Exit(2)
-	}
-	list, err := os.ReadFile(os.Args[1])
-	if err == nil {
-		err = checkRun(os.Stdin, string(list), os.Stdout)
+	rerunPackage := flag.String("may-rerun", "", "only check whether the failed tests of this package may be rerun")
+	flag.Parse()
+	var err error
+	switch {
+	case *rerunPackage != "" && flag.NArg() == 1:
+		err = checkRerun(*rerunPackage, flag.Arg(0))
+	case *rerunPackage == "" && flag.NArg() >= 2:
+		err = checkFiles(flag.Arg(0), flag.Args()[1:])
+	default:
+		err = errors.New("usage: testgate ALLOWED-SKIPS RESULTS... | testgate -may-rerun PACKAGE RESULTS")
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -33,45 +42,86 @@ func main() {
 	}
 }
 
-// checkRun prints the counts of a run. It returns an error if no test passed, and for each skip that the list does not allow.
-func checkRun(run io.Reader, list string, out io.Writer) error {
+func checkRerun(packagePath, file string) error {
+	r, err := readFile(file)
+	if err != nil {
+		return err
+	}
+	return r.findPackage(packagePath).checkRerunnable()
+}
+
+func checkFiles(allowedSkips string, files []string) error {
+	list, err := os.ReadFile(allowedSkips)
+	if err != nil {
+		return err
+	}
+	var runs []*run
+	for _, file := range files {
+		r, err := readFile(file)
+		if err != nil {
+			return err
+		}
+		runs = append(runs, r)
+	}
+	return checkRuns(runs, string(list), os.Stdout)
+}
+
+func readFile(file string) (*run, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	r, err := readRun(strings.TrimSuffix(filepath.Base(file), ".json"), f)
+	return r, errors.Join(err, f.Close())
+}
+
+// checkRuns prints the reruns and the counts. It returns an error if no test passed, for each failure that no rerun has
+// cleared, and for each skip that the list does not allow.
+func checkRuns(runs []*run, list string, out io.Writer) error {
 	allowed, err := parseAllowedSkips(list)
 	if err != nil {
 		return err
 	}
 	var faults []error
-	counts := map[string]int{}    // by action
-	output := map[string][]byte{} // by test
-	for events := json.NewDecoder(run); events.More(); {
-		var e struct{ Action, Package, Test, Output string }
-		if err := events.Decode(&e); err != nil {
-			return fmt.Errorf("cannot read the output of go test: %w", err)
-		}
-		if e.Test == "" {
-			continue
-		}
-		name := e.Package + " " + e.Test
-		counts[e.Action]++
-		switch e.Action {
-		case "run":
-			delete(output, name)
-		case "output":
-			output[name] = append(output[name], e.Output...)
-		case "skip":
-			isListed := slices.ContainsFunc(allowed, func(pattern *regexp.Regexp) bool { return pattern.MatchString(name) })
-			if !isListed && !alwaysAllowed.Match(output[name]) {
-				faults = append(faults, fmt.Errorf("unexpected skip of %s; make it run, or add it to .ci/allowed-skips:\n%s", name, output[name]))
+	var reruns []string
+	counts := map[string]int{} // by action
+	for _, r := range runs {
+		for _, p := range r.packages {
+			faults = append(faults, p.checkPassed(), p.checkSkips(allowed))
+			for _, line := range p.listReruns() {
+				reruns = append(reruns, r.name+": "+line)
 			}
+			p.countResults(counts)
 		}
 	}
-	if counts["pass"] == 0 {
+	if counts[passed] == 0 {
 		faults = append(faults, errors.New("no test passed"))
 	}
-	fmt.Fprintf(out, "%d tests passed, %d failed, %d skipped\n", counts["pass"], counts["fail"], counts["skip"])
+	totals := fmt.Sprintf("%d tests passed, %d failed, %d skipped", counts[passed], counts[failed], counts[skipped])
+	if len(reruns) > 0 {
+		fmt.Fprintln(out, "These tests were rerun. Each is a bug to fix, even if the rerun passed:")
+		fmt.Fprintln(out, "  "+strings.Join(reruns, "\n  "))
+		totals += fmt.Sprintf("; %d rerun", len(reruns))
+	}
+	fmt.Fprintln(out, totals)
 	return errors.Join(faults...)
 }
 
-// parseAllowedSkips turns each line "PACKAGE TEST # REASON" into a pattern for "PACKAGE TEST", in which * stands for any text.
+func (p *packageRun) checkSkips(allowed []*regexp.Regexp) error {
+	var faults []error
+	for _, s := range p.skips {
+		name := p.path + " " + s.test
+		isListed := slices.ContainsFunc(allowed, func(pattern *regexp.Regexp) bool { return pattern.MatchString(name) })
+		if !isListed && !alwaysAllowed.Match(s.output) {
+			const advice = "make it run, or add it to .ci/allowed-skips"
+			faults = append(faults, fmt.Errorf("unexpected skip of %s; %s:\n%s", name, advice, s.output))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// parseAllowedSkips turns each line "PACKAGE TEST # REASON" into a pattern for "PACKAGE TEST", in which * stands for
+// any text.
 func parseAllowedSkips(list string) ([]*regexp.Regexp, error) {
 	var allowed []*regexp.Regexp
 	for line := range strings.Lines(list) {
