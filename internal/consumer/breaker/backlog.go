@@ -35,7 +35,6 @@ type Progress struct {
 // backlog has what the breaker knows of the deferred events of all processes. It needs the breaker's lock.
 type backlog struct {
 	usedAt         time.Time // when this process has last deferred or fetched one
-	workedAt       time.Time // when one has last succeeded here
 	polled         Progress
 	polledAt       time.Time
 	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events; it slows the [Pace]
@@ -50,11 +49,6 @@ type backlog struct {
 
 // keepPolling notes that this process deals with deferred events.
 func (l *backlog) keepPolling(now time.Time) { l.usedAt = now }
-
-// noteSuccess notes that a deferred event has succeeded here.
-func (l *backlog) noteSuccess(now time.Time) { l.workedAt = now }
-
-func (l *backlog) hasWorkedSince(t time.Time) bool { return !l.workedAt.Before(t) }
 
 // count estimates how many failed or deferred events wait in the store.
 func (l *backlog) count() int64 { return max(l.polled.Waiting+l.deferredNew, l.deferredAgain) }

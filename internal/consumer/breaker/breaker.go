@@ -76,26 +76,26 @@ type Breaker struct {
 	mu            sync.Mutex // handlers wait for it, so never call the store under it
 	circuits      *circuits.Circuits
 	speed         circuits.Speed
-	slow          slowCalls
+	slowCalls     map[*lease.Lease]bool // calls that the circuits have already counted as slow
 	bulkhead      bulkhead
 	backlog       backlog
 	waker         waker
-	distant       distantRetries
+	distant       []distantRetry // the oldest first
 	incidentBegan time.Time
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
 
 	// Only the fetch loop uses these.
-	fetches recentFetches
-	scans   scanTimes
-	logged  loggedHolds
-	saved   savedHolds
+	fetches              recentFetches
+	scannedAt, cleanedAt time.Time
+	logged               loggedHolds
+	saved                savedHolds
 }
 
 // New returns a breaker whose circuits are all closed.
 func New(c *Config) *Breaker {
 	return &Breaker{
-		config: *c, circuits: circuits.NewCircuits(), slow: slowCalls{counted: make(map[*lease.Lease]bool)},
-		bulkhead: bulkhead{turns: make(map[lane]time.Time), eventsByKey: make(map[string]int)},
+		config: *c, circuits: circuits.NewCircuits(), slowCalls: make(map[*lease.Lease]bool),
+		bulkhead: bulkhead{turns: make(map[lane]time.Time)},
 	}
 }
 
@@ -135,7 +135,7 @@ func (b *Breaker) noteTrouble(now time.Time) {
 func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 	if now.Sub(b.lastTrouble) > circuits.QuietTime {
 		b.hasIncident.Store(false)
-		b.bulkhead.endIncident()
+		b.circuits.EndIncident()
 	}
 }
 

@@ -3,7 +3,6 @@ package breaker
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
@@ -26,22 +25,15 @@ const (
 
 	// queueTime is how long an event waits in the queue before another process may try it.
 	queueTime = 10 * time.Second
-	// If no probe has ended for movingTime, a handler will probably not be free soon.
-	movingTime = 4 * time.Second
 	// maxRest limits the waits that grow with the time of a failed call.
 	maxRest = 30 * time.Second
 	// After recoveryCalls quick successes in a row, the queue is worked off and not deferred.
 	recoveryCalls = 3
-
-	// A key is rare with up to rareEvents. The events of at most maxCountedKeys are counted.
-	rareEvents     = 5
-	maxCountedKeys = 20_000
 )
 
 type bulkhead struct {
 	queue, running []probe
 	turns          map[lane]time.Time // when each has last begun a call
-	eventsByKey    map[string]int     // how many new events were queued in this incident
 	tries          int                // for the log
 
 	budget     float64
@@ -55,9 +47,9 @@ type bulkhead struct {
 // probe is a slow or failing event.
 type probe struct {
 	*lease.Lease
-	state   circuits.State
-	cause   *circuits.Circuit
-	keyRank int // 0 for a rare key that has not failed: it may be a healthy customer inside a failing backlog
+	state       circuits.State
+	cause       *circuits.Circuit
+	keyFailures int // in a row
 }
 
 // A lane has the probes that wait for the same kind of reason. Lanes take turns, and each has its own room in the queue.
@@ -91,8 +83,8 @@ func (h *bulkhead) compare(x, y probe) int {
 		byAge = -byAge
 	}
 	return cmp.Or(
-		x.cause.CompareTries(y.cause),
-		cmp.Compare(x.keyRank, y.keyRank),
+		x.cause.TriedAt().Compare(y.cause.TriedAt()),
+		cmp.Compare(x.keyFailures, y.keyFailures),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
 		byAge,
 	)
@@ -102,13 +94,7 @@ func (h *bulkhead) compare(x, y probe) int {
 func (h *bulkhead) add(l *lease.Lease) {
 	l.SetProbe(true)
 	h.queue = append(h.queue, probe{Lease: l})
-	if !l.Token.WasHeld && len(h.eventsByKey) < maxCountedKeys {
-		h.eventsByKey[strings.Clone(l.Key)]++ // it may be part of a large reply of the store
-	}
 }
-
-// endIncident makes all keys rare again.
-func (h *bulkhead) endIncident() { clear(h.eventsByKey) }
 
 // noteResult notes how the call of a probe has ended.
 func (h *bulkhead) noteResult(call *circuits.Call, hasFailed bool, now time.Time) {
@@ -124,12 +110,6 @@ func (h *bulkhead) noteResult(call *circuits.Call, hasFailed bool, now time.Time
 	}
 }
 
-// hasBudget reports whether a failing event may be tried. A lane that has been idle may borrow one call, so that a
-// single healthy event need not wait.
-func (h *bulkhead) hasBudget(l lane, now time.Time) bool {
-	return h.budget > 0 || h.budget > -1 && now.Sub(h.turns[l]) > 2*probeInterval
-}
-
 func (h *bulkhead) isRecovering(now time.Time) bool {
 	return h.quickSuccesses >= recoveryCalls && now.Sub(h.lastResult) < time.Second
 }
@@ -140,10 +120,7 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 	for i := range h.queue {
 		p := &h.queue[i]
 		p.state, p.cause = b.findCircuit(p.Lease, now)
-		p.keyRank = b.circuits.CountFailures(p.Key)
-		if p.state == circuits.Open && h.eventsByKey[p.Key] > rareEvents {
-			p.keyRank++
-		}
+		p.keyFailures = b.circuits.CountFailures(p.Key)
 		if p.state == circuits.Closed && p.IsQueued() {
 			p.SetProbe(false)
 			healthy = append(healthy, p.Lease)
@@ -187,7 +164,7 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	for len(taken) < min(room, most) {
 		best := -1
 		for i, p := range h.queue {
-			mayBegin := p.state == circuits.Slow || roomForFailing > 0 && h.hasBudget(p.lane(), now)
+			mayBegin := p.state == circuits.Slow || roomForFailing > 0 && h.budget > 0
 			if mayBegin && (best < 0 || h.compare(p, h.queue[best]) < 0) {
 				best = i
 			}
@@ -227,13 +204,11 @@ func (b *Breaker) chooseLaneSize() int {
 func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlement) {
 	h := &b.bulkhead
 	laneSize := b.chooseLaneSize()
-	if len(h.queue) > min(laneSize, most) {
-		slices.SortFunc(h.queue, h.compare)
-	}
-	isMoving := now.Sub(h.lastResult) < movingTime
+	slices.SortFunc(h.queue, h.compare)
+	limitsKeys := b.config.Owner.DescribeGroup().LimitsKeys
 	kept := make(map[lane]int)
 	for _, p := range h.queue {
-		if most > 0 && kept[p.lane()] < laneSize && p.TimeSinceFetch() < p.chooseQueueTime(isMoving) {
+		if most > 0 && kept[p.lane()] < laneSize && p.TimeSinceFetch() < p.chooseQueueTime(limitsKeys, now) {
 			most--
 			kept[p.lane()]++
 		} else if p.GiveBack() {
@@ -246,13 +221,15 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 }
 
 // chooseQueueTime returns how long an event may stay in the queue.
-func (p *probe) chooseQueueTime(isMoving bool) time.Duration {
+func (p *probe) chooseQueueTime(limitsKeys bool, now time.Time) time.Duration {
 	untilTurn := min(p.cause.Took, maxRest) // the probes before it may hang
 	switch {
-	case !p.Token.WasHeld && p.state == circuits.Slow && !isMoving: // another process may be idle
-		return time.Second
 	case p.state == circuits.Slow:
 		return queueTime
+	case limitsKeys && p.cause.Field != circuits.Key && now.Sub(p.cause.TriedAt()) < queueTime:
+		// A queued event counts against MaxPerKey, and would block the healthy events of its key. That is worthwhile only
+		// if its circuit gets no probes otherwise.
+		return 0
 	case p.Token.WasHeld && !p.Token.WasWoken: // more like it will come
 		return 2*probeInterval + untilTurn
 	}

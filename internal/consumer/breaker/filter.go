@@ -19,9 +19,6 @@ type recentFetches struct {
 	hasHealthyWaiting bool
 }
 
-// noteIdle notes that a fetch has left no event in the store.
-func (f *recentFetches) noteIdle() { f.hasHealthyWaiting = false }
-
 // Filter takes the batches of a fetch, and returns those for the handlers, with up to wanted events. The events of a
 // batch must be handled in order, so the first one decides for all.
 func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted int) [][]*lease.Lease {
@@ -33,7 +30,7 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 		b.pollIfDue(ctx)
 	}
 	queued := len(batches) - len(healthy)
-	b.fetches.extraEvents = 2 * max(queued-len(healthy), 0)
+	b.fetches.extraEvents = 2 * (queued - len(healthy))
 	passed := healthy[:0]
 	for _, batch := range healthy {
 		n := min(len(batch), wanted)
@@ -46,9 +43,7 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 	if wanted == 0 || queued == 0 { // otherwise healthy events may wait behind the queued ones
 		b.fetches.hasHealthyWaiting = wanted == 0
 	}
-	if len(unwanted) > 0 {
-		b.config.Leases.ReleaseUnstarted(unwanted)
-	}
+	b.config.Leases.ReleaseUnstarted(unwanted)
 	return passed
 }
 
@@ -101,7 +96,7 @@ func (b *Breaker) ChooseFetchSize(wanted int, pace Pace) int {
 	switch {
 	case pace == OneInRound:
 		return 1
-	case b == nil || b.fetches.extraEvents == 0:
+	case b == nil:
 		return wanted
 	}
 	enlarged := min(wanted+b.fetches.extraEvents, b.config.Leases.CountFree(), store.MaxBatch)

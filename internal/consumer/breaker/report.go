@@ -117,9 +117,6 @@ type savedHolds struct {
 	nextCheck timing.Deadline
 }
 
-// needsCheck reports whether reportHoldsIfDue must be called although no events are deferred any more.
-func (s *savedHolds) needsCheck() bool { return len(s.holds) > 0 || s.nextCheck.IsSet() }
-
 // isOutdated reports whether the store's copy differs from the present holds, or must be renewed before it expires.
 func (s *savedHolds) isOutdated(present []circuits.Hold) bool {
 	if !slices.Equal(selectNamed(present), s.holds) {

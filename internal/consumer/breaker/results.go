@@ -5,7 +5,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 	"github.com/rheo-go/rheo/internal/consumer/lease"
-	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -16,7 +15,6 @@ import (
 //	has an open circuit, and many events wait or everything fails    deferred, with a delay from backlog.go
 //	was deferred and has a long backoff, and many events wait        the same
 //	has an open circuit, was slow, or may belong to an outage        after its backoff, or when it is woken
-//	was deferred like many others, of which none has succeeded       the same
 //	otherwise                                                        after its backoff
 
 // longBackoff is the delay from which a retry could come long after the end of an outage.
@@ -64,15 +62,11 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 		b.speed.NoteSuccess(call.Took, now)
 	}
 	call.IsSlow = b.isSlow(call.Took)
-	for _, c := range b.circuits.NoteSuccess(&call, now) {
-		b.noteRecovery(c, now)
-		timing.TrySend(b.config.Plans)
+	if b.circuits.NoteSuccess(&call, now) {
+		b.waker.requestPass()
 	}
 	if call.IsSlow {
 		b.noteSlow(l, &call, now)
-	}
-	if call.WasDeferred {
-		b.backlog.noteSuccess(now)
 	}
 	if l.IsProbe() {
 		b.bulkhead.noteResult(&call, false, now)
@@ -126,7 +120,7 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 		case call.WasDeferred && isDistant && group.HasBacklog: // its circuit may be open in other processes
 			d.IsDeferred = true
 			d.Delay = b.planDeferral(probe{Lease: l, cause: b.circuits.Everything}, now) + longBackoff
-		case isOpen, call.IsSlow, isDistant && mayBeOutage, b.staysDeferred(call, group):
+		case isOpen, call.IsSlow, isDistant && mayBeOutage:
 			d.IsDeferred = true
 			b.backlog.keepPolling(now)
 		case isDistant:
@@ -143,11 +137,4 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 		d.Outcome = store.Release
 		d.IsDeferred = d.IsBackoff
 	}
-}
-
-// staysDeferred reports whether a failed event keeps its mark although its circuits are closed, as after a restart.
-// Without it, its retries would count for no circuit, and escape the budget.
-func (b *Breaker) staysDeferred(call *circuits.Call, group *circuits.Group) bool {
-	countsForKey := b.circuits.CountFailures(call.Key) >= circuits.SeveralEvents
-	return call.WasDeferred && group.HasBacklog && !countsForKey && !b.backlog.hasWorkedSince(b.incidentBegan)
 }

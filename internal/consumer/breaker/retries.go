@@ -24,17 +24,12 @@ type distantRetry struct {
 	dueAt time.Time
 }
 
-// distantRetries needs the breaker's lock.
-type distantRetries struct {
-	list []distantRetry // the oldest first
-}
-
 // noteDistantRetry remembers an event in place of the oldest. The caller holds the lock.
 func (b *Breaker) noteDistantRetry(l *lease.Lease, dueAt time.Time) {
-	if len(b.distant.list) == maxDistantRetries {
-		b.distant.list = slices.Delete(b.distant.list, 0, 1)
+	if len(b.distant) == maxDistantRetries {
+		b.distant = slices.Delete(b.distant, 0, 1)
 	}
-	b.distant.list = append(b.distant.list, distantRetry{l.Place(), describeEvent(l), dueAt})
+	b.distant = append(b.distant, distantRetry{l.Place(), describeEvent(l), dueAt})
 }
 
 // hurryRetry makes one such event due if its circuit is open. If that fails, the event waits for its own time.
@@ -56,11 +51,11 @@ func (b *Breaker) takeDistantRetry() (place store.Place, ok bool) {
 	defer b.mu.Unlock()
 	now := time.Now()
 	// Once an event is due, a handler may ask for a delay, which must not be cut short.
-	b.distant.list = slices.DeleteFunc(b.distant.list, func(r distantRetry) bool { return r.dueAt.Sub(now) < longBackoff })
-	for i, r := range b.distant.list {
+	b.distant = slices.DeleteFunc(b.distant, func(r distantRetry) bool { return r.dueAt.Sub(now) < longBackoff })
+	for i, r := range b.distant {
 		state, _ := b.circuits.Find(&r.event, now)
 		if state == circuits.Open && b.config.Leases.Find(r.Place) == nil { // the store must have its failure first
-			b.distant.list = slices.Delete(b.distant.list, i, i+1)
+			b.distant = slices.Delete(b.distant, i, i+1)
 			return r.Place, true
 		}
 	}

@@ -18,6 +18,8 @@ func TestCountRoom(t *testing.T) {
 		{"running failing probes count against their half", handlerUse{busy: 7, slow: 7, probes: 7, failingProbes: 7}, 11, 3},
 		{"beside a healthy backlog, probes get a tenth", handlerUse{busy: 20, isHealthyWaiting: true}, 2, 2},
 		{"running probes count against that tenth", handlerUse{busy: 20, slow: 1, probes: 1, isHealthyWaiting: true}, 1, 1},
+		{"and beside handlers that are all busy", handlerUse{busy: 20}, 2, 2},
+		{"more probes than a tenth leave no room", handlerUse{busy: 20, slow: 5, probes: 5, isHealthyWaiting: true}, 0, 0},
 		{"that tenth rests after a failure", handlerUse{busy: 20, isHealthyWaiting: true, isResting: true}, 0, 0},
 		{"spare handlers do not rest", handlerUse{isResting: true}, 18, 10},
 		{"nothing starts above the limit", handlerUse{busy: 19, slow: 19}, 0, 0},

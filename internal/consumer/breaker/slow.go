@@ -17,16 +17,6 @@ const (
 	cleanInterval = 10 * time.Second
 )
 
-// slowCalls needs the breaker's lock.
-type slowCalls struct {
-	counted map[*lease.Lease]bool // by the circuits; a scan removes the leases that have ended
-}
-
-// scanTimes belongs to the fetch loop.
-type scanTimes struct {
-	scannedAt, cleanedAt time.Time
-}
-
 // isSlow reports whether a call that has not failed is slow. The time of a batch says nothing about one of its keys.
 // And no event could overtake a slow one in an ordered partition, or with a single handler.
 func (b *Breaker) isSlow(took time.Duration) bool {
@@ -39,8 +29,8 @@ func (b *Breaker) isSlow(took time.Duration) bool {
 // noteSlow counts a slow call, unless it was counted while it ran.
 func (b *Breaker) noteSlow(l *lease.Lease, call *circuits.Call, now time.Time) {
 	b.noteTrouble(now)
-	if !b.slow.counted[l] {
-		b.slow.counted[l] = true
+	if !b.slowCalls[l] {
+		b.slowCalls[l] = true
 		b.circuits.NoteSlow(call, now)
 	}
 }
@@ -48,22 +38,22 @@ func (b *Breaker) noteSlow(l *lease.Lease, call *circuits.Call, now time.Time) {
 // scanIfDue counts the running calls that have become slow, and forgets what is old.
 func (b *Breaker) scanIfDue() {
 	now := time.Now()
-	if now.Sub(b.scans.scannedAt) < scanInterval {
+	if now.Sub(b.scannedAt) < scanInterval {
 		return
 	}
-	b.scans.scannedAt = now
+	b.scannedAt = now
 	leases := b.config.Leases.List()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.slow.counted, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
+	maps.DeleteFunc(b.slowCalls, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
 	for _, l := range leases {
 		if took := l.TimeWorked(); !l.IsDecided() && b.isSlow(took) {
 			b.noteSlow(l, &circuits.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
 		}
 	}
 	b.speed.MeasureLoad(now)
-	if now.Sub(b.scans.cleanedAt) >= cleanInterval {
-		b.scans.cleanedAt = now
+	if now.Sub(b.cleanedAt) >= cleanInterval {
+		b.cleanedAt = now
 		b.circuits.ForgetUnused(now)
 	}
 }
@@ -79,7 +69,7 @@ func (b *Breaker) CountSlow() int {
 }
 
 func (b *Breaker) countSlow() (n int) {
-	for l := range b.slow.counted {
+	for l := range b.slowCalls {
 		if !l.IsProbe() && !l.IsDecided() {
 			n++
 		}

@@ -59,10 +59,10 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 		return Plan{}
 	}
 	if status.IsIdle {
-		b.fetches.noteIdle()
+		b.fetches.hasHealthyWaiting = false
 	}
 	b.scanIfDue()
-	if !b.HasIncident() && !b.saved.needsCheck() {
+	if !b.HasIncident() && !b.saved.nextCheck.IsSet() {
 		return Plan{}
 	}
 	b.pollIfDue(ctx)

@@ -3,11 +3,9 @@ package breaker
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -15,13 +13,9 @@ import (
 
 // Deferred events may wait for half an hour, and a success does not say which of them work again. So it wakes all, and
 // those whose circuit is still open are deferred again. Such a pass loads the store, so the next one must wait, the
-// longer the more events there are. Only a circuit that has recovered need not wait to wake its own events.
+// longer the more events there are.
 
 const (
-	// wakeInterval is the least time between two calls of the store.
-	wakeInterval = time.Second
-	// A circuit that keeps opening and closing skips the wait only once in so many passes.
-	passesPerRecovery = 10
 	// maxWakeTime limits one call, on top of the time for a pass. A repeated call would wake the same events again.
 	maxWakeTime = time.Minute
 	// warnAtFailure says which failure in a row is logged, so that a store that is briefly away causes no warning.
@@ -31,8 +25,6 @@ const (
 // waker has what is to be woken. A call may take seconds, so it has a goroutine of its own. At most one runs.
 type waker struct {
 	wantsAll   bool
-	skipsWait  bool // for the next pass
-	keys       []string
 	nextCallAt time.Time
 	isCalling  bool
 
@@ -62,42 +54,14 @@ func (b *Breaker) noteWoken(now time.Time) {
 	}
 }
 
-// noteRecovery plans the wake-up for a circuit whose state has become better. The caller holds the lock.
-func (b *Breaker) noteRecovery(c *circuits.Circuit, now time.Time) {
-	w := &b.waker
-	isNeeded, isUrgent := c.TakeWake(passesPerRecovery*b.backlog.timePerPass(), now)
-	if isNeeded {
-		w.requestPass()
-	}
-	if !isUrgent {
-		return
-	}
-	if c.Field == circuits.Key && len(w.keys) < store.MaxBatch {
-		w.keys = append(w.keys, c.Value)
-	} else {
-		w.skipsWait = true
-	}
-}
-
 // wakeIfDue starts a call that makes deferred events due. The caller holds the lock.
 func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	w := &b.waker
-	if !w.wantsAll || w.isCalling || now.Before(w.nextCallAt) {
+	if !w.wantsAll || w.isCalling || now.Before(w.nextCallAt) || !b.backlog.isPassDue(now) {
 		return
 	}
-	request := store.RepairRequest{Action: store.Wake}
-	switch {
-	case w.skipsWait || b.backlog.isPassDue(now):
-		w.wantsAll = false
-		w.skipsWait = false
-		b.backlog.beginPass(now)
-	case len(w.keys) > 0:
-		slices.Sort(w.keys)
-		request.Keys = slices.Compact(w.keys)
-	default:
-		return
-	}
-	w.keys = nil
+	w.wantsAll = false
+	b.backlog.beginPass(now)
 	if !b.config.CanWake { // the events come when their delay is over
 		return
 	}
@@ -106,22 +70,22 @@ func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	w.cancel = cancel
 	w.running.Go(func() {
 		defer cancel()
-		b.wakeEvents(ctx, request)
+		b.wakeEvents(ctx)
 	})
 }
 
-func (b *Breaker) wakeEvents(ctx context.Context, request store.RepairRequest) {
-	_, err := b.config.Owner.Repair(ctx, request)
+func (b *Breaker) wakeEvents(ctx context.Context) {
+	_, err := b.config.Owner.Repair(ctx, store.RepairRequest{Action: store.Wake})
 	b.logWake(ctx, err)
 	timing.TrySend(b.config.Events)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w := &b.waker
 	w.isCalling = false
-	w.nextCallAt = time.Now().Add(wakeInterval)
+	w.nextCallAt = time.Now().Add(stepInterval)
 	if errkind.IsTemporary(err) { // a refusal would only be repeated
 		w.requestPass()
-		w.skipsWait = true
+		b.backlog.passBegan = time.Time{}
 	}
 }
 

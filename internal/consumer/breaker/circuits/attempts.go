@@ -43,7 +43,7 @@ func (all *Circuits) IsOutage(e *Event, waiting int64, now time.Time) bool {
 		isWide := c == all.Everything && c.State == Open || c.Scope == untried || waiting >= Threshold
 		hasOnlyFailed := all.LastSuccess.Before(e.Time) || c.State == Open && !all.LastSuccess.After(c.streak.began)
 		if isWide && hasOnlyFailed && c.streak.failures > 0 {
-			return now.Sub(c.streak.began) < longestOutage
+			return now.Sub(timing.Later(c.streak.began, all.LastSuccess)) < longestOutage
 		}
 	}
 	return false

@@ -35,11 +35,6 @@ const (
 	// slowThreshold is the same for slow calls, and slowKeyThreshold for the slow failures of a key.
 	slowThreshold    = 4
 	slowKeyThreshold = 2
-
-	// If nine events in ten fail, 20 failures in a row happen by chance, and an open circuit only delays the tenth. So a
-	// circuit that closes within flapTime doubles its threshold for the next flapTime, up to maxDoublings times.
-	flapTime     = time.Minute
-	maxDoublings = 5
 )
 
 // Circuit has what a consumer knows of one scope.
@@ -51,8 +46,7 @@ type Circuit struct {
 	history history
 
 	streak    streak
-	slowCalls int // in a row
-	doublings int
+	slowCalls int       // in a row
 	workedAt  time.Time // when its last quick success began; slow calls that began earlier do not count
 }
 
@@ -97,24 +91,14 @@ func (c *Circuit) addFailure(call *Call, threshold int, now time.Time) {
 	if c.State == Open {
 		return
 	}
-	if now.Sub(c.Since) > flapTime {
-		c.doublings = 0
-	}
 	hangs := s.slowFailures >= slowThreshold || c.Field == Key && s.slowFailures >= slowKeyThreshold
-	if hangs || s.failures >= threshold<<c.doublings {
+	if hangs || s.failures >= threshold {
 		s.reason = call.Reason
 		c.setState(Open, now)
 	}
 }
 
 func (c *Circuit) addSuccess(call *Call, now time.Time) {
-	switch {
-	case c.State != Open:
-	case now.Sub(c.Since) < flapTime:
-		c.doublings = min(c.doublings+1, maxDoublings)
-	default:
-		c.doublings = 0
-	}
 	c.streak = streak{}
 	if call.IsSlow && c.Field != Everything {
 		c.setState(min(c.State, Slow), now)

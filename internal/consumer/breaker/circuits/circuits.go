@@ -174,18 +174,20 @@ func (all *Circuits) SharesOutage(e *Event, group *Group) bool {
 	return group.Failed >= Threshold && all.LastSuccess.Before(e.Time)
 }
 
-// NoteSuccess counts a call that has succeeded. It returns the circuits whose state has become better.
-func (all *Circuits) NoteSuccess(call *Call, now time.Time) (recovered []*Circuit) {
+// NoteSuccess counts a call that has succeeded. It reports whether deferred events were waiting for a circuit whose
+// state has now improved.
+func (all *Circuits) NoteSuccess(call *Call, now time.Time) (needsWake bool) {
 	all.noteSpeed(call)
 	all.LastSuccess = now
 	for c := range all.circuitsOf(&call.Event) {
 		before := c.State
 		c.addSuccess(call, now)
-		if c.State < before {
-			recovered = append(recovered, c)
+		if c.State < before && c.history.needsWake {
+			c.history.needsWake = false
+			needsWake = true
 		}
 	}
-	return recovered
+	return needsWake
 }
 
 func (all *Circuits) noteSpeed(call *Call) {
@@ -193,17 +195,24 @@ func (all *Circuits) noteSpeed(call *Call) {
 	case call.IsSlow:
 		all.quickCallsNeeded = Threshold
 	case call.WasDeferred:
-		all.quickCallsNeeded = max(all.quickCallsNeeded-1, 0)
+		all.quickCallsNeeded--
 	}
 }
+
+// EndIncident stops treating deferred events as slow. Other processes may have finished them all, so that this one would
+// wait for its quick calls until the next incident.
+func (all *Circuits) EndIncident() { all.quickCallsNeeded = 0 }
 
 // ForgetUnused removes the circuits of keys and types that have not been used for long. If room is short, it also
 // removes the circuits that are not open.
 func (all *Circuits) ForgetUnused(now time.Time) {
 	isFull := len(all.byScope) >= maxCircuits
 	maps.DeleteFunc(all.byScope, func(scope Scope, c *Circuit) bool {
-		isUnused := now.Sub(c.usedAt) > keepTime || isFull && c.State != Open
-		return isUnused && (scope.Field == Key || scope.Field == Type)
+		isUnused := now.Sub(c.usedAt) > keepTime
+		if isUnused && scope.Field == Earlier {
+			*c = Circuit{Scope: scope}
+		}
+		return (isUnused || isFull && c.State != Open) && (scope.Field == Key || scope.Field == Type)
 	})
 }
 

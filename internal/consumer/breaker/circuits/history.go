@@ -15,7 +15,6 @@ type history struct {
 	triedAt         time.Time
 	deferredAgainAt time.Time
 	needsWake       bool
-	urgentWakeAt    time.Time
 	// One event was deferred at probePlannedAt so that it comes back soon, at probeDueAt.
 	probePlannedAt, probeDueAt time.Time
 }
@@ -23,10 +22,8 @@ type history struct {
 // NoteTry notes that an event gets a handler although the circuit is not closed.
 func (c *Circuit) NoteTry(now time.Time) { c.history.triedAt = now }
 
-// CompareTries orders circuits by their last try, the oldest first.
-func (c *Circuit) CompareTries(other *Circuit) int {
-	return c.history.triedAt.Compare(other.history.triedAt)
-}
+// TriedAt returns the time of the last NoteTry.
+func (c *Circuit) TriedAt() time.Time { return c.history.triedAt }
 
 // NoteDeferredAgain notes that a deferred event has come back in vain.
 func (c *Circuit) NoteDeferredAgain(now time.Time) { c.history.deferredAgainAt = now }
@@ -55,17 +52,3 @@ func (c *Circuit) PlanProbe(delay time.Duration, allWokenAt, now time.Time) time
 
 // WakeOnRecovery notes that events may wait in the store for the state of the circuit to become better.
 func (c *Circuit) WakeOnRecovery() { c.history.needsWake = true }
-
-// TakeWake is for a circuit whose state has become better. It reports whether WakeOnRecovery was called since the last
-// time. At most one such wake-up in each interval is urgent: the breaker does it without the wait that it keeps between
-// two wake-ups of all deferred events.
-func (c *Circuit) TakeWake(interval time.Duration, now time.Time) (isNeeded, isUrgent bool) {
-	h := &c.history
-	isNeeded = h.needsWake
-	h.needsWake = false
-	isUrgent = isNeeded && now.Sub(h.urgentWakeAt) >= interval
-	if isUrgent {
-		h.urgentWakeAt = now
-	}
-	return isNeeded, isUrgent
-}

@@ -85,6 +85,8 @@ type Group struct {
 	MinRetryDelay, MaxRetryDelay time.Duration
 	// OrderedPartitions is the number of partitions if each is handled in order. Otherwise it is 0.
 	OrderedPartitions int
+	// LimitsKeys is true if MaxPerKey limits how many events of a key may be in flight.
+	LimitsKeys bool
 	// Failed is about how many events of the group wait for a retry, in all processes together.
 	Failed int64
 	// HasBacklog is true if events are deferred, and many wait. The breaker fills it in, and its consumer the rest.
