@@ -313,3 +313,30 @@ func TestRareKeysInsideBacklog(t *testing.T) {
 		}
 	})
 }
+
+// A key has been failing for an hour while other events succeed, so its backlog should become dead letters sooner.
+func TestRetryBudgetGrowsAfterAnHour(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
+		b.timing.PollInterval = time.Minute
+		c, run := b.startCustomers()
+		countFailures := func(name string, seconds int) int64 {
+			before := c.failed.Load()
+			for i := range seconds {
+				b.appendEach(fmt.Sprint("bad", name, i, "-"), 10, withKeys("down", 1))
+				b.appendEach(fmt.Sprint("good", name, i, "-"), 1, withKeys("up", 1))
+				b.pass(time.Second)
+			}
+			return c.failed.Load() - before
+		}
+		countFailures("opening", 3)
+		b.pass(59 * time.Minute)
+		early := countFailures("early", 20)
+		b.pass(time.Minute)
+		late := countFailures("late", 20)
+		run.stop()
+		if early > 2*20 || late < 6*20 || late > 8*20 {
+			t.Errorf("%d calls in 20 seconds just before the hour, and %d just after it", early, late)
+		}
+	})
+}
