@@ -8,86 +8,88 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 )
 
-// Deferred events must come back about as fast as the bulkhead can take them: then it always has one to try, and the
-// store has little to do. So their delays are spread at random over a time that grows with their number. All processes
-// share these events, so each polls the group for that number.
+// Deferred events should be redelivered about as fast as the bulkhead can take them, so that it always has an event to
+// probe and the store has little to do. Their delays are therefore spread at random over a period that grows with their
+// number. Each process polls the group for that number, because all processes share the deferred events.
 
 const (
 	minDelay = time.Second
-	// The delays are spread over up to maxSpread, unless events would then come back faster than maxReturnRate a second.
+	// Delays are spread over at most maxSpread, unless more than maxReturnRate events per second would then be
+	// redelivered.
 	maxSpread     = 30 * time.Minute
 	maxReturnRate = 300
-	// In a large backlog, sameDelayFor events in a row get the same delay, so that a store can keep them in one row.
+	// In a large backlog, sameDelayFor consecutive events get the same delay so that a store can keep them in one row.
 	sameDelayFor = 16
 
 	pollInterval       = 30 * time.Second
 	outagePollInterval = 5 * time.Second
 )
 
-// Progress has the result of a poll of the group.
+// Progress is the result of polling the group.
 type Progress struct {
-	Waiting  int64 // events that have failed or were deferred, and wait in the store
-	Behind   int64 // events that wait for their key or for a consumer
+	Waiting  int64 // failed or deferred events that are waiting in the store
+	Behind   int64 // events that are waiting for their key or for a consumer
 	InFlight int64
-	Open     int64 // events that were fetched and have not succeeded: waiting, in flight or dead letters
+	Open     int64 // fetched events that haven't succeeded: waiting, in flight or dead-lettered
 }
 
-// backlog has what the breaker knows of the deferred events of all processes. It needs the breaker's lock.
+// backlog is what this process knows about the group's deferred events. The breaker's lock guards it.
 type backlog struct {
-	usedAt         time.Time // when this process has last deferred or fetched one
+	usedAt         time.Time // when this process last deferred an event or fetched a deferred one
 	polled         Progress
 	polledAt       time.Time
-	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events; it slows the [Pace]
+	othersWorkedAt time.Time // when a poll last showed that only other processes were finishing events
 
-	passBegan     time.Time
-	deferredNew   int64 // events that this process has deferred for the first time since the last poll
-	deferredAgain int64 // woken events since passBegan and since the last poll, which does not count due events
+	passBegan time.Time
+	// These counts correct the last poll. deferredNew counts the events that this process has since deferred for the
+	// first time. deferredAgain counts the woken events that it has deferred since the last poll or pass, because a
+	// poll misses events that are due.
+	deferredNew   int64
+	deferredAgain int64
 
 	deferrals int
-	fraction  float64 // of the spread, for the last deferral
+	fraction  float64 // the last delay, as a fraction of the spread
 }
 
-// keepPolling notes that this process deals with deferred events.
 func (l *backlog) keepPolling(now time.Time) { l.usedAt = now }
 
-// count estimates how many failed or deferred events wait in the store.
+// count estimates how many failed or deferred events are waiting in the store.
 func (l *backlog) count() int64 { return max(l.polled.Waiting+l.deferredNew, l.deferredAgain) }
 
-// countUnfinished adds the events in flight. If they are many and nothing succeeds, events keep their last attempt.
 func (l *backlog) countUnfinished() int64 { return l.count() + l.polled.InFlight }
 
-// isGone reports whether the last poll has found nothing left, for example because an operator has given up the events.
+// isGone reports whether the last poll found no events left, for example because an operator gave up on them.
 func (l *backlog) isGone() bool {
 	return l.polledAt.After(l.usedAt) && l.countUnfinished() == 0
 }
 
-// timePerPass returns how often all deferred events may be fetched.
+// timePerPass returns the minimum time between two wake-ups of the whole backlog.
 func (l *backlog) timePerPass() time.Duration {
 	return max(time.Duration(l.count())*(time.Second/maxReturnRate), roundTime)
 }
 
 func (l *backlog) isPassDue(now time.Time) bool { return now.Sub(l.passBegan) >= l.timePerPass() }
 
-// beginPass notes that some process has woken events.
+// beginPass records that this process or another one has woken the deferred events.
 func (l *backlog) beginPass(now time.Time) {
 	l.passBegan = now
 	l.deferredAgain = 0
 }
 
-// areManyWaiting reports whether the failures hold up enough events to try them sooner than their backoff says. The
-// caller holds the lock.
+// areManyWaiting reports whether failures are holding up enough events to justify probing them ahead of their backoff.
+// The caller holds the lock.
 func (b *Breaker) areManyWaiting() bool {
-	const many = circuits.Threshold * 3 / 4 // the rest is a margin for events that are in flight
+	const many = circuits.Threshold * 3 / 4 // leaves a margin for events in flight
 	l := &b.backlog
 	leased := int64(len(b.bulkhead.queue))
-	if b.circuits.LastSuccess.IsZero() { // so there is no reason to think that the events in flight are healthy
+	if b.circuits.LastSuccess.IsZero() { // the events in flight are probably failing too
 		leased = max(leased, l.polled.InFlight)
 	}
 	return l.count()+l.polled.Behind+leased >= many
 }
 
-// planDeferral returns for how long to defer an event. It notes the deferral in the backlog and in the circuit, where
-// wake-ups and the list of holds depend on it. The caller holds the lock.
+// planDeferral returns an event's delay, and records the deferral for later wake-ups and for the list of holds. The
+// caller holds the lock.
 func (b *Breaker) planDeferral(p probe, now time.Time) time.Duration {
 	l := &b.backlog
 	l.countDeferral(p, now)
@@ -113,7 +115,7 @@ func (l *backlog) countDeferral(p probe, now time.Time) {
 	}
 }
 
-// drawDelay returns a random delay, such that about one event comes back in each gap.
+// drawDelay returns a random delay that spaces the backlog's redeliveries about one gap apart.
 func (l *backlog) drawDelay(gap time.Duration) time.Duration {
 	spread := max(min(time.Duration(l.count())*gap, maxSpread), 2*l.timePerPass())
 	if spread < maxSpread || l.deferrals%sameDelayFor == 0 {
@@ -123,7 +125,8 @@ func (l *backlog) drawDelay(gap time.Duration) time.Duration {
 	return minDelay + time.Duration(l.fraction*float64(spread))
 }
 
-// pollIfDue asks the store about the group while events are deferred. If the store fails, the next fetch reports that.
+// pollIfDue refreshes the group's counts while events are being deferred. It ignores errors, because the next fetch
+// will report a failing store.
 func (b *Breaker) pollIfDue(ctx context.Context) {
 	l := &b.backlog
 	b.mu.Lock()

@@ -1,19 +1,21 @@
-// Package breaker keeps slow and failing events from taking the handlers of healthy ones. It is a bulkhead with a retry
-// budget. Package circuits says which events are slow or failing. docs/design/consumers.md has the rule.
-// An event meets the breaker at four points:
+// Package breaker keeps slow and failing events from taking the handlers that healthy events need. It is a bulkhead
+// with a retry budget, and relies on package circuits to say which events are slow or failing. docs/design/consumers.md
+// explains the rules. The consumer calls the breaker at four points:
 //
-//	Filter        after a fetch: healthy events go on, and the others queue for the bulkhead   filter.go
-//	MustWait      right before the handler, because a circuit may have changed meanwhile       filter.go
-//	JudgeResults  after the handler                                                            results.go
-//	TakeStep      in each iteration of the fetch loop: begins, defers and wakes events         step.go
+//	Filter        after a fetch: passes healthy events on, and queues the others
+//	MustWait      just before the handler, in case a circuit has changed
+//	JudgeResults  after the handler
+//	TakeStep      in each iteration of the fetch loop: starts, defers and wakes events
 //
-// Each key and type has a circuit, and so have deferred events and everything. It is closed (healthy), slow or open
-// (failing). A hold is a circuit as operators see it. To defer an event is to give it back to the store with a delay,
-// and to wake it is to end that delay. The bulkhead is a short queue whose events get only some of the handlers.
-// An event that goes through the bulkhead is called a probe, because its call tells whether such events work again.
-// A lane is the part of that queue whose probes wait for the same kind of reason.
-// A pass wakes all deferred events. An incident lasts from the first slow call, probe or deferred event until there has
-// been none for [circuits.QuietTime]. The store says "held" for deferred.
+// The package uses these terms:
+//
+//   - The bulkhead is a short queue whose events may use only some of the handlers.
+//   - A probe is an event in the bulkhead. Its call shows whether similar events work again.
+//   - To defer an event is to return it to the store with a delay. The store calls such an event "held".
+//   - To wake an event is to end that delay. A pass wakes all deferred events.
+//   - A hold is a slow or open circuit, as operators see it.
+//   - An incident lasts from the first slow call, probe or deferred event until there has been none for
+//     [circuits.QuietTime].
 package breaker
 
 import (
@@ -30,19 +32,18 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Owner is the consumer that has the breaker.
+// Owner is the consumer that the breaker belongs to.
 type Owner interface {
-	// DescribeGroup returns what the consumer knows of its group, without a call to the store. Any goroutine may call it.
+	// DescribeGroup doesn't call the store. Any goroutine may call it.
 	DescribeGroup() circuits.Group
-	// ReadProgress asks the store about the group.
 	ReadProgress(ctx context.Context) (Progress, error)
-	// Repair makes a request for the group. Any goroutine may call it.
+	// Repair sends the request to the store. Any goroutine may call it.
 	Repair(ctx context.Context, request store.RepairRequest) (int64, error)
-	// SaveHolds stores the holds of this process, so that other processes can show them. It lists those in named, and more counts the rest.
+	// SaveHolds stores this process's holds so that other processes can show them. more is the number of holds that
+	// named leaves out.
 	SaveHolds(ctx context.Context, named []circuits.Hold, more int, keepFor time.Duration) error
-	// Submit queues the ends of leases for the store. The breaker defers events with it.
+	// Submit queues settlements for the store.
 	Submit(batch ...lease.Settlement)
-	// Notify sends a notice to the observer.
 	Notify(ctx context.Context, kind observe.Kind, err error)
 }
 
@@ -50,41 +51,42 @@ type Owner interface {
 type Config struct {
 	Owner  Owner
 	Leases *lease.Manager
-	Calls  lease.Monitor // for the timeouts of calls to the store
+	Calls  lease.Monitor // sets the timeouts of store calls
 	Logger *slog.Logger
 
-	// Capacity returns how many calls may run at once, and how many of them may be slow. Any goroutine may call it.
+	// Capacity returns how many handler calls may run at once, and how many of them may be slow. Any goroutine may call
+	// it.
 	Capacity func() (handlers, mostSlow int)
-	// CountBusy returns how many calls run or wait for a handler.
+	// CountBusy returns how many calls are running or waiting for a handler.
 	CountBusy     func() int
 	MaxInFlight   int
 	HasOneHandler bool
-	HasBatches    bool // a call has many events
-	CanWake       bool // the store knows the action [store.Wake]
+	HasBatches    bool // the handler takes batches
+	CanWake       bool // the store supports [store.Wake]
 
-	Events chan<- struct{} // receives a value when the store may have events
-	Plans  chan<- struct{} // receives a value when the owner must call TakeStep soon
+	Events chan<- struct{} // signalled when the store may have events
+	Plans  chan<- struct{} // signalled when the owner should call TakeStep
 }
 
-// Breaker belongs to the fetch loop. Only the methods that say so may be called by other goroutines. A nil Breaker
-// defers nothing. A rheo.Receiver has none, nor has a consumer with the option IgnoreOutages.
+// Breaker belongs to the fetch loop, and other goroutines may call only the methods that say so. A nil Breaker defers
+// nothing, which is what a rheo.Receiver and a consumer with IgnoreOutages use.
 type Breaker struct {
 	config      Config
 	ignoresTime bool
 	hasIncident atomic.Bool
 
-	mu            sync.Mutex // handlers wait for it, so never call the store under it
+	mu            sync.Mutex // handlers wait for this lock, so never call the store while holding it
 	circuits      *circuits.Circuits
 	speed         circuits.Speed
 	slowCalls     map[*lease.Lease]bool // calls that the circuits have already counted as slow
 	bulkhead      bulkhead
 	backlog       backlog
 	waker         waker
-	distant       []distantRetry // the oldest first
+	distant       []distantRetry // oldest first
 	incidentBegan time.Time
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
 
-	// Only the fetch loop uses these.
+	// Only the fetch loop uses these fields.
 	fetches              recentFetches
 	scannedAt, cleanedAt time.Time
 	logged               loggedHolds
@@ -99,16 +101,16 @@ func New(c *Config) *Breaker {
 	}
 }
 
-// IgnoreTime makes no call count as slow. It is for a drain, which must give each event its attempt, in any order.
-// Call it before the first fetch.
+// IgnoreTime stops calls from counting as slow. A drain calls it before its first fetch, because it has to attempt
+// every event anyway.
 func (b *Breaker) IgnoreTime() {
 	if b != nil {
 		b.ignoresTime = true
 	}
 }
 
-// Stop ends the call that wakes events, and removes the holds of this process from the store. Other processes go on
-// with the deferred events.
+// Stop cancels a running wake-up and removes this process's holds from the store. Deferred events are left to other
+// processes.
 func (b *Breaker) Stop(ctx context.Context) {
 	if b == nil {
 		return
@@ -119,10 +121,11 @@ func (b *Breaker) Stop(ctx context.Context) {
 	}
 }
 
-// HasIncident reports whether events have been slow or kept failing in the last few minutes. Any goroutine may call it.
+// HasIncident reports whether events have been slow, probed or deferred in the last few minutes. Any goroutine may call
+// it.
 func (b *Breaker) HasIncident() bool { return b != nil && b.hasIncident.Load() }
 
-// noteTrouble begins an incident, or prolongs it. The caller holds the lock.
+// noteTrouble starts or prolongs an incident. The caller holds the lock.
 func (b *Breaker) noteTrouble(now time.Time) {
 	b.lastTrouble = now
 	if !b.hasIncident.Swap(true) {
@@ -131,7 +134,7 @@ func (b *Breaker) noteTrouble(now time.Time) {
 	}
 }
 
-// endIncidentIfQuiet ends an incident that has had no trouble for long. The caller holds the lock.
+// endIncidentIfQuiet must be called with the lock held.
 func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 	if now.Sub(b.lastTrouble) > circuits.QuietTime {
 		b.hasIncident.Store(false)
@@ -139,7 +142,6 @@ func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 	}
 }
 
-// describeEvent returns what the circuits need to know of a leased event.
 func describeEvent(l *lease.Lease) circuits.Event {
 	return circuits.Event{
 		Key: l.Key, Type: l.Event.Type, Time: l.Event.Timestamp, Attempt: l.AttemptOfStep(),
@@ -147,7 +149,7 @@ func describeEvent(l *lease.Lease) circuits.Event {
 	}
 }
 
-// findCircuit returns the state of an event, and the circuit that is the reason. The caller holds the lock.
+// findCircuit returns an event's state and the circuit that causes it. The caller holds the lock.
 func (b *Breaker) findCircuit(l *lease.Lease, now time.Time) (circuits.State, *circuits.Circuit) {
 	event := describeEvent(l)
 	return b.circuits.Find(&event, now)

@@ -10,50 +10,51 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// If a call hangs for 30 seconds, one such event in three seconds takes all of ten handlers. So slow and failing events
-// wait in a short queue, and get only the handlers that healthy events leave. This file decides which of them begin, and
-// which are deferred. All its functions need the lock.
+// If calls hang for 30 seconds, one such event every three seconds is enough to occupy ten handlers. Slow and failing
+// events therefore wait in a short queue, and get only the handlers that healthy events leave free. This file decides
+// which queued events start and which are deferred. Its functions all need the breaker's lock.
 
 const (
-	// The retry budget grows by one call in each probeInterval, and by successCredit with each probe that succeeds.
+	// The retry budget limits calls for open circuits. It grows by one call per probeInterval, and by successCredit
+	// calls for each successful probe.
 	probeInterval = 1400 * time.Millisecond
 	successCredit = 3
-	// If a circuit stays open for goneTime while other events succeed, its calls cost only goneCost. Otherwise a large
-	// backlog would need weeks to use up its attempts.
+	// Once a circuit has been open for goneTime while other events succeed, a probe costs only goneCost of the budget.
+	// Otherwise a large backlog would take weeks to use up its attempts.
 	goneTime = time.Hour
 	goneCost = 0.1
 
-	// queueTime is how long an event waits in the queue before another process may try it.
+	// queueTime is how long an event waits in the queue before it is deferred, so that another process can try it.
 	queueTime = 10 * time.Second
-	// maxRest limits the waits that grow with the time of a failed call.
+	// maxRest caps the waits that depend on how long a failed call took.
 	maxRest = 30 * time.Second
-	// After recoveryCalls quick successes in a row, the queue is worked off and not deferred.
+	// After recoveryCalls consecutive quick successes, queued events wait for a handler instead of being deferred.
 	recoveryCalls = 3
 )
 
 type bulkhead struct {
 	queue, running []probe
-	turns          map[lane]time.Time // when each has last begun a call
-	tries          int                // for the log
+	turns          map[lane]time.Time // when each lane last started a call
+	tries          int                // probes started, for the log
 
 	budget     float64
 	refilledAt time.Time
-	restUntil  time.Time // of the handlers that probes get although none is spare
+	restUntil  time.Time // after a failed probe, probes get only spare handlers until this time
 
-	quickSuccesses int // of probes, in a row
+	quickSuccesses int // consecutive quick successes of probes
 	lastResult     time.Time
 }
 
-// probe is a slow or failing event.
 type probe struct {
 	*lease.Lease
 	state       circuits.State
 	cause       *circuits.Circuit
-	keyFailures int // in a row
+	keyFailures int // consecutive failures of the event's key
 }
 
-// A lane has the probes that wait for the same kind of reason. Lanes take turns, and each has its own room in the queue.
-// So neither a thousand failing keys nor an old backlog displace the new event that would close the circuit of a type.
+// A lane groups the probes that are waiting for the same kind of reason. Lanes take turns and each has its own room in
+// the queue, so that neither a thousand failing keys nor an old backlog can displace the new event that would close a
+// type's circuit.
 type lane struct {
 	state       circuits.State
 	field       circuits.Field
@@ -62,7 +63,7 @@ type lane struct {
 
 func (p *probe) lane() lane { return lane{p.state, p.cause.Field, p.Token.WasHeld} }
 
-// compare orders lanes that have had their turn at the same time: new events go first.
+// compare breaks ties between lanes, in favour of new events.
 func (l lane) compare(other lane) int {
 	switch {
 	case l.wasDeferred == other.wasDeferred:
@@ -73,13 +74,14 @@ func (l lane) compare(other lane) int {
 	return -1
 }
 
-// compare lets lanes take turns, and the circuits within a lane. Then it prefers the event that is likeliest to work.
+// compare orders probes so that lanes take turns, as do the circuits within a lane. Within a circuit, the event that is
+// most likely to succeed comes first.
 func (h *bulkhead) compare(x, y probe) int {
 	if x.lane() != y.lane() {
 		return cmp.Or(h.turns[x.lane()].Compare(h.turns[y.lane()]), x.lane().compare(y.lane()))
 	}
 	byAge := cmp.Or(y.Event.Timestamp.Compare(x.Event.Timestamp), cmp.Compare(y.Event.Sequence, x.Event.Sequence))
-	if x.state == circuits.Slow && !x.Token.WasHeld { // new events that are only slow keep their order
+	if x.state == circuits.Slow && !x.Token.WasHeld { // new events that are merely slow stay in log order
 		byAge = -byAge
 	}
 	return cmp.Or(
@@ -90,13 +92,11 @@ func (h *bulkhead) compare(x, y probe) int {
 	)
 }
 
-// add queues an event.
 func (h *bulkhead) add(l *lease.Lease) {
 	l.SetProbe(true)
 	h.queue = append(h.queue, probe{Lease: l})
 }
 
-// noteResult notes how the call of a probe has ended.
 func (h *bulkhead) noteResult(call *circuits.Call, hasFailed bool, now time.Time) {
 	h.lastResult = now
 	h.quickSuccesses++
@@ -114,7 +114,7 @@ func (h *bulkhead) isRecovering(now time.Time) bool {
 	return h.quickSuccesses >= recoveryCalls && now.Sub(h.lastResult) < time.Second
 }
 
-// updateQueue looks up the circuits of the queued events. It removes and returns the events that are healthy again.
+// updateQueue refreshes the state of each queued event, and removes and returns the events that are healthy again.
 func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 	h := &b.bulkhead
 	for i := range h.queue {
@@ -131,7 +131,6 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 	return healthy
 }
 
-// measureUse collects the inputs of countRoom.
 func (b *Breaker) measureUse(now time.Time) handlerUse {
 	h := &b.bulkhead
 	handlers, slowLimit := b.config.Capacity()
@@ -154,7 +153,7 @@ func (b *Breaker) measureUse(now time.Time) handlerUse {
 	return use
 }
 
-// takeProbes removes up to most events from the queue that may begin now, and returns them.
+// takeProbes removes and returns the queued events that may start now, but no more than most.
 func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	h := &b.bulkhead
 	refilled := min(h.budget+now.Sub(h.refilledAt).Seconds()/probeInterval.Seconds(), 1)
@@ -194,13 +193,13 @@ func (b *Breaker) chooseCost(c *circuits.Circuit) float64 {
 	return 1
 }
 
-// chooseLaneSize returns how many events of one lane may wait.
 func (b *Breaker) chooseLaneSize() int {
 	handlers, _ := b.config.Capacity()
 	return max(handlers, circuits.Threshold)
 }
 
-// trimQueue keeps up to most events, and defers the events that have no room or have waited for too long.
+// trimQueue shrinks the queue to no more than most events. It returns deferrals for the events that don't fit or have
+// waited too long.
 func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlement) {
 	h := &b.bulkhead
 	laneSize := b.chooseLaneSize()
@@ -220,17 +219,16 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 	return deferred
 }
 
-// chooseQueueTime returns how long an event may stay in the queue.
 func (p *probe) chooseQueueTime(limitsKeys bool, now time.Time) time.Duration {
-	untilTurn := min(p.cause.Took, maxRest) // the probes before it may hang
+	untilTurn := min(p.cause.Took, maxRest) // the probes ahead of this one may hang
 	switch {
 	case p.state == circuits.Slow:
 		return queueTime
 	case limitsKeys && p.cause.Field != circuits.Key && now.Sub(p.cause.TriedAt()) < queueTime:
-		// A queued event counts against MaxPerKey, and would block the healthy events of its key. That is worthwhile only
-		// if its circuit gets no probes otherwise.
+		// A queued event counts against MaxPerKey, so it blocks its key's healthy events. That is worthwhile only if
+		// its circuit would otherwise get no probes.
 		return 0
-	case p.Token.WasHeld && !p.Token.WasWoken: // more like it will come
+	case p.Token.WasHeld && !p.Token.WasWoken: // another deferred event will soon be due
 		return 2*probeInterval + untilTurn
 	}
 	return queueTime + untilTurn

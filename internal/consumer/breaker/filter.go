@@ -9,24 +9,25 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file stands between a fetch and the handlers. Each fetched lease must be passed on, queued for the bulkhead or
-// released. A forgotten lease would be renewed forever, and its event never handled.
+// This file sorts fetched events. Every lease must be passed on, queued in the bulkhead or released, because a
+// forgotten lease would be renewed forever without its event being handled.
 
-// recentFetches has what the last fetches say about the events in the store. It belongs to the fetch loop.
+// recentFetches is what the last fetches revealed about the events in the store.
 type recentFetches struct {
-	extraEvents int // see ChooseFetchSize
-	// The store has had as many healthy events as the handlers wanted. The bulkhead then gets only its least share.
+	extraEvents int // ChooseFetchSize adds this to the next fetch; it may be negative
+	// hasHealthyWaiting is true if the store had as many healthy events as the handlers wanted. The bulkhead then gets
+	// only its minimum share of the handlers.
 	hasHealthyWaiting bool
 }
 
-// Filter takes the batches of a fetch, and returns those for the handlers, with up to wanted events. The events of a
-// batch must be handled in order, so the first one decides for all.
+// Filter returns the fetched batches that the handlers should get, with at most wanted events in all. The events of a
+// batch must be handled in order, so the first event decides for the whole batch.
 func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted int) [][]*lease.Lease {
 	if b == nil {
 		return batches
 	}
 	healthy, unwanted := b.queueProbes(batches)
-	if b.HasIncident() { // a process that has just started must know of an outage before a deferred event fails
+	if b.HasIncident() { // a newly started process must learn of an outage before a deferred event fails
 		b.pollIfDue(ctx)
 	}
 	queued := len(batches) - len(healthy)
@@ -40,15 +41,15 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 		}
 		unwanted = append(unwanted, batch[n:]...)
 	}
-	if wanted == 0 || queued == 0 { // otherwise healthy events may wait behind the queued ones
+	if wanted == 0 || queued == 0 { // otherwise we can't tell whether healthy events are behind the queued ones
 		b.fetches.hasHealthyWaiting = wanted == 0
 	}
 	b.config.Leases.ReleaseUnstarted(unwanted)
 	return passed
 }
 
-// queueProbes queues the first event of each slow or failing batch, and returns the events behind it. Of the healthy
-// batches, those that were never deferred come first.
+// queueProbes queues the first event of each slow or failing batch, and returns the rest of these batches in behind.
+// Among the healthy batches, new events come before deferred ones.
 func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Lease, behind []*lease.Lease) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,10 +78,10 @@ func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Leas
 	return append(healthy, returned...), behind
 }
 
-// MustWait reports whether an event has become slow or failing since it has passed Filter. Release the event then. Any
-// goroutine may call it.
+// MustWait reports whether an event has become slow or failing since it passed Filter, in which case the caller should
+// release it. Any goroutine may call it.
 func (b *Breaker) MustWait(l *lease.Lease) bool {
-	isSuspect := l.Token.Alone // it may be a poison message, and its whole process has stopped to handle it
+	isSuspect := l.Token.Alone // its whole process has stopped fetching to isolate a possible poison message
 	if !b.HasIncident() || l.IsProbe() || isSuspect {
 		return false
 	}
@@ -90,8 +91,9 @@ func (b *Breaker) MustWait(l *lease.Lease) bool {
 	return state != circuits.Closed
 }
 
-// ChooseFetchSize returns how many events to fetch if the handlers want so many. It asks for more if it expects to defer
-// most. If it defers all, the size doubles with each fetch, so the consumer soon gets past a failing backlog.
+// ChooseFetchSize returns how many events to fetch. It asks for more than the handlers want if most of the last fetch
+// was slow or failing. While no event is healthy, the size doubles with each fetch, so that the consumer soon gets past
+// a failing backlog.
 func (b *Breaker) ChooseFetchSize(wanted int, pace Pace) int {
 	switch {
 	case pace == OneInRound:

@@ -12,28 +12,28 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// This file tells people of the holds of a consumer: in its log, through its observer, and by a copy in the store that
-// other processes can show. The copy expires, so a killed process leaves nothing behind. Nothing here changes which
-// events are handled. Operators search logs for these messages and attributes, and the guides quote them.
+// This file reports a consumer's holds (its slow and open circuits) to the log, to the observer, and in a copy in the
+// store that other processes can show. The copy expires, so a killed process leaves nothing behind. Nothing here
+// affects which events are handled, but operators search for these log messages and the guides quote them.
 //
-// Package diagnosis derives findings from the copy, so what is saved, and when, changes them. An erasure deletes the
-// copy without telling the consumer, so unchanged holds are then missing for up to about renewHoldsTime.
+// Package diagnosis derives findings from the copy, so changing what is saved, or when, changes the findings. An
+// erasure deletes the copy without telling the consumer, which leaves the holds missing for up to about renewHoldsTime.
 
 const (
-	// Thousands of keys can fail at once, and a hold can end within a second. So the log names at most maxLogged holds at
-	// a time, and only those that have lasted for logDelay.
+	// Thousands of keys can fail at once, and a hold can end within a second. The log therefore names at most maxLogged
+	// holds at a time, and only holds that have lasted for logDelay.
 	maxLogged = 100
 	logDelay  = 4 * time.Second
 )
 
-// loggedHolds has the holds whose beginning is in the log, and whose end is not.
+// loggedHolds tracks the holds whose start has been logged, but not yet their end.
 type loggedHolds struct {
-	outageSince time.Time // zero unless the log says that everything fails
-	triesBefore int       // the probes before that
+	outageSince time.Time // zero unless the log says that all events are failing
+	triesBefore int       // bulkhead.tries when the outage was logged
 	byScope     map[circuits.Scope]circuits.Hold
 }
 
-// logOutage reports that everything fails, or that something works again.
+// logOutage reports when the circuit for all events opens or closes.
 func (b *Breaker) logOutage(ctx context.Context) {
 	b.mu.Lock()
 	all := *b.circuits.Everything
@@ -56,7 +56,7 @@ func (b *Breaker) logOutage(ctx context.Context) {
 	}
 }
 
-// logHolds reports the holds of keys and types that have begun and ended. While everything fails, it names no new ones.
+// logHolds logs the start and end of holds for keys and types. It names no new holds while all events are failing.
 func (b *Breaker) logHolds(ctx context.Context, present []circuits.Hold) {
 	ended := b.logged.byScope
 	room := maxLogged - len(ended)
@@ -86,7 +86,7 @@ func (b *Breaker) logHolds(ctx context.Context, present []circuits.Hold) {
 	}
 }
 
-// ListHolds returns the holds of the consumer, in the order of [circuits.Circuits.ListHolds]. Any goroutine may call it.
+// ListHolds returns the consumer's holds, in the order of [circuits.Circuits.ListHolds]. Any goroutine may call it.
 func (b *Breaker) ListHolds() []circuits.Hold {
 	if !b.HasIncident() {
 		return nil
@@ -100,24 +100,22 @@ func (b *Breaker) ListHolds() []circuits.Hold {
 }
 
 const (
-	// A consumer compares its holds with the saved ones after each checkHoldsTime. It saves them if they differ, and else after renewHoldsTime.
+	// Holds are checked every checkHoldsTime, and saved if they have changed or if renewHoldsTime has passed.
 	checkHoldsTime = 3 * time.Second
 	renewHoldsTime = time.Minute
-	// keepHoldsTime is how long the store shows the holds of a process that was killed. A live process can miss one renewal.
+	// keepHoldsTime is how long the store shows a killed process's holds. It allows a live process to miss one renewal.
 	keepHoldsTime = 2*renewHoldsTime + timing.MaxCallTime
-	// maxSavedHolds is how many holds of one process are saved in full. Of the others, only the number is saved.
+	// maxSavedHolds is how many of a process's holds are saved in full. The rest are only counted.
 	maxSavedHolds = 10
 )
 
-// savedHolds remembers which holds this consumer has saved in the store.
 type savedHolds struct {
 	holds   []circuits.Hold
 	savedAt time.Time
-	// nextCheck is set while events are deferred, and afterwards until the store's copy is removed.
+	// nextCheck is set during an incident, and afterwards until the store's copy has been removed.
 	nextCheck timing.Deadline
 }
 
-// isOutdated reports whether the store's copy differs from the present holds, or must be renewed before it expires.
 func (s *savedHolds) isOutdated(present []circuits.Hold) bool {
 	if !slices.Equal(selectNamed(present), s.holds) {
 		return true
@@ -125,14 +123,13 @@ func (s *savedHolds) isOutdated(present []circuits.Hold) bool {
 	return len(present) > 0 && time.Since(s.savedAt) >= renewHoldsTime
 }
 
-// selectNamed returns the holds that are saved in full.
 func selectNamed(all []circuits.Hold) []circuits.Hold { return all[:min(len(all), maxSavedHolds)] }
 
-// reportHoldsIfDue keeps the log and the store's copy of the holds current. It returns when to call it again.
+// reportHoldsIfDue updates the log and the store's copy of the holds, and returns when to call it again.
 func (b *Breaker) reportHoldsIfDue(ctx context.Context) timing.Deadline {
 	saved := &b.saved
 	switch {
-	case !saved.nextCheck.IsSet(): // the first call waits, because a hold that ends at once is not worth a write
+	case !saved.nextCheck.IsSet(): // a hold that ends at once isn't worth a write
 		saved.nextCheck = timing.After(checkHoldsTime)
 	case saved.nextCheck.IsDue():
 		present := b.ListHolds()
@@ -148,8 +145,8 @@ func (b *Breaker) reportHoldsIfDue(ctx context.Context) timing.Deadline {
 	return saved.nextCheck
 }
 
-// saveHolds replaces the holds of this process in the store. If the store cannot be reached, the next check tries again.
-// An error that is not temporary counts as saved, because it would only be repeated.
+// saveHolds replaces this process's holds in the store. After a temporary error, the next check tries again. Any other
+// error counts as success, because a retry would fail in the same way.
 func (b *Breaker) saveHolds(ctx context.Context, all []circuits.Hold) {
 	named := selectNamed(all)
 	ctx, end := b.config.Calls.WithTimeout(ctx, timing.MaxCallTime)

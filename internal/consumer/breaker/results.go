@@ -8,23 +8,23 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file tells the circuits how calls go, and decides what becomes of an event that has failed:
+// This file reports handler results to the circuits, and decides when a failed event is redelivered:
 //
-//	the failed event                                                 comes again
-//	has a delay that the handler has asked for                       after that delay
-//	has an open circuit, and many events wait or everything fails    deferred, with a delay from backlog.go
-//	was deferred and has a long backoff, and many events wait        the same
+//	the failed event                                                 is redelivered
+//	has a delay that the handler asked for                           after that delay
+//	has an open circuit, and many events wait or everything fails    after a deferral (backlog.go)
+//	was deferred and has a long backoff, and many events wait        after a deferral
 //	has an open circuit, was slow, or may belong to an outage        after its backoff, or when it is woken
 //	otherwise                                                        after its backoff
 
-// longBackoff is the delay from which a retry could come long after the end of an outage.
+// A backoff above longBackoff could delay a retry until long after an outage has ended.
 const longBackoff = 30 * time.Second
 
-// JudgeResults takes the results of one call of the handler. It changes the decisions of failed events in place. Any
+// JudgeResults records the results of one handler call, and changes the decisions for failed events in place. Any
 // goroutine may call it.
 //
-// A Retry may become a Release. So code that counts failures must see the batch before this call, and code that needs
-// the stored outcome after it. Run.submit in package consumer has that order.
+// A Retry may become a Release, so code that counts failures must see the batch before this call, and code that needs
+// the stored outcome must see it afterwards. Run.submit in package consumer keeps that order.
 func (b *Breaker) JudgeResults(batch []lease.Settlement) {
 	if b == nil {
 		return
@@ -33,7 +33,7 @@ func (b *Breaker) JudgeResults(batch []lease.Settlement) {
 	defer b.mu.Unlock()
 	now := time.Now()
 	isFirst := true
-	for i := range batch { // successes go first, because they reset the counts of failures in a row
+	for i := range batch { // successes first, or they would reset the count of this batch's failures
 		if isSuccess(&batch[i].Decision) {
 			b.noteSuccess(batch[i].Lease, isFirst, now)
 			isFirst = false
@@ -48,14 +48,14 @@ func (b *Breaker) JudgeResults(batch []lease.Settlement) {
 	}
 }
 
-// isSuccess reports whether the handler has finished the event, or has saved progress with rheo.Continue.
-// The meter of package activity has the same rule.
+// isSuccess reports whether the handler finished the event or saved progress with rheo.Continue. The meter in package
+// activity uses the same rule.
 func isSuccess(d *lease.Decision) bool {
 	hasProgressed := d.Continues && !d.IsThrottle // rheo.Throttle can save progress, too
 	return d.Outcome == store.Acknowledge || hasProgressed
 }
 
-// noteSuccess takes each event that has succeeded. IsFirst is true once for each call.
+// noteSuccess records a successful event. isFirst is true for only one event of a batch.
 func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked()}
 	if isFirst {
@@ -71,14 +71,16 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 	if l.IsProbe() {
 		b.bulkhead.noteResult(&call, false, now)
 	}
-	// Slow events are woken only if the bulkhead runs out of them, or they would just be deferred again.
+	// A slow success wakes the deferred events only if the queue is empty, because they would otherwise just be
+	// deferred again.
 	if call.WasDeferred && (!call.IsSlow || len(b.bulkhead.queue) == 0) {
 		b.waker.requestPass()
 		b.noteTrouble(now)
 	}
 }
 
-// noteFailure takes each event that has failed. A batch counts once, because one event may be the reason.
+// noteFailure records a failed event. The circuits count only a batch's first failure, because one bad event may have
+// failed the whole batch.
 func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) {
 	l := s.Lease
 	group := b.config.Owner.DescribeGroup()
@@ -97,7 +99,7 @@ func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) 
 	b.planRetry(s, &call, &group, now)
 }
 
-// planRetry follows the table at the top of this file, and decides whether the attempt counts.
+// planRetry applies the table at the top of this file, and decides whether the attempt counts.
 func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *circuits.Group, now time.Time) {
 	l := s.Lease
 	d := &s.Decision
@@ -108,7 +110,7 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 		b.noteTrouble(now)
 		failingSince = cause.Since
 		cause.WakeOnRecovery()
-		d.IsQuiet = true // the log names the hold instead
+		d.IsQuiet = true // the log reports the open circuit instead
 	}
 	if d.IsBackoff {
 		isDistant := d.Delay > longBackoff
@@ -127,12 +129,13 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 			b.noteDistantRetry(l, now.Add(d.Delay))
 		}
 		if call.WasDeferred && !group.CountsAttempt(&call.Event, failingSince, d.Delay, now) {
-			d.Outcome = store.Release // unlike Retry, it uses up no attempt
+			d.Outcome = store.Release // unlike Retry, this doesn't use up an attempt
 		}
 	}
 
 	isLast := group.MaxAttempts > 0 && l.Event.Attempt >= group.MaxAttempts
-	mayBeSpared := (isOpen || call.WasDeferred) && group.OrderedPartitions == 0 // or one bad event would stop its partition
+	// With ordered partitions, keeping the last attempt would let one bad event block its partition.
+	mayBeSpared := (isOpen || call.WasDeferred) && group.OrderedPartitions == 0
 	if isLast && mayBeSpared && b.circuits.IsOutage(&call.Event, b.backlog.countUnfinished(), now) {
 		d.Outcome = store.Release
 		d.IsDeferred = d.IsBackoff

@@ -2,7 +2,7 @@ package breaker
 
 import "math"
 
-// handlerUse describes what the handlers of a consumer are doing at one moment.
+// handlerUse is a snapshot of what a consumer's handlers are doing.
 type handlerUse struct {
 	handlers  int // how many calls may run at once
 	slowLimit int // how many of them may be slow calls or probes
@@ -10,22 +10,22 @@ type handlerUse struct {
 	busy          int // calls that are running or waiting for a handler
 	slow          int // running calls that count against slowLimit
 	probes        int // running probes
-	failingProbes int // those of them whose circuit is open
+	failingProbes int // running probes whose circuit is open
 
 	healthyLoad      float64 // how many handlers healthy events occupy on average
 	isHealthyWaiting bool    // the store has more healthy events than the handlers can take
 	isRecovering     bool    // the last probes succeeded quickly
-	isResting        bool    // a probe failed a moment ago, after it had occupied its handler for as long
+	isResting        bool    // a probe has just failed; the rest lasts as long as its call did, up to maxRest
 }
 
 const (
-	// loadHeadroom keeps a tenth more handlers for healthy events than they need on average, because they arrive unevenly.
+	// loadHeadroom reserves a tenth more handlers than healthy events need on average, because events arrive unevenly.
 	loadHeadroom = 1.1
-	// negligibleLoad is the fraction of a handler for which no whole handler is kept.
+	// negligibleLoad is a load so small that no handler is reserved for it.
 	negligibleLoad = 0.1
-	// Failing events probably hang again, so they get only one in so many spare handlers.
+	// Failing events will probably hang again, so they get only half of the spare handlers.
 	sparePerFailingProbe = 2
-	// Probes get one in so many handlers even if none is spare, or a circuit could never close beside a backlog.
+	// Probes get a tenth of the handlers even if none is spare, or a circuit could never close during a backlog.
 	handlersPerGuaranteedProbe = 10
 )
 

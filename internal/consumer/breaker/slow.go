@@ -8,17 +8,18 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
-// This file counts each slow call once: while it runs, or else at its end. Their number limits the bulkhead, and the
-// places of MaxConcurrent that this process can give up.
+// This file counts each slow call once, either while it is running or when it ends. The number of running slow calls
+// limits both the bulkhead and how many MaxConcurrent slots this process can give up.
 
 const (
-	// scanInterval is the least time between two looks at the running calls.
+	// scanInterval is the minimum time between two scans of the running calls.
 	scanInterval  = 250 * time.Millisecond
 	cleanInterval = 10 * time.Second
 )
 
-// isSlow reports whether a call that has not failed is slow. The time of a batch says nothing about one of its keys.
-// And no event could overtake a slow one in an ordered partition, or with a single handler.
+// isSlow reports whether a running or successful call is slow. Batches never are, because a batch's duration says
+// nothing about any one key. Neither are calls in an ordered partition or with a single handler, where no event could
+// overtake a slow one.
 func (b *Breaker) isSlow(took time.Duration) bool {
 	if !b.speed.IsSlow(took) || b.ignoresTime || b.config.HasBatches {
 		return false
@@ -26,7 +27,6 @@ func (b *Breaker) isSlow(took time.Duration) bool {
 	return !b.config.HasOneHandler && b.config.Owner.DescribeGroup().OrderedPartitions == 0
 }
 
-// noteSlow counts a slow call, unless it was counted while it ran.
 func (b *Breaker) noteSlow(l *lease.Lease, call *circuits.Call, now time.Time) {
 	b.noteTrouble(now)
 	if !b.slowCalls[l] {
@@ -35,7 +35,7 @@ func (b *Breaker) noteSlow(l *lease.Lease, call *circuits.Call, now time.Time) {
 	}
 }
 
-// scanIfDue counts the running calls that have become slow, and forgets what is old.
+// scanIfDue counts the running calls that have become slow, and drops ended calls and unused circuits.
 func (b *Breaker) scanIfDue() {
 	now := time.Now()
 	if now.Sub(b.scannedAt) < scanInterval {
@@ -58,7 +58,7 @@ func (b *Breaker) scanIfDue() {
 	}
 }
 
-// CountSlow returns how many calls are probes, or have become slow. Any goroutine may call it.
+// CountSlow returns how many running calls are probes or have become slow. Any goroutine may call it.
 func (b *Breaker) CountSlow() int {
 	if !b.HasIncident() {
 		return 0

@@ -11,49 +11,52 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file does the timed work of the breaker, in each iteration of the fetch loop. No error ends the consumer:
-// deferred events always come back by themselves.
+// This file does the breaker's timed work. No error here ends the consumer, because deferred events are redelivered
+// anyway when their delay expires.
 
 const (
-	stepInterval = time.Second     // while events are queued or to be woken
+	stepInterval = time.Second     // while events are queued or a wake-up is pending
 	roundTime    = 2 * time.Second // between fetches while everything fails; also the minimum of timePerPass
-	// yieldTime is how long a consumer lets others go first, before it competes for events again to learn whether it works.
+	// yieldTime is how long a consumer leaves events to its peers before it competes for them again, to find out
+	// whether it has recovered.
 	yieldTime = 30 * time.Second
 )
 
-// Pace says when a consumer fetches. If everything fails in a process, the fault may be its own, such as a lost network.
-// It fails much faster than healthy processes work, and must not take their events.
+// Pace says when a consumer should fetch. If every call in a process fails, the fault may be local, such as a lost
+// network. That process fails much faster than healthy ones succeed, so it has to slow down or it would take their
+// events.
 type Pace int
 
 const (
-	// AsUsual is whenever there may be events.
+	// AsUsual means fetching whenever there may be events.
 	AsUsual Pace = iota
-	// InRounds is until a fetch finds nothing, and then again after [ChooseRoundDelay]: everything fails.
+	// InRounds means fetching until the store is empty, then pausing for [ChooseRoundDelay]. It applies while all
+	// events fail.
 	InRounds
-	// OneInRound is one event after each such delay: everything fails, but not in other processes.
+	// OneInRound means pausing after every event. It applies while all events fail here but succeed in other processes.
 	OneInRound
-	// NotNow is backpressure: the queue of the bulkhead is full, and its events succeed.
+	// NotNow is backpressure. It applies while the bulkhead's queue is full and its events are succeeding.
 	NotNow
 )
 
-// ChooseRoundDelay has jitter, so that a consumer does not keep in step with the polls of other processes.
+// ChooseRoundDelay returns a pause with jitter, so that a consumer doesn't stay in step with other processes' polls.
 func ChooseRoundDelay() time.Duration { return roundTime - rand.N(roundTime/4) }
 
 // Status tells the breaker about the fetch loop.
 type Status struct {
-	IsIdle      bool // the last fetch has left no event in the store
-	IsIsolating bool // the process handles a suspected poison message alone, or waits until it has no leases to do so
-	MaxEvents   int  // how many may begin now
+	IsIdle      bool // the last fetch left no events in the store
+	IsIsolating bool // the process is isolating a possible poison message, or preparing to
+	MaxEvents   int  // how many events may start now
 }
 
 // Plan tells the fetch loop what to do.
 type Plan struct {
-	Begin [][]*lease.Lease // for the handlers
+	Begin [][]*lease.Lease // batches for the handlers
 	Pace  Pace
-	Next  timing.Deadline // of the next step; during an incident, also take one whenever a lease has ended
+	Next  timing.Deadline // when to take the next step; during an incident, also take one whenever a lease ends
 }
 
-// TakeStep does what is due.
+// TakeStep starts probes, defers and wakes events, and reports holds, as far as these are due.
 func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	if b == nil {
 		return Plan{}
@@ -78,13 +81,13 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	return plan
 }
 
-// planStep takes events out of the bulkhead's queue, starts a wake-up that is due, and ends a quiet incident. The
-// caller must submit deferred, and release surplus: the events that are healthy again, but exceed MaxEvents.
+// planStep takes events out of the bulkhead's queue, starts a wake-up if one is due, and ends a quiet incident. The
+// caller must submit deferred and release surplus, which are the events that are healthy again but exceed MaxEvents.
 func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, surplus []*lease.Lease, deferred []lease.Settlement) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	mayQueue := max(b.config.MaxInFlight/2, 1) // healthy events keep the other leases
+	mayQueue := max(b.config.MaxInFlight/2, 1) // the other half is reserved for healthy events
 	if status.IsIsolating {
 		status.MaxEvents = 0
 		mayQueue = 0

@@ -11,29 +11,29 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Deferred events may wait for half an hour, and a success does not say which of them work again. So it wakes all, and
-// those whose circuit is still open are deferred again. Such a pass loads the store, so the next one must wait, the
-// longer the more events there are.
+// Deferred events may be delayed by half an hour, and a success doesn't tell us which of them would work now. The
+// breaker therefore wakes them all, and defers again the events whose circuit is still open. Because such a pass loads
+// the store, the time between passes grows with the backlog.
 
 const (
-	// maxWakeTime limits one call, on top of the time for a pass. A repeated call would wake the same events again.
+	// A wake-up times out after maxWakeTime plus the time of a pass. The limit is generous because a retry would wake
+	// the same events again.
 	maxWakeTime = time.Minute
-	// warnAtFailure says which failure in a row is logged, so that a store that is briefly away causes no warning.
+	// Wake-ups must fail warnAtFailure times in a row before we log it, so that a brief outage causes no warning.
 	warnAtFailure = 5
 )
 
-// waker has what is to be woken. A call may take seconds, so it has a goroutine of its own. At most one runs.
+// waker runs one wake-up at a time, in its own goroutine because the store call may take seconds.
 type waker struct {
 	wantsAll   bool
 	nextCallAt time.Time
 	isCalling  bool
 
 	running  sync.WaitGroup
-	cancel   context.CancelFunc // of the last call; nil before the first
-	failures int                // in a row; only the running call uses it
+	cancel   context.CancelFunc // cancels the latest call; nil before the first
+	failures int                // consecutive failed calls; only the running call uses it
 }
 
-// stop ends the running call, and waits for it.
 func (w *waker) stop() {
 	if w.cancel != nil {
 		w.cancel()
@@ -43,18 +43,18 @@ func (w *waker) stop() {
 
 func (w *waker) isBusy() bool { return w.wantsAll || w.isCalling }
 
-// requestPass has all deferred events woken once the next pass is due. The caller holds the lock.
+// requestPass asks for all deferred events to be woken when the next pass is due. The caller holds the lock.
 func (w *waker) requestPass() { w.wantsAll = true }
 
-// noteWoken notes that a fetch has brought a woken event. If this process has no recent or planned pass, it counts
-// as the pass of another one. The caller holds the lock.
+// noteWoken records that a fetch returned a woken event. Unless this process has a recent or planned pass, another
+// process must have made one, and our next pass has to wait. The caller holds the lock.
 func (b *Breaker) noteWoken(now time.Time) {
 	if b.backlog.isPassDue(now) && !b.waker.wantsAll {
 		b.backlog.beginPass(now)
 	}
 }
 
-// wakeIfDue starts a call that makes deferred events due. The caller holds the lock.
+// wakeIfDue must be called with the lock held.
 func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	w := &b.waker
 	if !w.wantsAll || w.isCalling || now.Before(w.nextCallAt) || !b.backlog.isPassDue(now) {
@@ -62,7 +62,7 @@ func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	}
 	w.wantsAll = false
 	b.backlog.beginPass(now)
-	if !b.config.CanWake { // the events come when their delay is over
+	if !b.config.CanWake { // the events have to wait out their delays
 		return
 	}
 	w.isCalling = true
@@ -83,13 +83,13 @@ func (b *Breaker) wakeEvents(ctx context.Context) {
 	w := &b.waker
 	w.isCalling = false
 	w.nextCallAt = time.Now().Add(stepInterval)
-	if errkind.IsTemporary(err) { // a refusal would only be repeated
+	if errkind.IsTemporary(err) { // any other error would only recur
 		w.requestPass()
 		b.backlog.passBegan = time.Time{}
 	}
 }
 
-// logWake warns once if the calls keep failing. A refusal is not repeated, so it is logged at once.
+// logWake warns once if wake-ups keep failing. A permanent error isn't retried, so it is logged at once.
 func (b *Breaker) logWake(ctx context.Context, err error) {
 	isStopping := errors.Is(ctx.Err(), context.Canceled)
 	if err == nil || isStopping {

@@ -6,20 +6,21 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// A deferred event may be tried much more or much less often than its backoff says. These rules let it use up its
-// attempts at about the pace of that backoff. So an outage makes no dead letters early, and bad events do end as such.
+// A deferred event may be tried much more or much less often than its backoff says. These rules make it use up its
+// attempts at about the pace of that backoff, so that an outage doesn't dead-letter events early, while bad events
+// still become dead letters in the end.
 
 // longestOutage is how long events keep their last attempt while nothing succeeds.
 const longestOutage = 12 * time.Hour
 
-// CountsAttempt reports whether the failure of a deferred event counts. Such events have been failing since the given
-// time, and this one comes again after the delay.
+// CountsAttempt reports whether a deferred event's failure uses up an attempt. since is when events like it started
+// failing, and delay is the time until its redelivery.
 func (g *Group) CountsAttempt(e *Event, since time.Time, delay time.Duration, now time.Time) bool {
 	backoff := timing.Backoff{Min: g.MinRetryDelay, Max: g.MaxRetryDelay}
 	period := backoff.Shortest(e.Attempt)
-	var due time.Duration // how long ordinary retries would need to reach this attempt
+	var due time.Duration // how long ordinary retries would take to reach this attempt
 	for n := 1; n < e.Attempt; n++ {
-		if backoff.Shortest(n) == period { // it grows no further
+		if backoff.Shortest(n) == period { // the backoff has reached its maximum
 			due += time.Duration(e.Attempt-n) * period
 			break
 		}
@@ -28,18 +29,19 @@ func (g *Group) CountsAttempt(e *Event, since time.Time, delay time.Duration, no
 	if now.Sub(e.Time).Abs() < due {
 		return false
 	}
-	// After a restart, the process does not know since when the events fail. So a failure also counts if the clock passes
-	// a multiple of the period during the delay. That happens once in a period, however often any process tries.
+	// After a restart, the process doesn't know how long the events have been failing. A failure therefore also counts
+	// if the clock crosses a multiple of the period during the delay, which happens once per period however often the
+	// event is tried.
 	passesPeriod := now.Add(delay).Truncate(period).After(now.Truncate(period))
 	return now.Sub(since) >= due || passesPeriod && !e.WasWoken
 }
 
-// IsOutage reports whether nothing succeeds, so that a deferred event that has just failed keeps its last attempt.
-// Waiting is the number of events that wait in the group. If they are few, they may just be bad.
+// IsOutage reports whether nothing is succeeding, in which case an event that has just failed keeps its last attempt.
+// waiting is the number of failed, deferred and in-flight events in the group.
 func (all *Circuits) IsOutage(e *Event, waiting int64, now time.Time) bool {
 	for c := range all.circuitsOf(e) {
-		// A few bad events do not explain it if everything fails, if a deferred event fails its first attempt, or if
-		// many events wait.
+		// A few bad events can't explain the failures if everything fails, if a deferred event fails its first attempt,
+		// or if many events are waiting.
 		isWide := c == all.Everything && c.State == Open || c.Scope == untried || waiting >= Threshold
 		hasOnlyFailed := all.LastSuccess.Before(e.Time) || c.State == Open && !all.LastSuccess.After(c.streak.began)
 		if isWide && hasOnlyFailed && c.streak.failures > 0 {

@@ -7,21 +7,21 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// A circuit changes its state after so many calls in a row:
+// A circuit changes state after this many consecutive calls:
 //
-//	state   of a key                          of a wider scope
+//	state   for a key                         for a wider scope
 //	slow    1 slow call                       4 slow calls
 //	open    20 failures, or 2 slow failures   20 failures, or 4 slow failures
 //	closed  1 quick success                   1 quick success
 //
-// [Circuits] chooses which calls count, and leaves out most failed retries. With few ordered partitions, it lowers the
-// 20 for the circuit of everything. A slow success makes an open circuit slow, but closes that of everything, which is
-// never slow.
+// [Circuits] decides which calls count, and ignores most failed retries. With few ordered partitions, it opens the
+// circuit for all events sooner. A slow success turns an open circuit slow, except that it closes the circuit for all
+// events, which is never slow.
 
 // State is the state of a [Circuit].
 type State int
 
-// The states, from the best to the worst.
+// The states, from best to worst.
 const (
 	Closed State = iota
 	Slow
@@ -29,33 +29,33 @@ const (
 )
 
 const (
-	// Threshold is how many quick failures in a row open a circuit. The other rules of this package and of package
-	// breaker take it as the measure of "many events", too.
+	// Threshold is how many consecutive quick failures open a circuit. Other rules, here and in package breaker, also
+	// use it to mean "many events".
 	Threshold = 20
-	// slowThreshold is the same for slow calls, and slowKeyThreshold for the slow failures of a key.
+	// slowThreshold is the threshold for slow calls, and slowKeyThreshold the one for a key's slow failures.
 	slowThreshold    = 4
 	slowKeyThreshold = 2
 )
 
-// Circuit has what a consumer knows of one scope.
+// Circuit tracks the recent calls of one scope.
 type Circuit struct {
 	Scope
 	State State
-	Since time.Time // of the state
+	Since time.Time // when State last changed
 	usage
 	history history
 
 	streak    streak
-	slowCalls int       // in a row
-	workedAt  time.Time // when its last quick success began; slow calls that began earlier do not count
+	slowCalls int       // since the last quick success
+	workedAt  time.Time // when the last quick success started; slow calls that started earlier don't count
 }
 
-// streak describes the failures of a scope since its last success.
+// streak describes a scope's failures since its last success.
 type streak struct {
 	failures, slowFailures int
 	began                  time.Time
-	reason                 string // of the failure that has opened the circuit
-	// onlyKey and onlyType are what all failures have in common, or empty.
+	reason                 string // the error that opened the circuit
+	// onlyKey and onlyType are empty unless all the failures share that key or type.
 	onlyKey, onlyType string
 }
 

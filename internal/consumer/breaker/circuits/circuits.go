@@ -9,43 +9,44 @@ import (
 	"time"
 )
 
-// One failing customer must not open the circuit of its event type, and an old backlog not that of new events. This
-// file decides for which circuits a call counts, and which circuit applies to an event.
+// One failing customer must not open the circuit of its event type, and an old backlog must not open the circuits of
+// new events. This file decides which circuits a call counts against, and which circuit applies to an event.
 
 const (
-	// maxCircuits bounds the memory. A key without a circuit still has the circuits of its wider scopes.
+	// maxCircuits bounds memory use. A key that gets no circuit is still covered by its wider scopes.
 	maxCircuits = 20_000
-	// keepTime is how long an unused circuit is kept. It is more than the longest default backoff.
+	// keepTime is how long an unused circuit is kept. It exceeds the longest default backoff.
 	keepTime = 2 * time.Hour
-	// SeveralEvents of a key must have failed before its quick retries count, and they count only beside a backlog.
+	// SeveralEvents is how many of a key's events must fail before its quick retries count too, provided that the group
+	// has a backlog.
 	SeveralEvents = 3
-	// QuietTime is how long a hold, and the breaker's incident, last without events. Others have finished them then.
+	// QuietTime is how long a hold, or the breaker's incident, lasts without events. After that, we assume that other
+	// processes have finished them.
 	QuietTime = 3 * time.Minute
 )
 
-// Call describes a call of the handler.
+// Call describes a handler call.
 type Call struct {
 	Event
 	Took   time.Duration
 	IsSlow bool
-	Reason string // of a failure
+	Reason string // the error text, if the call failed
 }
 
-// usage is the part of a circuit that [Circuits] maintains.
 type usage struct {
-	Took   time.Duration // by its last slow or failed call; the breaker expects as much of the next
+	Took   time.Duration // duration of the last slow or failed call, as an estimate for the next
 	usedAt time.Time
 }
 
-// Circuits has the circuits of one consumer. It is not safe for concurrent use.
+// Circuits holds one consumer's circuits. It is not safe for concurrent use.
 type Circuits struct {
-	// Everything is the circuit of all events. It is never slow, because that would leave no events to prefer.
+	// Everything is the circuit for all events. It is never slow, because there would be no other events to prefer.
 	Everything  *Circuit
-	LastSuccess time.Time // zero before the first
+	LastSuccess time.Time // zero until a call has succeeded
 
 	byScope map[Scope]*Circuit
-	// A wake-up brings many deferred events at once, so one success is too little to give them all handlers. They count as
-	// slow until quickCallsNeeded more of their calls were quick.
+	// A wake-up makes many deferred events due at once, and one success isn't enough to trust them with every handler.
+	// After a slow call, they count as slow until quickCallsNeeded of them have been handled quickly.
 	quickCallsNeeded int
 }
 
@@ -59,7 +60,7 @@ func NewCircuits() *Circuits {
 	return all
 }
 
-// circuitsOf returns the circuits that exist for an event, the narrowest first.
+// circuitsOf yields an event's existing circuits, narrowest first.
 func (all *Circuits) circuitsOf(e *Event) iter.Seq[*Circuit] {
 	return func(yield func(*Circuit) bool) {
 		for _, scope := range e.scopes() {
@@ -70,8 +71,8 @@ func (all *Circuits) circuitsOf(e *Event) iter.Seq[*Circuit] {
 	}
 }
 
-// Find returns the worst state of an event's circuits, and the narrowest circuit with it. That is nil for [Closed].
-// It marks that circuit as used, which keeps it in ListHolds and from ForgetUnused.
+// Find returns the worst state among an event's circuits and the narrowest circuit in that state, or nil if all are
+// closed. It marks that circuit as used, which ListHolds and ForgetUnused depend on.
 func (all *Circuits) Find(e *Event, now time.Time) (worst State, cause *Circuit) {
 	for c := range all.circuitsOf(e) {
 		state := c.State
@@ -89,7 +90,7 @@ func (all *Circuits) Find(e *Event, now time.Time) (worst State, cause *Circuit)
 	return worst, cause
 }
 
-// CountFailures returns how many calls of a key have failed in a row.
+// CountFailures returns the number of a key's consecutive failures.
 func (all *Circuits) CountFailures(key string) int {
 	if c := all.byScope[Scope{Key, key}]; c != nil {
 		return c.streak.failures
@@ -97,8 +98,8 @@ func (all *Circuits) CountFailures(key string) int {
 	return 0
 }
 
-// assignBlame returns the circuits that a bad call may count for. If its key or type is already known to be in the given
-// state, that explains the call, and wider scopes are left out. It creates missing circuits, and notes the call's time.
+// assignBlame returns the circuits that a slow or failed call may count against, creating any that are missing. If the
+// call's key or type is already in the state explains or a worse one, the wider scopes are left out.
 func (all *Circuits) assignBlame(call *Call, explains State, now time.Time) (blamed []*Circuit) {
 	for _, scope := range call.scopes() {
 		c := all.byScope[scope]
@@ -106,7 +107,7 @@ func (all *Circuits) assignBlame(call *Call, explains State, now time.Time) (bla
 			if scope.Field == "" || len(all.byScope) >= maxCircuits {
 				continue
 			}
-			scope.Value = strings.Clone(scope.Value) // it may be part of a large reply of the store
+			scope.Value = strings.Clone(scope.Value) // the string may be part of a large reply from the store
 			c = &Circuit{Scope: scope}
 			all.byScope[scope] = c
 		}
@@ -123,8 +124,9 @@ func (all *Circuits) assignBlame(call *Call, explains State, now time.Time) (bla
 	return blamed
 }
 
-// findTroubleStart returns when a bad call began, or earlier if it only continues the failures of its key. These
-// are no news for a circuit of new events.
+// findTroubleStart returns when a slow or failed call started. For the circuits of types and of all events, it returns
+// when the call's key started failing, if that is earlier, because more failures of that key say nothing about new
+// events.
 func (all *Circuits) findTroubleStart(call *Call, c *Circuit, now time.Time) time.Time {
 	began := now.Add(-call.Took)
 	key := all.byScope[Scope{Key, call.Key}]
@@ -135,7 +137,7 @@ func (all *Circuits) findTroubleStart(call *Call, c *Circuit, now time.Time) tim
 	return began
 }
 
-// NoteSlow counts a call that has become slow. It may still run.
+// NoteSlow counts a call that has become slow, and may still be running.
 func (all *Circuits) NoteSlow(call *Call, now time.Time) {
 	all.noteSpeed(call)
 	for _, c := range all.assignBlame(call, Slow, now) {
@@ -152,7 +154,7 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 	isNew := call.Attempt == 1 && !call.WasDeferred
 	for _, c := range all.assignBlame(call, Open, now) {
 		threshold := Threshold
-		counts := isNew // a few bad events fail in a row all night, which says nothing about new ones
+		counts := isNew // a few bad events can fail their retries all night, which says nothing about new ones
 		switch {
 		case c.Field == Key, c.Field == Earlier:
 			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog && c.streak.failures >= SeveralEvents
@@ -168,14 +170,13 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 	}
 }
 
-// SharesOutage reports whether many events of the group fail, and nothing has succeeded here since this one was
-// appended. Ten processes may share 25 failing events, so that none of them sees 20 new ones fail.
+// SharesOutage reports whether many of the group's events have failed, and nothing has succeeded in this process since
+// e was appended. If ten processes share 25 failing events, none of them sees 20 new events fail.
 func (all *Circuits) SharesOutage(e *Event, group *Group) bool {
 	return group.Failed >= Threshold && all.LastSuccess.Before(e.Time)
 }
 
-// NoteSuccess counts a call that has succeeded. It reports whether deferred events were waiting for a circuit whose
-// state has now improved.
+// NoteSuccess counts a successful call, and reports whether it improved a circuit that deferred events are waiting for.
 func (all *Circuits) NoteSuccess(call *Call, now time.Time) (needsWake bool) {
 	all.noteSpeed(call)
 	all.LastSuccess = now
@@ -199,12 +200,12 @@ func (all *Circuits) noteSpeed(call *Call) {
 	}
 }
 
-// EndIncident stops treating deferred events as slow. Other processes may have finished them all, so that this one would
-// wait for its quick calls until the next incident.
+// EndIncident stops treating deferred events as slow. Other processes may have finished them all, leaving none for this
+// process to see succeed.
 func (all *Circuits) EndIncident() { all.quickCallsNeeded = 0 }
 
-// ForgetUnused removes the circuits of keys and types that have not been used for long. If room is short, it also
-// removes the circuits that are not open.
+// ForgetUnused removes or resets the circuits that haven't been used for keepTime, except the circuit for all events.
+// At maxCircuits, it also removes the key and type circuits that aren't open.
 func (all *Circuits) ForgetUnused(now time.Time) {
 	isFull := len(all.byScope) >= maxCircuits
 	maps.DeleteFunc(all.byScope, func(scope Scope, c *Circuit) bool {
@@ -216,7 +217,7 @@ func (all *Circuits) ForgetUnused(now time.Time) {
 	})
 }
 
-// Describe returns a circuit as a hold.
+// Describe returns the circuit as a hold.
 func (c *Circuit) Describe() Hold {
 	if c.State == Slow {
 		return Hold{Scope: c.Scope, Since: c.Since, IsSlow: true, Reason: SlowReason}
@@ -224,8 +225,8 @@ func (c *Circuit) Describe() Hold {
 	return Hold{Scope: c.Scope, Since: c.Since, Reason: c.streak.reason}
 }
 
-// ListHolds returns the open circuits, and then the slow ones whose events pile up: the widest first, then the
-// oldest. It names [Earlier] only if nothing else explains why events wait.
+// ListHolds returns the open circuits, followed by the slow ones whose events are piling up. Each part is sorted widest
+// first, then oldest first. An [Earlier] circuit is listed only if nothing else explains why events are waiting.
 func (all *Circuits) ListHolds(now time.Time) (list []Hold) {
 	var earlier []Hold
 	for _, c := range all.byScope {
@@ -245,7 +246,7 @@ func (all *Circuits) ListHolds(now time.Time) (list []Hold) {
 	return list
 }
 
-// hasNarrowerCause reports whether all failures of a circuit belong to one key or type whose circuit is open, too.
+// hasNarrowerCause reports whether all of a circuit's failures belong to one key or type whose own circuit is open.
 func (all *Circuits) hasNarrowerCause(c *Circuit) bool {
 	for narrower := range all.circuitsOf(&Event{Key: c.streak.onlyKey, Type: c.streak.onlyType}) {
 		if narrower.State == Open {

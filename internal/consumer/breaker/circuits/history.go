@@ -2,10 +2,11 @@ package circuits
 
 import "time"
 
-// This file remembers what the breaker has done with the events of a circuit. That decides when they are tried and
-// woken, and whether a slow circuit is shown as a hold. It never changes the state of a circuit.
+// This file records what the breaker has done with a circuit's events. The history decides when they are probed and
+// woken, and whether a slow circuit is shown as a hold, but it never changes the circuit's state.
 
-// One event of each circuit comes back within probeDelay, so that it is not lost in a large backlog. Keys are many.
+// One event of each circuit is redelivered within these delays, so that the circuit gets a probe even behind a large
+// backlog. Keys wait longer because there can be thousands of them.
 const (
 	probeDelay    = 10 * time.Second
 	keyProbeDelay = time.Minute
@@ -15,27 +16,27 @@ type history struct {
 	triedAt         time.Time
 	deferredAgainAt time.Time
 	needsWake       bool
-	// One event was deferred at probePlannedAt so that it comes back soon, at probeDueAt.
+	// The circuit's next probe was deferred at probePlannedAt, and becomes due at probeDueAt.
 	probePlannedAt, probeDueAt time.Time
 }
 
-// NoteTry notes that an event gets a handler although the circuit is not closed.
+// NoteTry records that one of the circuit's events is being probed.
 func (c *Circuit) NoteTry(now time.Time) { c.history.triedAt = now }
 
 // TriedAt returns the time of the last NoteTry.
 func (c *Circuit) TriedAt() time.Time { return c.history.triedAt }
 
-// NoteDeferredAgain notes that a deferred event has come back in vain.
+// NoteDeferredAgain records that a deferred event was redelivered, only to be deferred again.
 func (c *Circuit) NoteDeferredAgain(now time.Time) { c.history.deferredAgainAt = now }
 
-// isPilingUp reports whether that has happened lately, and in the present state.
+// isPilingUp reports whether an event has been deferred again recently, and since the last change of state.
 func (c *Circuit) isPilingUp(now time.Time) bool {
 	last := c.history.deferredAgainAt
 	return last.After(c.Since) && now.Sub(last) < QuietTime
 }
 
-// PlanProbe takes the delay of an event that is being deferred. It shortens it, unless another event of the circuit
-// will come back soon. One that was deferred before allWokenAt has come back already.
+// PlanProbe shortens the delay of an event that is being deferred, unless another of the circuit's events will soon be
+// due. Events deferred before allWokenAt don't count, because they have already been woken.
 func (c *Circuit) PlanProbe(delay time.Duration, allWokenAt, now time.Time) time.Duration {
 	h := &c.history
 	if now.Before(h.probeDueAt) && !h.probePlannedAt.Before(allWokenAt) {
@@ -50,5 +51,5 @@ func (c *Circuit) PlanProbe(delay time.Duration, allWokenAt, now time.Time) time
 	return delay
 }
 
-// WakeOnRecovery notes that events may wait in the store for the state of the circuit to become better.
+// WakeOnRecovery records that deferred events are waiting for the circuit's state to improve.
 func (c *Circuit) WakeOnRecovery() { c.history.needsWake = true }

@@ -1,18 +1,11 @@
-// Package circuits tells from the calls of a handler which events are slow, and which keep failing. Package breaker acts
-// on that, and docs/design/consumers.md has the rule of both.
+// Package circuits works out from a handler's calls which events are slow and which keep failing. Package breaker acts
+// on the result, and defines the terms defer, wake, probe and hold. docs/design/consumers.md explains the rules.
 //
-// The terms:
+// A scope is a set of events: one key, one type, deferred events, or everything. Each scope has a circuit, which counts
+// consecutive slow and failed calls and is closed, slow or open. A call is slow if it takes much longer than usual for
+// its consumer.
 //
-//   - A scope is a set of events: those of one key, those of one type, deferred events, or everything.
-//     Deferred events have the field [Earlier], and two scopes: untried at their first attempt, and retried after it.
-//   - A call is slow if it takes much longer than is usual for its consumer (speed.go).
-//   - The circuit of a scope counts its slow and failed calls in a row. It is closed, slow or open.
-//   - A hold is a circuit as operators see it.
-//   - To defer an event is to give it back to the store with a delay and a mark.
-//   - A probe is an event that is tried although its circuit is not closed.
-//   - To wake a deferred event is to make it due before its delay is over.
-//
-// The package has no I/O, no clock and no lock. Each consumer has its own circuits, and stores only their holds.
+// The package has no I/O, clock or lock. Each consumer has its own circuits, and stores only their holds.
 package circuits
 
 import "time"
@@ -20,11 +13,11 @@ import "time"
 // Field says what the events of a [Scope] have in common.
 type Field string
 
-// The fields of scopes. They are converted to rheo.HoldKind and stored, so their texts must equal its constants.
+// These values are converted to rheo.HoldKind and stored, so they must match its constants.
 const (
 	Key        Field = "key"
 	Type       Field = "type"
-	Earlier    Field = "earlier" // they were deferred
+	Earlier    Field = "earlier" // deferred events
 	Everything Field = "everything"
 )
 
@@ -34,34 +27,34 @@ type Scope struct {
 	Value string
 }
 
-// Deferred events have two scopes, so that failed events do not stop the events that no handler has seen.
+// Deferred events have two scopes, so that events that have failed don't hold up events that no handler has seen.
 var (
 	untried    = Scope{Earlier, "untried"}
 	retried    = Scope{Earlier, "retried"}
 	everything = Scope{Field: Everything}
 )
 
-// Hold says that the events of a scope get only a part of the handlers.
+// Hold says that a scope's events are limited to some of the handlers.
 type Hold struct {
 	Scope
-	IsSlow bool // its circuit is not open
+	IsSlow bool // the circuit is slow rather than open
 	Reason string
 	Since  time.Time
 }
 
-// SlowReason is the reason of each slow hold. A stored hold is known as slow by it, so it must not change.
+// SlowReason is the reason of every slow hold. It must not change, because it identifies a stored hold as slow.
 const SlowReason = "calls take much longer than usual"
 
-// Event has what the rules need to know of a leased event.
+// Event is what the circuits need to know about a leased event.
 type Event struct {
 	Key, Type   string
 	Time        time.Time
-	Attempt     int // begins at 1 again when the handler saves progress with rheo.Continue
+	Attempt     int // restarts at 1 when the handler saves progress with rheo.Continue
 	WasDeferred bool
 	WasWoken    bool
 }
 
-// scopes returns the scopes of an event, the narrowest first. Those that it lacks are zero, and have no circuit.
+// scopes returns an event's scopes, narrowest first. A scope that doesn't apply is zero, and has no circuit.
 func (e *Event) scopes() [4]Scope {
 	var key, eventType, earlier Scope
 	if e.Key != "" {
@@ -79,16 +72,17 @@ func (e *Event) scopes() [4]Scope {
 	return [4]Scope{key, eventType, earlier, everything}
 }
 
-// Group has what the rules need to know of the group.
+// Group is what the circuits need to know about the group.
 type Group struct {
-	MaxAttempts                  int // below 1, there is no limit
+	MaxAttempts                  int // unlimited if below 1
 	MinRetryDelay, MaxRetryDelay time.Duration
-	// OrderedPartitions is the number of partitions if each is handled in order. Otherwise it is 0.
+	// OrderedPartitions is the number of partitions with OrderingPartition, and 0 otherwise.
 	OrderedPartitions int
 	// LimitsKeys is true if MaxPerKey limits how many events of a key may be in flight.
 	LimitsKeys bool
-	// Failed is about how many events of the group wait for a retry, in all processes together.
+	// Failed is roughly how many of the group's events are waiting for a retry.
 	Failed int64
-	// HasBacklog is true if events are deferred, and many wait. The breaker fills it in, and its consumer the rest.
+	// HasBacklog is true if many events are waiting during an incident. The breaker sets this field, and its owner sets
+	// the others.
 	HasBacklog bool
 }

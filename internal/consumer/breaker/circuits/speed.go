@@ -2,38 +2,37 @@ package circuits
 
 import "time"
 
-// Five seconds are slow for a webhook, and quick for a video. So a call is slow only in comparison with the usual calls
-// of its consumer.
+// Five seconds is slow for a webhook but quick for encoding a video, so calls are compared with the usual duration in
+// their own consumer.
 
 const (
 	minSlow = time.Second
-	// A call is slow from slowFactor times the usual time. A failure is slow sooner, because its time is wasted.
+	// A call is slow at slowFactor times the usual duration. A failed call is slow sooner, because its time was wasted.
 	slowFactor        = 10
 	slowFailureFactor = 2
-	// If the usual call takes longJob, there are no quick events to protect, and no call is slow.
+	// If calls usually take longJob or more, no call counts as slow, because there are no quick events to protect.
 	longJob = time.Minute
-	// If all successes have been slow for adaptTime, that is the usual time.
-	adaptTime = 5 * time.Minute
-	// loadWindow is the time over which the load is averaged.
+	// If every success has been slow for adaptTime, the slow duration becomes the usual one.
+	adaptTime  = 5 * time.Minute
 	loadWindow = 5 * time.Second
 )
 
-// Speed measures the calls that succeed and are not slow. The zero value is ready to use.
+// Speed measures successful calls that aren't slow. The zero value is ready to use.
 type Speed struct {
-	usual     time.Duration // about their lower quartile; 0 before the first
+	usual     time.Duration // roughly the lower quartile of their durations; 0 before the first call
 	lastQuick time.Time
 
 	windowBegan time.Time
-	worked      time.Duration // in this window
-	load        float64       // of the last window
+	worked      time.Duration // handler time in the current window
+	load        float64       // average number of busy handlers in the previous window
 }
 
-// IsSlow reports whether a call that still runs, or has succeeded, is slow.
+// IsSlow reports whether a running or successful call is slow.
 func (s *Speed) IsSlow(took time.Duration) bool {
 	return s.usual > 0 && s.usual < longJob && took >= slowFactor*s.usual
 }
 
-// IsSlowFailure reports whether a call that has failed is slow.
+// IsSlowFailure reports whether a failed call is slow.
 func (s *Speed) IsSlowFailure(took time.Duration) bool {
 	return s.usual < longJob && took >= max(minSlow, slowFailureFactor*s.usual)
 }
@@ -56,7 +55,7 @@ func (s *Speed) NoteSuccess(took time.Duration, now time.Time) {
 	s.worked += took
 }
 
-// MeasureLoad returns how many handlers these calls have lately kept busy, on average. Call it regularly.
+// MeasureLoad returns how many handlers quick calls have recently kept busy, on average. Call it regularly.
 func (s *Speed) MeasureLoad(now time.Time) float64 {
 	if elapsed := now.Sub(s.windowBegan); elapsed >= loadWindow {
 		s.load = s.worked.Seconds() / elapsed.Seconds()
