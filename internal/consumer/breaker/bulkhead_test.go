@@ -66,6 +66,15 @@ func TestSuccessfulProbesAddToBudget(t *testing.T) {
 	})
 }
 
+func TestSlowProbesNeedNoBudget(t *testing.T) {
+	withConsumer(t, func(c *testConsumer) {
+		c.open(event{key: "down"})
+		c.slowDown("slow", time.Second)
+		c.queue(event{key: "slow"}, event{key: "slow"}, event{key: "down"})
+		expect(t, "probes", len(c.step()), 3)
+	})
+}
+
 func TestFailingProbesGetHalfOfSpareHandlers(t *testing.T) {
 	withConsumer(t, func(c *testConsumer) {
 		c.open(event{key: "down"})
@@ -260,6 +269,7 @@ func TestSlowEventsGetSpareHandlers(t *testing.T) {
 			c.fetch(2, event{})
 		}, want: 9},
 		"not the handlers that healthy events use on average": {before: func(c *testConsumer) {
+			c.idle(time.Hour) // the load is measured between incidents too
 			for range 120 {
 				var leases []*lease.Lease
 				for range 8 {

@@ -2,6 +2,7 @@ package circuits
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -265,12 +266,12 @@ func TestListOfHolds(t *testing.T) {
 	p := newPlayer()
 	expectHolds := func(want string) {
 		t.Helper()
-		var got string
+		var got strings.Builder
 		for _, h := range p.ListHolds(p.now) {
-			got += fmt.Sprintf("%s %s: %s; ", h.Field, h.Value, h.Reason)
+			fmt.Fprintf(&got, "%s %s: %s; ", h.Field, h.Value, h.Reason)
 		}
-		if got != want {
-			t.Errorf("holds %q, want %q", got, want)
+		if got.String() != want {
+			t.Errorf("holds %q, want %q", got.String(), want)
 		}
 	}
 	p.play(20, deferred2, fails).play(21, deferred1, fails)
@@ -314,6 +315,15 @@ func TestQuickFailuresShowThatDeferredEventsAreNotSlow(t *testing.T) {
 	}
 }
 
+func TestRunningSlowCallMakesDeferredEventsAtLeastSlow(t *testing.T) {
+	p := newPlayer().play(20, deferred2, fails).play(1, keyA, keepsRunning)
+	for e, want := range map[Event]State{deferred1: Slow, deferred2: Open} {
+		if state, _ := p.Find(&e, p.now); state != want {
+			t.Errorf("%+v has the state %d, want %d", e, state, want)
+		}
+	}
+}
+
 // During an outage, the circuit of a type explains every failure, so the circuit for all events looks unused.
 func TestOutageIsNotForgotten(t *testing.T) {
 	p := newPlayer().play(20, typeT, fails)
@@ -352,6 +362,16 @@ func TestSlowThresholds(t *testing.T) {
 		}
 		if s.IsSlowFailure(want.failure-1) || s.IsSlowFailure(want.failure) != (want.failure != never) {
 			t.Errorf("with usual calls of %v, a failure should be slow from %v", usual, want.failure)
+		}
+	}
+}
+
+func TestUsualTimeDoesNotOvershoot(t *testing.T) {
+	var s Speed
+	for _, took := range []time.Duration{time.Second, 1010 * time.Millisecond, 990 * time.Millisecond} {
+		s.NoteSuccess(took, start)
+		if s.usual != took {
+			t.Errorf("after a call of %v, the usual time is %v", took, s.usual)
 		}
 	}
 }
