@@ -1,19 +1,18 @@
 package ledger
 
-// A claim chooses up to Max events, and leases them. This file has the steps, and the other claim_*.go files have the
-// rules of each:
+// A claim chooses up to Max events and leases them. It has one slot per event, and fills the slots in two steps:
 //
-//  1. Lease open events that are due: unfinished events up to the ledger's cursor. They come first, because they have waited longest.
-//  2. Fill the remaining places with new events: those after the cursor.
+//  1. Lease the open (reached but unfinished) events that are due, since they have waited longest.
+//  2. Fill the remaining slots with new events, which lie after the ledger's cursor.
 //
-// For example, the cursor is 20, event 7 is due for a retry, and the partition ends at 100. A claim with Max 5 leases 7 and 21..24,
-// and moves the cursor to 24.
+// For example, suppose that the cursor is 20, event 7 is due for a retry, and the partition ends at 100. A claim with
+// Max 5 leases 7 and 21..24, and moves the cursor to 24.
 //
-// The steps must stay in this order. A group may limit how many events of one key are in flight (Claim.Keys). Then step 1 counts the open
-// events behind which the new ones of step 2 must wait.
+// The steps must stay in this order, because with Claim.Keys, step 1 also finds out which keys are busy, and step 2
+// relies on that. The other claim_*.go files contain the details.
 //
-// Redis and PostgreSQL have the same rules in Lua and SQL. So a change of behaviour belongs there, too, and into the models of
-// TestOperationsAgainstModel and of package storetest.
+// Redis and PostgreSQL implement the same rules in Lua and SQL. If you change the behaviour, change them too, along
+// with the models in TestOperationsAgainstModel and package storetest.
 
 // Claim leases at most c.Max events: first open events that are due, in order, and then new events. An event is due
 // if its delay has elapsed or its lease has expired. An expired lease does not use up an attempt.
@@ -21,35 +20,35 @@ package ledger
 // Events that have used up their attempts or have [MaxStrikes] (a score that rises when their lease expires) become
 // dead letters, up to [MaxDeadPerClaim].
 func (l *Ledger) Claim(c Claim) Claimed {
-	if l.needsTurns(&c) { // very many events wait for a retry: a plan reserves places for others, so that these do not starve
+	if l.needsTurns(&c) {
 		claimed := l.claimEvents(c, l.planTurns(&c))
 		if claimed.Changed() {
 			return claimed
 		}
-		// The plan has reserved places for events that could not be leased. Try again without it, so that others get them.
+		// The events that the plan reserved slots for could not be leased, so offer the slots to all events.
 	}
 	return l.claimEvents(c, turnPlan{})
 }
 
-// claimEvents takes the two steps. The zero plan restricts nothing.
+// claimEvents performs both steps of a claim, within the limits of the plan.
 func (l *Ledger) claimEvents(request Claim, plan turnPlan) Claimed {
 	if request.Max < 1 {
 		return Claimed{}
 	}
-	if request.Ordered && l.runs.hasInFlight(request.Now) { // an ordered partition has one batch in flight at a time
+	if request.Ordered && l.runs.hasInFlight(request.Now) {
 		return Claimed{}
 	}
 	c := claimer{request: request, plan: plan, placesLeft: int64(request.Max), rejectionsLeft: MaxDeadPerClaim}
-	if request.Alone { // the fetch wants one suspected poison message, and nothing else
+	if request.Alone {
 		c.placesLeft = 1
 	}
 	if request.Keys != nil {
 		c.keys = newKeyCount(request.Keys)
 		if !c.keys.addInFlight(&l.runs, request.Now) {
-			return Claimed{KeyUnknown: true} // request.Keys lacks the key of a leased event, and a guess could break the order
+			return Claimed{KeyUnknown: true} // guessing the key of an in-flight event could break the order
 		}
 	}
-	mayNewFollow := c.claimOpenEvents(l) // false if, for example, an open event blocks an ordered partition
+	mayNewFollow := c.claimOpenEvents(l)
 	if mayNewFollow && c.placesLeft > 0 && !request.Alone {
 		c.claimNewEvents(l)
 	}
@@ -57,33 +56,31 @@ func (l *Ledger) claimEvents(request Claim, plan turnPlan) Claimed {
 	return c.result
 }
 
-// A claimer is the working state of one claim.
+// A claimer holds the working state of one claim.
 type claimer struct {
-	// These two do not change.
 	request Claim
-	plan    turnPlan // shares the places fairly if very many events wait for a retry
+	plan    turnPlan
 
-	// The steps update these for each event that they lease, reject or pass.
+	// Updated for each event that the claim examines.
 	placesLeft     int64
 	rejectionsLeft int64
-	keys           *keyCount // which keys are busy; only if hasKeys
+	keys           *keyCount // nil unless hasKeys
 	result         Claimed
 }
 
-// hasKeys reports whether the group limits how many events of one key are in flight.
+// hasKeys reports whether the group orders or limits its events per key.
 func (c *claimer) hasKeys() bool { return c.request.Keys != nil }
 
-// placesForOpenEvents returns how many more open events the claim may lease.
 func (c *claimer) placesForOpenEvents() int64 { return c.placesLeft - c.plan.placesForNewEvents }
 
-// fillPlaces returns as much of the range as the claim has places for, and uses them up without a lease.
+// fillSlots uses up a slot for as many events of the range as fit, and returns those events without leasing them.
 func (c *claimer) fillPlaces(r Range) Range {
 	r = r.first(c.placesLeft)
 	c.placesLeft -= r.len()
 	return r
 }
 
-// lease adds a span to the result, and uses up its places. It returns the run that the caller must put into the ledger.
+// lease adds a span to the result and uses up its slots. The caller must put the returned run into the ledger.
 func (c *claimer) lease(s Span) Run {
 	c.placesLeft -= s.To - s.From + 1
 	c.result.Spans = appendSpan(c.result.Spans, s)

@@ -1,31 +1,27 @@
 package ledger
 
-// A claim first leases open events, such as retries, and then new ones. This file has the first step for a group with
-// OrderingKey or MaxPerKey. It walks through the unfinished events, and leases each if it is due and its key is free.
-// With OrderingKey:
+// This file redelivers open events for a group with OrderingKey or MaxPerKey. The claim walks through the unfinished
+// events with an editor (edit.go), and leases each event that is due and whose key is free. With OrderingKey:
 //
 //	sequence  key    before the claim   the claim
-//	1         alice  leased to another  passes it: alice is busy
+//	1         alice  leased elsewhere   notes that alice is busy
 //	2         bob    due                leases it
-//	3         alice  due                leaves it, behind 1
-//	4         bob    due                leases it, too: one consumer handles 2 and then 4
+//	3         alice  due                leaves it waiting behind 1
+//	4         bob    due                leases it too, so one consumer handles 2 and then 4
 //
-// The claim may also reject an event (make it a dead letter) or hide it: delay a possible poison message, so that no other process takes it before
-// this one fetches it alone.
+// The claim may also dead-letter an event, or hide a possible poison message: delay it, so that no other process takes
+// it before this process can fetch it alone.
 //
-// The editor (edit.go) is the iterator. Its current run is a range of events in the same state, and begins with the next event.
+// TestOperationsAgainstModel checks two invariants:
 //
-// A change must keep two rules, which TestOperationsAgainstModel checks:
-//
-//   - Report each event that is not in flight to c.keys, which tracks the busy keys (keys.go), unless it is rejected. With OrderingKey,
-//     later events of its key must wait behind it, new ones too.
-//   - If the claim leases or hides an event of an ordered key (c.keys.taken), it ends the expired leases of that key's later events.
-//     Otherwise the consumer that had leased them could still renew or finish one, out of order.
+//   - Every event that is neither in flight nor dead-lettered is reported to c.keys (keys.go), because with OrderingKey
+//     the key's later events, including new ones, must wait behind it.
+//   - When the claim leases or hides an event of an ordered key, it ends the expired leases on that key's later events.
+//     Otherwise their previous consumer could still renew or finish them out of order.
 
-// takeByKey walks through the runs, and reports whether it got to their end. A claim may reserve places for new events.
-// If only those are left, the walk goes on, because of the first rule. It stops if no place is left, if the caller does
-// not know an event's key (a ledger stores none), or if it has passed MaxBehind (10,000) waiting events, which bounds
-// its work.
+// takeByKey walks through the runs and reports whether it reached their end. It continues even if the only slots left
+// are reserved for new events, because those events need to know which keys are busy. It stops when every slot is
+// filled, when an event's key is unknown, or after MaxBehind waiting events.
 func (c *claimer) takeByKey(e *editor) (isAtEnd bool) {
 	for e.more() {
 		if e.current.inFlight(c.request.Now) {
@@ -46,27 +42,27 @@ func (c *claimer) takeByKey(e *editor) (isAtEnd bool) {
 	return true
 }
 
-// takeEvent leases, rejects, hides or passes the next event, and reports it to c.keys.
+// takeEvent leases, dead-letters, hides or leaves the next event, and reports the outcome to c.keys.
 func (c *claimer) takeEvent(e *editor, key uint64) {
 	sequence := e.current.From
 	wasHeld := e.current.isHeld()
 	done := actionKeep
 	switch {
-	case e.current.At > c.request.dueBy(): // it is not due
-	case c.placesForOpenEvents() <= 0: // the remaining places are reserved for new events
+	case e.current.At > c.request.dueBy(): // not due yet
+	case c.placesForOpenEvents() <= 0: // the remaining slots are reserved for new events
 	case !c.keys.isFree(sequence, key):
 		c.result.KeyWaits = true
 		c.result.Blocked = ExtendRanges(c.result.Blocked, sequence)
-	case c.keys.taken[key] && c.wouldHide(e.current): // no fetch could take the suspect before the leased event is finished
+	case c.keys.taken[key] && c.wouldHide(e.current): // the suspect must wait for the event just leased
 		c.result.KeyWaits = true
 	case c.hasTurn(&e.current, key):
-		done = c.takeRun(e, sequence) // it moves the editor on, unless it returns actionKeep
+		done = c.takeRun(e, sequence) // advances the editor, unless it returns actionKeep
 	}
 
 	switch done {
 	case actionLease:
 		c.keys.addLeased(key)
-		// A held event was deferred by an open circuit breaker, so it will probably fail again. Those behind it would be leased in vain.
+		// An event that the circuit breaker deferred will probably fail again, so don't lease the events behind it.
 		if wasHeld && c.keys.isInOrder {
 			c.keys.addWaiting(key)
 		}
@@ -75,18 +71,19 @@ func (c *claimer) takeEvent(e *editor, key uint64) {
 	case actionKeep:
 		c.passEvent(e, key)
 		c.keys.addWaiting(key)
-	case actionReject: // a dead letter blocks nothing
+	case actionReject: // a dead letter does not block its key
 	}
 }
 
-// hasTurn reports whether the claim may lease the run's first event. If very many retries wait, c.plan allows only those that have been
-// due longest. Once an event of an ordered key is taken, the later ones may follow it.
+// hasTurn reports whether the plan lets the claim lease the run's first event. When many retries are waiting, the plan
+// allows only the longest overdue, but once an event of an ordered key is taken, the key's later events may follow.
 func (c *claimer) hasTurn(run *Run, key uint64) bool {
 	_, isAllowed := c.plan.allowsThrough(&c.request, run)
 	return isAllowed || c.keys.taken[key]
 }
 
-// passEvent moves past the next event, which is not in flight. It applies the second rule.
+// leaveOpen moves past the next event without leasing it. If the event's lease has expired and the claim has taken an
+// earlier event with the same key, leaveOpen ends that lease.
 func (c *claimer) passEvent(e *editor, key uint64) {
 	isExpired := e.current.State == Leased
 	if isExpired && c.keys.taken[key] {
@@ -96,7 +93,8 @@ func (c *claimer) passEvent(e *editor, key uint64) {
 	}
 }
 
-// endLaterLeases applies the second rule to the remaining runs, if the walk stops before their end.
+// endLaterLeases is called when the walk stops early. In the remaining runs, it ends the expired leases on keys that
+// the claim has taken.
 func (c *claimer) endLaterLeases(e *editor) {
 	if len(c.keys.taken) == 0 {
 		return
@@ -109,11 +107,11 @@ func (c *claimer) endLaterLeases(e *editor) {
 		key, isKnown := c.request.Keys.Of(e.current.From)
 		if isKnown {
 			c.passEvent(e, key)
-		} else { // it may be a key that the claim has taken
+		} else { // to be safe, assume that the claim has taken this key
 			e.endFirstLease()
 		}
 	}
 }
 
-// endFirstLease ends the expired lease of the next event, which makes the event available.
+// endFirstLease makes the next event, whose lease has expired, available again.
 func (e *editor) endFirstLease() { e.replaceThrough(e.current.From, e.current.afterExpiry()) }

@@ -1,22 +1,21 @@
 package ledger
 
-// This file moves a ledger's cursor. It is the second step of a claim, in which a fetch fills the rest of its batch
-// (placesLeft) with new events (claim.go). Each event that the cursor passes becomes one of these:
+// This file is the second step of a claim (claim.go), which fills the rest of the batch with new events by advancing
+// the cursor. Each event that the cursor moves over ends up in one of four states:
 //
 //	missed      the partition no longer has it              finished
 //	unselected  the group's filter excludes it              finished
 //	leased      this fetch delivers it                      in a run (a range of unfinished events)
 //	available   it waits for its key, or OpenNew opened it  in a run
 //
-// An event up to the cursor that is in no run counts as finished, so a cursor that moves too far loses events. That is why only
-// skipMissed, skipTo and addNewRun move it here. TestOperationsAgainstModel checks that no event is lost.
+// An event at or before the cursor counts as finished unless it is in a run, so moving the cursor too far loses events.
+// Move it only through skipMissed, skipTo and addNewRun. TestOperationsAgainstModel checks that no event is lost.
 
-// claimNewEvents leases new events, as long as the claim has places.
 func (c *claimer) claimNewEvents(l *Ledger) {
 	c.result.Missed = l.skipMissed(c.request.First)
 	take := func(r Range) { c.leaseNew(l, r) }
 	switch {
-	case c.hasKeys() && c.request.Keys.Late: // lease events of any key, and let the caller check them afterwards
+	case c.hasKeys() && c.request.Keys.Late: // lease regardless of key; the caller checks the keys afterwards
 		c.result.LateKeys = &LateKeys{lastChecked: l.cursor, keys: c.keys}
 	case c.hasKeys():
 		take = func(r Range) { c.leaseNewByKey(l, r) }
@@ -24,11 +23,11 @@ func (c *claimer) claimNewEvents(l *Ledger) {
 	c.walkNewEvents(l, take)
 }
 
-// OpenNew makes up to c.Max new events available, without a lease. It skips missed and unselected events as
-// [Ledger.Claim] does, and leaves unfinished events as they are. Package waiting uses it to queue new events by
-// key, if keys take turns.
+// OpenNew makes up to c.Max new events available without leasing them. It skips missed and filtered-out events as
+// [Ledger.Claim] does, and leaves open events unchanged. Package waiting uses it to queue new events by key when keys
+// take turns.
 func (l *Ledger) OpenNew(c Claim) Claimed {
-	c.Keys = nil // without a lease, it does not matter whether a key is busy
+	c.Keys = nil // busy keys only matter for leasing
 	opener := claimer{request: c, placesLeft: int64(c.Max)}
 	opener.result.Missed = l.skipMissed(c.First)
 	opener.walkNewEvents(l, func(r Range) {
@@ -38,8 +37,9 @@ func (l *Ledger) OpenNew(c Claim) Claimed {
 	return opener.result
 }
 
-// walkNewEvents calls take for each range of new events that the group wants, and skips the events between them. A range begins right
-// after the cursor. Take must move the cursor over the whole range, or else leave canTakeNew false.
+// walkNewEvents calls take for each range of new events that match the group's filter, and skips the events in between.
+// Each range starts right after the cursor. If take does not move the cursor to the end of the range, canTakeNew must
+// be false afterwards, or the walk would never end.
 func (c *claimer) walkNewEvents(l *Ledger, take func(Range)) {
 	selection := c.request.Selection
 	if selection == nil { // the group has no filter
@@ -48,7 +48,7 @@ func (c *claimer) walkNewEvents(l *Ledger, take func(Range)) {
 		}
 		return
 	}
-	if selection.After > l.cursor { // the group was moved back after the events were selected
+	if selection.After > l.cursor { // the group was rewound after the filter was applied
 		return
 	}
 	for _, r := range selection.Ranges {
@@ -68,17 +68,18 @@ func (c *claimer) canTakeNew(l *Ledger) bool {
 	return c.placesLeft > 0 && !l.isFull(c.request.MaxRuns) && !isStoppedByKeys
 }
 
-// isFull reports whether the ledger has too many runs to take new events. A maxRuns below 1 is no limit.
+// isFull reports whether the ledger has too many runs to accept new events. A maxRuns below 1 means no limit.
 func (l *Ledger) isFull(maxRuns int) bool { return maxRuns > 0 && l.runs.count >= maxRuns }
 
-// leaseNew leases the beginning of the range, without looking at keys.
+// leaseNew leases as many events of the range as fit, regardless of their keys.
 func (c *claimer) leaseNew(l *Ledger, r Range) {
 	r = r.first(c.placesLeft)
 	run := c.lease(Span{From: r.From, To: r.To, Attempt: 1})
 	l.addNewRun(&run)
 }
 
-// leaseNewByKey leases the events of the range whose key is free. The others become available, so that a busy key does not stop the cursor.
+// leaseNewByKey leases the events of the range whose key is free. It leaves the rest open, so that a busy key doesn't
+// hold up the cursor.
 func (c *claimer) leaseNewByKey(l *Ledger, r Range) {
 	for sequence := r.From; sequence <= r.To && c.canTakeNew(l); sequence++ {
 		key, isKnown := c.keys.lookUp(sequence)

@@ -5,14 +5,15 @@ import (
 	"math"
 )
 
-// This file is the redelivery in a claim (claim.go). It walks through the open events.
+// This file is the first step of a claim (claim.go), which walks through the open events and redelivers those that are
+// due.
 //
-// The group's ordering chooses the walk: takeInOrder if the whole partition is in order (Ordered), takeByKey in
-// claim_keys.go if the events in flight are limited per key (hasKeys), or else takeDue. A walk says which runs may be
-// taken, and chooseAction says what then happens to them. So a new reason to reject an event belongs in chooseAction,
-// and in isDelayed, which keeps a plan from giving places to such events.
+// There is one walk per kind of ordering: takeInOrder for a fully ordered partition, takeByKey (claim_keys.go) for an
+// order or limit per key, and takeDue otherwise. The walk decides which runs are eligible, and chooseAction decides
+// what happens to them. If you add a reason to dead-letter an event, put it in chooseAction and also in isDelayed, so
+// that a fairness plan doesn't waste slots on such events.
 //
-// Each round of a walk must move the editor (edit.go) on, by keeping, replacing or dropping events of its current run.
+// Every iteration of a walk must advance the editor (edit.go) by keeping, replacing or dropping events.
 // TestOperationsAgainstModel checks all three walks.
 
 // TestClaimRejectsABoundedNumberAtOnce checks this limit.
@@ -29,13 +30,13 @@ const (
 	ReasonNoAttemptsLeft = "no attempts left"
 )
 
-// highestAttempt is where attempts stop counting. The decoder refuses a higher number.
+// highestAttempt caps the attempt counter. The decoder rejects anything higher.
 const highestAttempt = math.MaxInt32
 
 // claimOpenEvents takes the open events that are due, and reports whether new events may follow them.
 func (c *claimer) claimOpenEvents(l *Ledger) (mayNewFollow bool) {
 	isNothingDue := l.runs.due > c.request.dueBy()
-	if isNothingDue && !c.hasKeys() { // with keys, the walk is still needed, to count the events that wait
+	if isNothingDue && !c.hasKeys() { // with keys, we must still walk the runs to find the busy keys
 		hasOpenEvents := l.runs.count > 0 || l.rows.Count > 0
 		return !c.request.Ordered || !hasOpenEvents
 	}
@@ -51,12 +52,12 @@ func (c *claimer) claimOpenEvents(l *Ledger) (mayNewFollow bool) {
 	}
 	e.close()
 	l.runs.tightenDue()
-	isBehindRows := c.request.Ordered && l.rows.Count > 0 // package waiting keeps older events outside the ledger
+	isBehindRows := c.request.Ordered && l.rows.Count > 0 // older events may be parked in waiting rows
 	return isAtEnd && !isBehindRows
 }
 
-// dueBy returns the latest due time that the claim accepts. A claim with Alone looks for the suspect that
-// an earlier claim has hidden by a delay.
+// dueBy returns the latest due time that the claim accepts. A claim with Alone reaches into the future, because an
+// earlier claim hid the suspect (a possible poison message) by delaying it.
 func (c *Claim) dueBy() int64 {
 	if c.Alone {
 		return c.Now + SuspectDelay
@@ -64,8 +65,8 @@ func (c *Claim) dueBy() int64 {
 	return c.Now
 }
 
-// takeDue is the walk for a group without order. It takes due events by sequence, unless c.plan leaves their place to others: if many delayed
-// events are due, the plan chooses which of them have their turn, and reserves places for new events.
+// takeDue is the walk for an unordered group. It takes due events in sequence order, leaving out any delayed events
+// that the fairness plan (claim_turns.go) did not choose.
 func (c *claimer) takeDue(e *editor) {
 	for c.placesForOpenEvents() > 0 && e.seekDue(c.request.dueBy()) {
 		last, hasTurn := c.plan.allowsThrough(&c.request, &e.current)
@@ -79,8 +80,8 @@ func (c *claimer) takeDue(e *editor) {
 	}
 }
 
-// takeInOrder is the walk for a group that handles the partition in order. It stops at the first event that must wait, and reports
-// whether there was none. FirstOutside is the first open event that is not in the ledger.
+// takeInOrder is the walk for a fully ordered partition. It stops at the first event that has to wait, and reports
+// whether it reached the end instead. firstOutside is the first open event that is parked outside the ledger.
 func (c *claimer) takeInOrder(e *editor, firstOutside int64) (isAtEnd bool) {
 	for e.more() {
 		isDue := e.current.At <= c.request.dueBy()
@@ -106,16 +107,16 @@ func (c *claimer) takeInOrder(e *editor, firstOutside int64) (isAtEnd bool) {
 type action int
 
 const (
-	actionKeep   action = iota // leave them as they are
-	actionLease                // deliver them again
-	actionReject               // make dead letters of them
-	actionHide                 // delay a suspect, so that no other process takes it before this one fetches it alone
+	actionKeep   action = iota // leave them unchanged
+	actionLease                // redeliver them
+	actionReject               // dead-letter them
+	actionHide                 // delay a possible poison message until this process can fetch it alone
 )
 
-// chooseAction decides about an available run. The first case that fits counts.
+// chooseAction decides what to do with an available run. The order of the cases matters.
 func (c *Claim) chooseAction(run *Run) (chosen action, rejectReason string) {
 	switch {
-	case run.IsGivenUp(): // by an operator, while it was leased
+	case run.IsGivenUp(): // an operator gave up on the event while it was leased
 		return actionReject, ReasonGivenUp
 	case run.Strikes >= MaxStrikes:
 		return actionReject, ReasonProcessEnded
@@ -129,8 +130,9 @@ func (c *Claim) chooseAction(run *Run) (chosen action, rejectReason string) {
 	return actionLease, ""
 }
 
-// wouldHide reports whether takeRun would hide a run that is due. With an ordering, a claim hides only a suspect that is
-// next. The consumer could not fetch a later one, and would forget it, so that it would stay hidden for SuspectDelay.
+// wouldHide reports whether takeRun would hide a due run as a possible poison message. An ordered claim may hide such a
+// suspect only if it is next in line. Otherwise the consumer would fail to fetch the suspect and forget about it,
+// leaving it hidden for the whole SuspectDelay.
 func (c *claimer) wouldHide(run Run) bool {
 	if run.State == Leased {
 		run = run.afterExpiry()
@@ -139,17 +141,17 @@ func (c *claimer) wouldHide(run Run) bool {
 	return chosen == actionHide
 }
 
-// hasAttemptsLeft reports whether another attempt may follow run.Attempt. A maxAttempts below 1 is no limit.
+// hasAttemptsLeft reports whether another attempt may follow run.Attempt. A maxAttempts below 1 means no limit.
 func hasAttemptsLeft(run *Run, maxAttempts int) bool {
 	return maxAttempts < 1 || run.Attempt < maxAttempts
 }
 
-// takeRun applies chooseAction to the editor's current run, up to last or until the claim reaches a limit. It returns what it has done.
-// The editor moves past these events, except with actionKeep: then the caller moves it.
+// takeRun applies chooseAction to the editor's current run, up to last or as far as the claim's limits allow, and
+// returns the action taken. It advances the editor, except after actionKeep, when the caller has to.
 func (c *claimer) takeRun(e *editor, last int64) action {
 	run := e.current
 	run.To = last
-	if run.inFlight(c.request.Now) { // dueBy may lie after the expiry of a valid lease
+	if run.inFlight(c.request.Now) { // with Alone, dueBy is in the future, so a valid lease can look due
 		return actionKeep
 	}
 	if run.State == Leased {

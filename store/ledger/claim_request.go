@@ -1,25 +1,24 @@
 package ledger
 
-// This file has the request and the result of Ledger.Claim, which leases events of one partition for one fetch
-// (claim.go). Package storekit fills in the request, and turns the result into deliveries and dead letters. To reject
-// an event makes it a dead letter.
+// This file defines the request and result of Ledger.Claim (claim.go). Package storekit fills in the request, and turns
+// the result into deliveries and dead letters.
 //
-// Stores of other modules use these types, so add fields and never remove one. The zero value of a new field of Claim must keep the
-// behaviour as it is. If a new field of Claimed reports a change of the ledger, add it to Changed, or stores will not write that change.
+// Stores in other modules use these types, so never remove a field, and make sure that a new Claim field changes
+// nothing when it is zero. If a new Claimed field reports a change to the ledger, add it to Changed, or stores won't
+// save that change.
 
 // A Claim asks the ledger to lease events for one fetch.
 type Claim struct {
-	ID       uint64 // the fencing token: never used before in this ledger
+	ID       uint64 // the fencing token, which must be unique within this ledger
 	Consumer string
 	Now      int64 // decides which events are due
-	Expires  int64 // when the new leases end
-	Max      int   // the most events to lease; below 1, Claim does nothing
+	Expires  int64 // when the new leases expire
+	Max      int   // the maximum number of events; if it is below 1, Claim does nothing
 
-	// First and High are the first and the last sequence that the partition has. If First is above the next new event, the group has
-	// missed the events before it.
+	// First and High are the partition's first and last sequence numbers. New events before First count as missed.
 	First, High int64
 
-	// Selection says which new events the filter of the group selects. If it is nil, the group has no filter.
+	// Selection lists the new events that match the group's filter. It is nil if the group has no filter.
 	Selection *Selection
 
 	// MaxAttempts is how many times an event may fail. A value below 1 means no limit.
@@ -29,9 +28,9 @@ type Claim struct {
 	// state). Open events are still redelivered, so the number can fall again. A value below 1 means no limit.
 	MaxRuns int
 
-	// Ordered delivers the partition in order, one batch in flight at a time.
-	// While a lease is valid, Claim does nothing. Otherwise it leases open events in order, and stops at the first event that is
-	// not due. All later events wait for it. Events that have used up their attempts are rejected on the way.
+	// Ordered delivers the partition in order, with one batch in flight at a time. Claim does nothing while any lease
+	// is valid. Otherwise it leases open events in order and stops at the first that is not due, dead-lettering any
+	// that have used up their attempts along the way.
 	Ordered bool
 
 	// Alone makes Claim return one suspect (see [MaxStrikes]) and nothing else. Without it, Claim returns no suspects.
@@ -45,7 +44,7 @@ type Claim struct {
 	// OpenFirst gives due open events strict priority over new ones, even with TakesTurns.
 	OpenFirst bool
 
-	// Keys is for groups that limit how many events with the same key are handled at the same time. Otherwise it is nil.
+	// Keys orders or limits the events in flight per key. It is nil if the group does neither.
 	Keys *Keys
 }
 
@@ -59,11 +58,11 @@ type Selection struct {
 // A Span is a range of events that a claim has leased with the same attempt, reason and strikes.
 type Span struct {
 	From, To int64 // inclusive
-	Attempt  int   // from 1
+	Attempt  int   // starts at 1
 	Reason   string
 	Strikes  int  // rises when a lease expires; see [MaxStrikes]
 	Alone    bool // see [Claim.Alone]
-	WasHeld  bool // an open circuit breaker has deferred the events
+	WasHeld  bool // a circuit breaker had deferred the events
 	WasWoken bool // [Ledger.Wake] or [Ledger.RetryNow] cut that deferral short
 }
 
@@ -85,16 +84,15 @@ type Claimed struct {
 	// Suspect is true if a suspect is due. Any suspects that are not waiting for an earlier event are then hidden
 	// from other processes for [SuspectDelay], which gives the caller time to fetch them with Alone.
 	Suspect bool
-	// Missed is the number of new events that the partition no longer has, and Unselected the number of those that the filter
-	// does not select. The cursor has moved past both, so they count as finished.
+	// Missed counts the new events that the partition no longer has, and Unselected those that the filter excludes. The
+	// cursor has moved past both, so they are finished.
 	Missed, Unselected int64
 	// Behind lists the new events that are now queued behind others with the same key.
 	Behind []Range
 	// Blocked is like Behind, but lists due events that were already open. It covers only those that the claim
 	// examined.
 	Blocked []Range
-	// ChangedRows is true if package waiting has changed its rows. That package wraps Claim, and keeps a large backlog of waiting events
-	// in rows outside the ledger.
+	// ChangedRows is true if package waiting, which wraps Claim, has changed the rows that it keeps outside the ledger.
 	ChangedRows bool
 	// Moved is positive if package waiting reached its work limit for one fetch, in which case you should fetch
 	// again immediately. It is the number of events that were moved into rows or re-sorted, but at least 1.
@@ -102,9 +100,10 @@ type Claimed struct {
 	// KeyWaits is true if an event is waiting only for another with the same key, like those in Behind and Blocked.
 	// Fetch again when that event finishes.
 	KeyWaits bool
-	// KeyUnknown is true if Claim has stopped early because it did not know a key.
+	// KeyUnknown is true if Claim stopped early because it did not know an event's key.
 	KeyUnknown bool
-	// LateKeys finds new events that were leased before their keys were known, and must be released. It is nil if there is nothing to check.
+	// LateKeys identifies new events that were leased before their keys were known and have to be released. It is nil
+	// if there is nothing to check.
 	LateKeys *LateKeys
 }
 
@@ -113,7 +112,7 @@ func (c *Claimed) Changed() bool {
 	return len(c.Spans) > 0 || len(c.Dead) > 0 || c.Suspect || c.Missed > 0 || c.Unselected > 0 || len(c.Behind) > 0 || c.ChangedRows
 }
 
-// appendSpan adds a span that comes after all others. If it continues the last one in the same state, the two become one.
+// appendSpan appends s, merging it into the last span if they are adjacent and in the same state.
 func appendSpan(spans []Span, s Span) []Span {
 	if len(spans) == 0 {
 		return append(spans, s)
@@ -128,7 +127,7 @@ func appendSpan(spans []Span, s Span) []Span {
 	return append(spans, s)
 }
 
-// appendDead is appendSpan for rejected events.
+// appendDead is like appendSpan, for dead letters.
 func appendDead(list []Dead, d Dead) []Dead {
 	if len(list) == 0 {
 		return append(list, d)

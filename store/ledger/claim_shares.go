@@ -1,15 +1,15 @@
 package ledger
 
-// If very many events wait for a retry, they could fill each claim. This file says how many places they must leave to
-// two other kinds of events:
+// When many events are waiting for a retry, they could fill every claim. This file calculates how many of a claim's
+// slots they must leave to two other kinds of events:
 //
-//   - New events, which come after the ledger's cursor.
-//   - Ready events, which are unfinished and have no delay: those that were given back or replayed, and those whose lease has expired.
+//   - New events, which lie after the ledger's cursor.
+//   - Ready events, which are unfinished but have no delay, because they were released or replayed or their lease
+//     expired.
 //
-// Each share is one place for each such event, up to half of the claim. So in a claim of 100, 10 new events get 10 places, and 500 get 50.
-// Ledger.planTurns and package waiting ask for the shares. Nothing here changes the ledger.
-//
-// A share must count only events that the claim can lease, or else places stay empty. The group "fairness" of package storetest checks them.
+// Each kind gets one slot per event, up to half of the claim. In a claim of 100, for example, 10 new events get 10
+// slots and 500 get 50. A share must count only events that the claim can really lease, or slots stay empty. The
+// "fairness" tests in package storetest check the shares.
 
 // NewShare returns how many of a claim's slots are reserved for new events while many others are waiting: one per
 // new event, up to half of the claim. It is 0 if the claim has OpenFirst, or if the ledger is too large to accept
@@ -30,13 +30,14 @@ func (l *Ledger) OpenShare(c *Claim) (share int64) {
 	return min(l.countReady(c), c.half())
 }
 
-// half returns half of the places. If Max is odd, the claim's random ID rounds up or down, so that neither side starves with a Max of 1.
+// half returns half of the slots. If Max is odd, the claim's random ID decides the rounding, so that neither side
+// starves when Max is 1.
 func (c *Claim) half() int64 {
 	coinFlip := int64(c.ID % 2)
 	return (int64(c.Max) + coinFlip) / 2
 }
 
-// countNew counts the new events that the partition still has (c.First to c.High), and that the group's filter selects (c.Selection).
+// countNew counts the new events that are still in the partition and match the group's filter.
 func (l *Ledger) countNew(c *Claim) (count int64) {
 	passed := max(l.cursor, c.First-1)
 	if c.Selection == nil {
@@ -48,10 +49,10 @@ func (l *Ledger) countNew(c *Claim) (count int64) {
 	return count
 }
 
-// countReady counts the ready events that do not wait for their key.
+// countReady counts the events that are due, have no delay and aren't waiting for their key.
 func (l *Ledger) countReady(c *Claim) (count int64) {
 	isReady := func(run *Run) bool { return run.At <= c.Now && !c.isDelayed(run) }
-	if c.Keys != nil { // the group has an order or a limit per key
+	if c.Keys != nil {
 		l.visitFreeEvents(c, func(run *Run, _ int64, _ uint64) {
 			if isReady(run) {
 				count++
@@ -67,9 +68,9 @@ func (l *Ledger) countReady(c *Claim) (count int64) {
 	return count
 }
 
-// visitFreeEvents visits the unfinished events that are not in flight, and whose key is free. With order per key, that is at most the first
-// event of each key. Like the claim, it stops at an unknown key, or when MaxBehind events wait. If keys have a limit, the result has the
-// number of leases of each.
+// visitFreeEvents calls visit for each unfinished event that isn't in flight and whose key is free. With order per key,
+// that is at most one event per key. Like a claim, it stops at an unknown key or after MaxBehind waiting events. The
+// result is meaningful only if keys have a limit.
 func (l *Ledger) visitFreeEvents(c *Claim, visit func(run *Run, sequence int64, key uint64)) (leasesByKey map[uint64]int) {
 	keys := newKeyCount(c.Keys)
 	keys.addInFlight(&l.runs, c.Now)

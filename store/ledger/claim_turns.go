@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// This file keeps retries from starving other events. Normally a claim takes due retries by sequence, and new events
-// after them. That is unfair if very many events fail: the lowest sequences are due again before the claim gets to the
-// higher ones, and new events never get a place. To "take turns" is to share the places instead.
+// This file keeps retries from starving other events. Normally a claim takes due retries in sequence order, followed by
+// new events. That is unfair when many events are failing, because the earliest events are due again before any claim
+// reaches the later ones, and new events never get a slot.
 //
-// An event is "delayed" if it was retried or released with a delay, even if that is over. It is "ready" if it is due
-// and not delayed, such as a replayed event.
+// Here an event is "delayed" if it was retried or released with a delay, even if the delay has elapsed. It is "ready"
+// if it is due without a delay, like a replayed event.
 //
-// If more than FewDelayed events are delayed, Ledger.Claim first asks for a plan. With 500 due retries and a claim of 100, the plan gives
-// 50 places to new events, and the others to the 50 retries that have been due longest. (A store that moves delayed events out of the ledger
-// needs no plan: package waiting shares the places for it.)
+// If more than FewDelayed events are delayed, Ledger.Claim first makes a plan that shares out its slots. With 500 due
+// retries and a claim of 100, the plan gives 50 slots to new events and the rest to the 50 longest overdue retries.
+// (Stores that park delayed events outside the ledger need no plan, because package waiting shares out the slots.)
 //
-// Planning changes nothing in the ledger, and the claim checks each event again. So a mistake here costs fairness, but never the order or
-// an event. The group "fairness" of package storetest checks the shares.
+// Planning doesn't change the ledger, and the claim checks each event again, so a bug here can cost fairness but can't
+// lose or reorder events. The "fairness" tests in package storetest check the shares.
 
 // storetest's model checks FewDelayed. pgstore's SQL (few_events) and redisstore's Lua (MOST_WAITING) duplicate it.
 
@@ -25,14 +25,14 @@ import (
 // it, a claim with [Claim.TakesTurns] changes its order, and package waiting moves the events into rows.
 const FewDelayed = 64
 
-// A turnPlan restricts a claim. The zero value restricts nothing.
+// A turnPlan limits which open events a claim may lease. The zero value imposes no limits.
 type turnPlan struct {
 	isRestricting      bool
 	chosen             []Range // the only delayed events that the claim may lease, ascending
-	placesForNewEvents int64   // other events must leave these free
+	placesForNewEvents int64   // reserved, so open events can't use them
 }
 
-// allowsThrough returns the last sequence that the claim may lease of a due run, if it may lease the run's first event.
+// allowsThrough reports whether the claim may lease the first event of a due run, and if so, up to which sequence.
 func (p *turnPlan) allowsThrough(c *Claim, run *Run) (last int64, isAllowed bool) {
 	if !p.isRestricting || !c.isDelayed(run) {
 		return run.To, true
@@ -41,14 +41,14 @@ func (p *turnPlan) allowsThrough(c *Claim, run *Run) (last int64, isAllowed bool
 	return min(run.To, chosen.To), isChosen
 }
 
-// isDelayed reports whether a run is delayed. It is false for suspects and for events without attempts left, because a
-// claim does not lease them.
+// isDelayed reports whether a run was retried or released with a delay. Possible poison messages and events with no
+// attempts left don't count, because an ordinary claim won't lease them.
 func (c *Claim) isDelayed(run *Run) bool {
 	hasDelay := run.State == Available && run.At > dueAtOnce
 	return hasDelay && !run.isSuspect() && hasAttemptsLeft(run, c.MaxAttempts)
 }
 
-// needsTurns reports whether the claim needs a plan. One that keeps the order of the partition (Ordered) or fetches a suspect (Alone) never does.
+// needsTurns reports whether so many events are delayed that the claim needs a fairness plan.
 func (l *Ledger) needsTurns(c *Claim) bool {
 	mayReorder := c.TakesTurns && !c.Ordered && !c.Alone
 	isNothingDue := l.runs.due > c.Now
@@ -67,12 +67,12 @@ func (l *Ledger) needsTurns(c *Claim) bool {
 	return false
 }
 
-// planTurns reserves places for new and ready events together: as many as the more numerous kind has events, up to half of the claim. Ready
-// events are served first. With 100 places, 40 new events and 10 ready ones, it reserves 40: 10 for the ready events and 30 for new ones.
-// Delayed events get the other 60.
+// planTurns makes one shared reservation for new and ready events, sized for whichever kind is more numerous, and
+// serves the ready events first. With 100 slots, 40 new events and 10 ready events, it reserves 40 slots: 10 for the
+// ready events and 30 for new events. Delayed events get the other 60.
 func (l *Ledger) planTurns(c *Claim) turnPlan {
 	newShare := l.NewShare(c)
-	readyShare := l.OpenShare(c) // like newShare: one place for each such event, up to half of Max
+	readyShare := l.OpenShare(c)
 	delayedShare := int64(c.Max) - max(newShare, readyShare)
 	return turnPlan{
 		isRestricting:      true,
@@ -81,11 +81,11 @@ func (l *Ledger) planTurns(c *Claim) turnPlan {
 	}
 }
 
-// chooseDelayed fills the places with the delayed events that have been due longest, and returns them by sequence.
+// chooseDelayed fills the slots with the longest overdue delayed events, and returns them in sequence order.
 func (l *Ledger) chooseDelayed(c *Claim, places int64) (chosen []Range) {
 	var candidates []candidate
 	var leasesByKey map[uint64]int
-	if c.Keys == nil { // no event waits for others of its key
+	if c.Keys == nil {
 		candidates = l.findCandidates(c)
 	} else {
 		candidates, leasesByKey = l.findCandidatesByKey(c)
@@ -97,7 +97,8 @@ func (l *Ledger) chooseDelayed(c *Claim, places int64) (chosen []Range) {
 		}
 		hasKeyLimit := next.key != noKey && c.Keys.Limit > 0
 		if hasKeyLimit {
-			if leasesByKey[next.key] >= c.Keys.Limit { // the claim could not lease it, so it must not use up a place
+			// Don't waste a slot on an event whose key is already at its limit.
+			if leasesByKey[next.key] >= c.Keys.Limit {
 				continue
 			}
 			leasesByKey[next.key]++
@@ -110,11 +111,11 @@ func (l *Ledger) chooseDelayed(c *Claim, places int64) (chosen []Range) {
 	return chosen
 }
 
-// A candidate has delayed events that have been due since the same time.
+// A candidate is a range of delayed events with the same due time.
 type candidate struct {
 	events Range
 	due    int64
-	key    uint64 // noKey if the claim does not look at keys
+	key    uint64 // noKey if the claim ignores keys
 }
 
 // findCandidates returns a candidate for each delayed run that is due.
@@ -127,8 +128,8 @@ func (l *Ledger) findCandidates(c *Claim) (candidates []candidate) {
 	return candidates
 }
 
-// findCandidatesByKey returns a candidate for each delayed event that is due and does not wait for its key.
-// It also returns how many events of each key are leased, for Keys.Limit.
+// findCandidatesByKey returns a candidate for each delayed event that is due and whose key is free. It also returns the
+// number of leased events per key, for checking Keys.Limit.
 func (l *Ledger) findCandidatesByKey(c *Claim) (candidates []candidate, leasesByKey map[uint64]int) {
 	leasesByKey = l.visitFreeEvents(c, func(run *Run, sequence int64, key uint64) {
 		if run.At <= c.Now && c.isDelayed(run) {

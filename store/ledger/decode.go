@@ -8,12 +8,13 @@ import (
 	"math"
 )
 
-// This file decodes a ledger. format.go describes the format. The bytes come from a database, where they may have been
-// damaged or edited, so the decoder checks each number against its limit before it allocates. It accepts only the
-// canonical encoding: it refuses a value "in long form", which the encoder would have written shorter.
+// This file decodes the format described in format.go. Stored bytes may have been damaged or edited, so the decoder
+// checks every number against its limit before allocating. It accepts only the canonical encoding, and rejects any
+// value "in long form", meaning that the encoder would have written it more compactly.
 //
-// Every version that a release has written must stay readable. Change this file together with encode.go. TestEncodingRoundTrip
-// compares the two, and FuzzDecode checks that no input makes the decoder panic or accept a second encoding of a state.
+// Every version that a release has written must stay readable. Change this file together with encode.go.
+// TestEncodingRoundTrip compares the two, and FuzzDecode checks that the decoder never panics or accepts two encodings
+// of the same state.
 
 var (
 	// ErrCorrupt is returned for data that is not a valid ledger encoding, and for a [Record] that no claim could
@@ -46,7 +47,7 @@ func (l *Ledger) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// checkEnvelope checks version and checksum, and returns what is between them.
+// checkEnvelope verifies the version and the checksum, and returns the bytes between them.
 func checkEnvelope(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: no data", ErrCorrupt)
@@ -64,16 +65,17 @@ func checkEnvelope(data []byte) ([]byte, error) {
 	return data[1:end], nil
 }
 
-// A decoder reads a ledger. Its methods return no errors: they note the first fault and go on, and what they return from then on is discarded.
+// A decoder reads a ledger. Instead of returning errors, its methods record the first fault and continue, and the
+// caller discards the result.
 type decoder struct {
 	unread   []byte
 	fault    string // empty while the data is valid
-	flagBits int    // how many bits lie below the attempt in the first number of a run
-	cursor   int64  // no run may end after it
+	flagBits int    // the number of flag bits in a run's head
+	cursor   int64  // no run may extend beyond the cursor
 
-	// A run is stored relative to the earlier ones.
-	previousEnd int64 // the last sequence of the run before
-	previousDue int64 // the last due time that was read
+	// Each run is stored relative to the runs before it.
+	previousEnd int64 // the last sequence of the previous run
+	previousDue int64 // the most recently read due time
 	leases      recentLeases
 	strings     stringTable
 }
@@ -88,12 +90,12 @@ func (d *decoder) readLedger(version byte) Ledger {
 	d.cursor = int64(d.readUint(math.MaxInt64))
 	l := Ledger{cursor: d.cursor}
 	if version >= versionMissed {
-		l.missed = int64(d.readUint(uint64(d.cursor))) // events that the log no longer had when the group came to them
+		l.missed = int64(d.readUint(uint64(d.cursor)))
 	}
 	if version == versionRows {
 		l.rows = d.readRows()
 	}
-	count := d.readUint(uint64(len(d.unread))) // each run takes a byte at least
+	count := d.readUint(uint64(len(d.unread))) // each run takes at least one byte
 	l.runs.reserve(count)
 	var previous, run Run
 	for range count {
@@ -113,7 +115,7 @@ func (d *decoder) readLedger(version byte) Ledger {
 	return l
 }
 
-// readRows reads the summary of the events that wait outside the ledger, in rows of the store. [Rows] describes the fields.
+// readRows reads the summary of the events that are parked outside the ledger; see [Rows].
 func (d *decoder) readRows() (r Rows) {
 	for _, v := range [...]*int64{&r.Set, &r.Stamp, &r.Count, &r.Failed, &r.PutOff, &r.Floor, &r.Due} {
 		*v = int64(d.readUint(math.MaxInt64))
@@ -121,16 +123,17 @@ func (d *decoder) readRows() (r Rows) {
 	unranked, inOrder := unpackFlag(d.readUint(math.MaxUint64))
 	r.Unranked = int64(unranked)
 	r.InOrder = inOrder
-	hasRows := r.Set != 0 && r.Floor != 0 // Set identifies the rows, and Floor is their lowest sequence
+	hasRows := r.Set != 0 && r.Floor != 0
 	fitsBelowCursor := r.Count <= d.cursor-r.Floor+1
-	countsAddUp := r.Failed <= r.Count-r.PutOff // no event is both failed and put off (released with a delay)
+	countsAddUp := r.Failed <= r.Count-r.PutOff // an event can't count as both Failed and PutOff
 	if !hasRows || !fitsBelowCursor || !countsAddUp {
 		d.fail("invalid rows")
 	}
 	return r
 }
 
-// readRun reads the next run into run. Its first number, the head, has the attempt and the flags that say which optional fields follow.
+// readRun decodes the next run. Its first number, the head, contains the attempt and flags that say which optional
+// fields follow.
 func (d *decoder) readRun(run *Run) {
 	allFlags := uint64(1)<<d.flagBits - 1
 	head := d.readUint(highestAttempt<<d.flagBits | allFlags)
@@ -161,7 +164,6 @@ func (d *decoder) readRun(run *Run) {
 	}
 }
 
-// readStrikes reads the score of a possible poison message, and whether its process handles it alone; see strikes.go.
 func (d *decoder) readStrikes(run *Run) {
 	strikes, isAlone := unpackFlag(d.readUint(packFlag(highestStrikes, true)))
 	run.Strikes = int(strikes)
@@ -172,9 +174,8 @@ func (d *decoder) readStrikes(run *Run) {
 	}
 }
 
-// readBounds reads where the run begins and ends.
 func (d *decoder) readBounds(run *Run, flags uint64) {
-	room := uint64(d.cursor - d.previousEnd) // sequences left for runs
+	room := uint64(d.cursor - d.previousEnd) // how many sequences are left for the remaining runs
 	gap := uint64(0)
 	length := uint64(1)
 	if flags&flagGap != 0 {
@@ -206,7 +207,7 @@ func (d *decoder) readLeasedRun(run *Run, flags uint64) {
 	run.Consumer = d.leases.lastUsed.consumer
 }
 
-// readLease reads a reference to a recent lease, or a new lease.
+// readLease reads either a back reference to a recent lease or a complete new lease.
 func (d *decoder) readLease() lease {
 	distance := int(d.readUint(uint64(d.leases.maxDistance())))
 	if distance == newLeaseMark {
@@ -235,7 +236,8 @@ func (d *decoder) readNewLease() lease {
 	return l
 }
 
-// readString reads the number of a string. The next unused number means that the string's length and bytes follow.
+// readString reads an index into the string table. If it is the first unused index, the string's length and bytes
+// follow.
 func (d *decoder) readString() string {
 	known := len(d.strings.list)
 	number := int(d.readUint(uint64(known) + 1))
@@ -265,16 +267,16 @@ func (d *decoder) readBytes(n uint64) []byte {
 	return b
 }
 
-// readDelta reads a signed difference, and adds it to from.
+// readDelta reads a signed difference and adds it to from.
 func (d *decoder) readDelta(from int64) int64 {
 	return from + unzigzag(d.readUint(math.MaxUint64))
 }
 
-// readUint reads a number in its shortest form, no greater than limit.
+// readUint reads a uvarint, which must be in its shortest form and no greater than limit.
 func (d *decoder) readUint(limit uint64) uint64 {
-	const continues = 0x80 // this bit of a uvarint's byte says that another byte follows
+	const continues = 0x80 // the uvarint continuation bit
 	hasOneByte := len(d.unread) > 0 && d.unread[0] < continues
-	if hasOneByte && uint64(d.unread[0]) <= limit { // the usual case; it saves a tenth of BenchmarkDecode
+	if hasOneByte && uint64(d.unread[0]) <= limit { // this fast path saves 10% in BenchmarkDecode
 		v := d.unread[0]
 		d.unread = d.unread[1:]
 		return uint64(v)

@@ -42,30 +42,31 @@ package ledger
 
 // # Terms in the source
 //
-//   - A place is room for one event in a claim: a claim with Max 100 has 100 places.
-//   - A run is due at its time At, when its delay is over or its lease expires.
+//   - A slot is room for one event in a claim, so a claim with Max 100 has 100 slots.
+//   - A run is due at its time At, when its delay has elapsed or its lease has expired.
 //   - A suspect is an event with so many strikes that it may be a poison message. It is leased alone.
-//   - An event is held if a circuit breaker has deferred it, and woken if that wait was ended early.
-//   - The editor (edit.go) is the iterator that splits and joins runs.
+//   - An event is held if a circuit breaker has deferred it, and woken if that delay was cut short.
+//   - The editor (edit.go) is the iterator that splits and merges runs.
 //
 // # Copies in SQL and Lua
 //
-// Redis and PostgreSQL repeat the rules of claims, renewals, settlements and repairs. docs/design/rules.md names the
-// files that change together. SQL of pgstore and mysqlstore also decodes ledgers, and that of pgstore encodes them.
+// Redis and PostgreSQL reimplement the rules for claims, renewals, settlements and repairs, and docs/design/rules.md
+// lists the files that must change together. The SQL in pgstore and mysqlstore also decodes ledgers, and pgstore's
+// encodes them.
 //
 // # Invariants
 //
-// These are true after every method, with any arguments:
+// Every method preserves these, whatever its arguments:
 //
 //  1. Runs are ascending and disjoint, and lie within 1..cursor.
-//  2. Two runs that touch differ in more than their sequences. So a state has one representation, and one encoding.
+//  2. Adjacent runs differ in more than their sequences, so each state has exactly one representation and encoding.
 //  3. A leased run has Attempt >= 1. An available run has Attempt >= 0, and neither a claim nor a consumer.
-//  4. The cursor never moves down, except by Reset, Rewind and UnmarshalBinary. Claim, OpenNew and Restore move it up only past
-//     events that they put into a run or finish on purpose.
-//  5. A finished event stays finished, except by Load, Reopen, ReopenEach, Restore, Rewind and Reset.
+//  4. Only Reset, Rewind and UnmarshalBinary move the cursor back. Claim, OpenNew and Restore advance it only over
+//     events that they put into a run or deliberately finish.
+//  5. Only Load, Reopen, ReopenEach, Restore, Rewind and Reset can reopen a finished event.
 //
 // # Cost
 //
-// The runs are kept in chunks of at most 64. An operation rewrites only the chunks that it changes, and each of them once. It
-// finds them by binary search, or by a summary that says when something in the chunk is due. While nothing is due, claiming new
-// events looks only at the last run.
+// Runs are stored in chunks of at most 64, and an operation rewrites only the chunks that it changes, once each. It
+// finds them by binary search or by their earliest due time. While nothing is due, claiming new events touches only the
+// last run.

@@ -5,18 +5,15 @@ import (
 	"slices"
 )
 
-// A fetch should not load and decode every ledger only to find that nothing can be leased. So Due and Held sum up a
-// ledger in a time, which a store keeps in a column beside it. For example, if the only open event is a retry at 09:05,
-// Due returns 09:05, and until then the store skips the partition unless it has new events.
+// Due and Held each summarize a ledger as a single time, which a store saves in a column next to the ledger so that a
+// fetch needn't decode it only to find nothing to lease. If the only open event is a retry at 09:05, for example, Due
+// returns 09:05, and until then the store skips the partition unless it has new events.
 //
-// Open events are in runs, which are ranges in the same state, or in l.rows, outside the ledger (rows.go). Runs are
-// grouped in chunks, and each chunk caches its earliest At and its latest expiry (runs.go).
-//
-// A time that is too early costs only a read. One that is too late leaves events waiting, so a change must err on the early side.
-// TestDueAndHeld has examples.
+// When in doubt, return an earlier time. Being too early costs only a read, whereas being too late leaves events
+// waiting. TestDueAndHeld has examples.
 
-// Due returns the earliest time at which a [Claim] may find an open event to lease again, or [math.MaxInt64] if none is open.
-// If a store keeps it beside the ledger, it can skip a partition without decoding the ledger.
+// Due returns the earliest time at which a [Claim] may find an open event to redeliver, or [math.MaxInt64] if no event
+// is open. A store that saves this time next to the ledger can skip a partition without decoding the ledger.
 func (l *Ledger) Due() int64 {
 	due := int64(math.MaxInt64)
 	if l.rows.Count > 0 {
@@ -33,7 +30,8 @@ func (l *Ledger) Due() int64 {
 func (l *Ledger) Held() int64 {
 	blockedUntil := int64(math.MinInt64) // not blocked
 	first := l.runs.firstRun()
-	// If the first open event is in a row, its due time is not known here. Then only leases count, which errs on the early side.
+	// If the first open event is parked in a waiting row, we don't know its due time, so we consider only the leases
+	// and err on the early side.
 	if first != nil && first.From <= l.rowFloor() {
 		blockedUntil = first.At
 	}

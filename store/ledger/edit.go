@@ -2,43 +2,42 @@ package ledger
 
 import "math"
 
-// The sorted list of runs is cut into chunks of at most 64 (runs.go). Every change splits and joins runs. To
-// acknowledge event 5 of the run 1..9 leaves 1..4 and 6..9. The editor is the iterator that does this work for claims,
-// settlements and repairs. That acknowledgement is:
+// Almost every change to a ledger splits or merges runs. Acknowledging event 5 of the run 1..9, for example, leaves
+// 1..4 and 6..9. The editor is the iterator that does this for claims, settlements and repairs:
 //
 //	e := l.runs.newEditor()
 //	e.seek(5)        // keeps 1..4; e.current is now 5..9
 //	e.dropThrough(5) // e.current is now 6..9
 //	e.close()        // keeps the rest, and writes the chunk
 //
-// Callers use the methods that find a run (seek, seekDue, more), and those that move past its events (keep, replace, drop).
-// The editor knows no rule of delivery. After any change, runs must be ascending and disjoint, and neighbours in the same state must
-// be merged, so all output goes through writeRun. TestOperationsAgainstModel checks that after each step.
+// Callers find a run with seek, seekDue or more, and then keep, replace or drop its events. The editor knows nothing
+// about delivery rules. All output goes through writeRun, so that runs stay ascending and disjoint and neighbours in
+// the same state are merged. TestOperationsAgainstModel checks this after every step.
 
-// An editor changes a run list in one pass, from low sequences to high. It is in at most one chunk at a time. It writes the runs that
-// it keeps or changes to out, and when it leaves the chunk, out replaces the runs that it has read:
+// An editor changes a run list in a single forward pass, one chunk (runs.go) at a time. It copies the runs that it
+// keeps or changes to out, and when it leaves the chunk, out replaces the runs that it has read:
 //
 //	the chunk's runs:  [ not read ][ read, and written to out ][ current ][ not read ]
 //	                                ^ firstRead                  ^ position
 //
-// Only close makes the last changes effective.
+// Call close to apply the changes to the last chunk.
 type editor struct {
 	runs *runList
 
-	// current is the part of the run at position that the editor has not passed yet.
+	// current is the unprocessed remainder of the run at position.
 	current    Run
-	hasCurrent bool // false outside a chunk, and at its end
+	hasCurrent bool // false outside a chunk and at the end of a chunk
 
 	isInChunk bool
-	chunk     int // these three are indexes, and valid only if isInChunk
+	chunk     int // chunk, firstRead and position are valid only if isInChunk
 	firstRead int
 	position  int
-	// enteredThrough is the last sequence of the last chunk that the editor has entered. The next chunk is found by it, because
-	// leaving a chunk may split or join chunks, and so change their indexes.
+	// enteredThrough is the last sequence of the most recently entered chunk. We find the next chunk by this sequence
+	// instead of by index, because leaving a chunk may split or join chunks.
 	enteredThrough int64
 
 	out       []Run
-	isChanged bool // out differs from the runs that it replaces
+	isChanged bool // whether out differs from the runs that it replaces
 }
 
 func (r *runList) newEditor() editor {
@@ -51,10 +50,10 @@ func (e *editor) close() {
 	e.runs.recycleBuffer(e.out)
 }
 
-// seek moves forward to sequence, and keeps all events before it. An editor cannot move back. If the event is open, current begins
-// with it. If not, current is the run that follows, if the chunk has one.
+// seek moves forward to sequence, keeping all earlier events; it can't move back. If the event is open, current then
+// starts with it. Otherwise current is the chunk's next run, if any.
 func (e *editor) seek(sequence int64) (isOpen bool) {
-	// The last chunk also takes the sequences beyond its end, because a run that is added there belongs to it.
+	// Sequences beyond the end of the list belong to the last chunk, because that is where a new run would go.
 	isInRightChunk := e.isInChunk && (sequence <= e.enteredThrough || e.chunk >= len(e.runs.chunks)-1)
 	if !isInRightChunk {
 		e.leaveChunk()
@@ -67,16 +66,17 @@ func (e *editor) seek(sequence int64) (isOpen bool) {
 	return e.hasCurrent && e.current.From == sequence
 }
 
-// more reports whether a run is left, which is then current. It enters the next chunk if necessary, but passes no event.
+// more reports whether any run is left, and makes that run current. It may enter the next chunk, but never moves past
+// an event.
 func (e *editor) more() bool {
 	if e.hasCurrent {
 		return true
 	}
-	if e.enteredThrough == math.MaxInt64 { // no sequence follows
+	if e.enteredThrough == math.MaxInt64 { // adding 1 would overflow
 		return false
 	}
 	from := e.enteredThrough + 1
-	if e.runs.findChunk(from) == len(e.runs.chunks) { // stay in the last chunk, so that the caller can add a run there
+	if e.runs.findChunk(from) == len(e.runs.chunks) { // stay in the last chunk, so that the caller can append to it
 		return false
 	}
 	e.leaveChunk()
@@ -84,8 +84,8 @@ func (e *editor) more() bool {
 	return true
 }
 
-// seekDue moves to the first run from current on whose time At (lease expiry or retry) has come, and reports whether there is one.
-// It skips the chunks in which nothing is due.
+// seekDue advances to the first run that is due, starting with current, and reports whether it found one. It skips
+// whole chunks in which nothing is due.
 func (e *editor) seekDue(now int64) bool {
 	for {
 		for e.hasCurrent {
@@ -94,7 +94,7 @@ func (e *editor) seekDue(now int64) bool {
 			}
 			e.keepRun()
 		}
-		if e.enteredThrough == math.MaxInt64 { // no sequence follows
+		if e.enteredThrough == math.MaxInt64 { // adding 1 would overflow
 			return false
 		}
 		from := e.enteredThrough + 1
@@ -107,13 +107,12 @@ func (e *editor) seekDue(now int64) bool {
 	}
 }
 
-// keepRun keeps all of current.
 func (e *editor) keepRun() {
 	e.writeRun(&e.current)
 	e.readRun(e.position + 1)
 }
 
-// keepThrough keeps current, up to and including last.
+// keepThrough keeps the events of current up to and including last.
 func (e *editor) keepThrough(last int64) {
 	if last < e.current.To {
 		e.keepBefore(last + 1)
@@ -122,7 +121,7 @@ func (e *editor) keepThrough(last int64) {
 	e.keepRun()
 }
 
-// keepBefore keeps the part of current before sequence, if there is one.
+// keepBefore keeps any events of current that come before sequence.
 func (e *editor) keepBefore(sequence int64) {
 	if !e.hasCurrent || e.current.From >= sequence {
 		return
@@ -133,7 +132,8 @@ func (e *editor) keepBefore(sequence int64) {
 	e.current.From = sequence
 }
 
-// replaceThrough puts current, up to and including last, into the state of run. It ignores the sequences of run.
+// replaceThrough gives the events of current, up to and including last, the state of run. It ignores run.From and
+// run.To.
 func (e *editor) replaceThrough(last int64, run Run) {
 	run.From = e.current.From
 	run.To = last
@@ -141,7 +141,7 @@ func (e *editor) replaceThrough(last int64, run Run) {
 	e.dropThrough(last)
 }
 
-// dropThrough takes current, up to and including last, off the list.
+// dropThrough removes the events of current up to and including last.
 func (e *editor) dropThrough(last int64) {
 	e.isChanged = true
 	if last < e.current.To {
@@ -151,7 +151,7 @@ func (e *editor) dropThrough(last int64) {
 	e.readRun(e.position + 1)
 }
 
-// overwrite calls overwriteRange for each of the runs, which are ascending, in an editor of its own.
+// overwrite writes the given runs, which must be ascending, over whatever the list has for their sequences.
 func (r *runList) overwrite(runs []Run) {
 	e := r.newEditor()
 	for _, run := range runs {
@@ -160,7 +160,7 @@ func (r *runList) overwrite(runs []Run) {
 	e.close()
 }
 
-// overwriteRange gives all sequences of run its state. They may be open or finished before.
+// overwriteRange writes run into the list, whether its events were open or finished before.
 func (e *editor) overwriteRange(run Run) {
 	e.seek(run.From)
 	for e.more() && e.current.From <= run.To {
@@ -170,20 +170,20 @@ func (e *editor) overwriteRange(run Run) {
 	e.isChanged = true
 }
 
-// enterChunk begins to edit chunk i at sequence, or the last chunk if i lies beyond it.
+// enterChunk starts editing chunk i at sequence. If i is out of range, it enters the last chunk.
 func (e *editor) enterChunk(i int, sequence int64) {
 	e.isInChunk = true
 	e.chunk = 0
 	e.firstRead = 0
 	e.position = 0
-	if len(e.runs.chunks) == 0 { // replaceRuns creates chunk 0 if there are runs for it
+	if len(e.runs.chunks) == 0 { // replaceRuns creates the first chunk when it is needed
 		return
 	}
 	e.chunk = min(i, len(e.runs.chunks)-1)
 	c := &e.runs.chunks[e.chunk]
 	e.enteredThrough = c.lastRun().To
 	position := c.findRun(sequence)
-	if position > 0 { // read the run before, too, because what follows may have to merge with it
+	if position > 0 { // include the previous run, which the next output may have to merge with
 		e.firstRead = position - 1
 		e.writeRun(&c.runs[e.firstRead])
 	}
@@ -191,7 +191,7 @@ func (e *editor) enterChunk(i int, sequence int64) {
 	e.keepBefore(sequence)
 }
 
-// readRun makes the run at a position of the chunk the current one, if there is one.
+// readRun moves to the given position in the chunk, and makes the run there current, if there is one.
 func (e *editor) readRun(position int) {
 	runs := e.runs.chunks[e.chunk].runs
 	e.position = position
@@ -199,10 +199,10 @@ func (e *editor) readRun(position int) {
 	if e.hasCurrent {
 		e.current = runs[position]
 	}
-	e.runs.work++ // only tests read it
+	e.runs.work++
 }
 
-// writeRun adds a run to out, and merges it with the one before if it continues that.
+// writeRun appends a run to out, merging it with the previous run if possible.
 func (e *editor) writeRun(run *Run) {
 	last := len(e.out) - 1
 	if last >= 0 && e.out[last].canMergeWith(run) {
@@ -212,17 +212,17 @@ func (e *editor) writeRun(run *Run) {
 	e.out = append(e.out, *run)
 }
 
-// leaveChunk applies the changes to the chunk under edit, if there are any.
+// leaveChunk writes any changes back to the current chunk.
 func (e *editor) leaveChunk() {
 	if e.isChanged {
 		endOfRead := e.position
-		if e.hasCurrent { // a part of it may have been passed, so the remainder must be written, too
+		if e.hasCurrent { // current may be partly processed, so write out its remainder
 			e.writeRun(&e.current)
 			endOfRead++
 		}
 		e.runs.replaceRuns(e.chunk, e.firstRead, endOfRead, e.out)
 	}
-	clear(e.out) // so that the buffer keeps no strings alive
+	clear(e.out) // let the garbage collector free the runs' strings
 	e.out = e.out[:0]
 	e.isChanged = false
 	e.isInChunk = false

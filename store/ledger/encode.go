@@ -5,18 +5,17 @@ import (
 	"hash/crc32"
 )
 
-// This file encodes a ledger. A store calls it with each fetch and each settlement, so the format is compact. format.go
-// describes it.
+// This file writes the format described in format.go.
 //
-// The bytes are stored, and processes of the last release read them. So a change here must give the same bytes for each state that exists
-// today; TestEncodingIsPinned checks that. decode.go must read the fields in the order in which they are written here.
+// Processes of earlier releases read these bytes, so every state that exists today must keep its exact encoding, which
+// TestEncodingIsPinned checks. decode.go must read the fields in the order in which they are written here.
 
 // MarshalBinary implements [encoding.BinaryMarshaler]. It never fails.
 func (l *Ledger) MarshalBinary() ([]byte, error) {
 	return l.AppendBinary(make([]byte, 0, l.likelySize()))
 }
 
-// likelySize estimates the bytes of the encoding, so that the buffer seldom has to grow.
+// likelySize estimates the size of the encoding, so that the buffer rarely has to grow.
 func (l *Ledger) likelySize() int {
 	const (
 		head   = 64
@@ -29,14 +28,14 @@ func (l *Ledger) likelySize() int {
 // states have equal encodings.
 func (l *Ledger) AppendBinary(b []byte) ([]byte, error) { return l.encode(b).data, nil }
 
-// encode appends the ledger to data, and returns the encoder as it is then.
+// encode appends the ledger to data and returns the encoder in its final state.
 func (l *Ledger) encode(data []byte) encoder {
 	start := len(data)
-	version := l.encodingVersion() // depends on which fields the ledger uses
+	version := l.encodingVersion()
 	e := encoder{data: append(data, version), flagBits: countFlagBits(version)}
 	e.writeUint(uint64(l.cursor))
 	if version >= versionMissed {
-		e.writeUint(uint64(l.missed)) // how many events were gone before the group came to them
+		e.writeUint(uint64(l.missed))
 	}
 	if version == versionRows {
 		e.writeRows(&l.rows)
@@ -50,23 +49,22 @@ func (l *Ledger) encode(data []byte) encoder {
 	return e
 }
 
-// An encoder appends to data.
 type encoder struct {
 	data     []byte
-	flagBits int // how many bits lie below the attempt in the first number of a run
+	flagBits int // the number of flag bits in a run's head
 
-	// A run is written relative to the earlier ones.
-	previousEnd int64 // the last sequence of the run before
-	previousDue int64 // the last due time that was written
+	// Each run is written relative to the runs before it.
+	previousEnd int64 // the last sequence of the previous run
+	previousDue int64 // the most recently written due time
 	leases      recentLeases
 	strings     stringTable
 
 	// Only the deprecated [Tail] needs these offsets.
-	runsStart    int   // of the first run in data
-	stringStarts []int // of each new string, from runsStart
+	runsStart    int   // the offset of the first run in data
+	stringStarts []int // the offset of each new string, relative to runsStart
 }
 
-// writeRows writes the summary of the waiting events that the store keeps outside the ledger, in rows of their own; see [Rows].
+// writeRows writes the summary of the events that are parked outside the ledger; see [Rows].
 func (e *encoder) writeRows(r *Rows) {
 	for _, v := range [...]int64{r.Set, r.Stamp, r.Count, r.Failed, r.PutOff, r.Floor, r.Due} {
 		e.writeUint(uint64(v))
@@ -74,21 +72,21 @@ func (e *encoder) writeRows(r *Rows) {
 	e.writeUint(packFlag(uint64(r.Unranked), r.InOrder))
 }
 
-// writeRun writes the attempt with the flags, and then the fields that the flags announce.
+// writeRun writes the run's head (attempt and flags), followed by the fields that the flags announce.
 func (e *encoder) writeRun(run *Run) {
 	flags := e.chooseFlags(run)
 	e.writeUint(uint64(run.Attempt)<<e.flagBits | flags)
 	if flags&flagGap != 0 {
 		gap := run.From - e.previousEnd - 1
-		e.writeUint(uint64(gap) - 1) // the flag says that it is at least 1
+		e.writeUint(uint64(gap) - 1) // flagGap implies a gap of at least 1
 	}
 	if flags&flagLong != 0 {
-		e.writeUint(uint64(run.len()) - 2) // the flag says that it is at least 2
+		e.writeUint(uint64(run.len()) - 2) // flagLong implies a length of at least 2
 	}
 	if flags&flagReason != 0 {
 		e.writeString(run.Reason)
 	}
-	if flags&flagStrikes != 0 { // the events are suspected of crashing their process; Alone says that it handles nothing else
+	if flags&flagStrikes != 0 {
 		e.writeUint(packFlag(uint64(run.Strikes), run.Alone))
 	}
 	switch {
@@ -125,10 +123,9 @@ func (e *encoder) chooseFlags(run *Run) (flags uint64) {
 	return flags
 }
 
-// leaseOf returns the lease of a leased run.
 func leaseOf(run *Run) lease { return lease{claim: run.Claim, expires: run.At, consumer: run.Consumer} }
 
-// writeLease refers back to a recent lease, or writes a new one in full.
+// writeLease writes a back reference if the lease was written recently, and otherwise the complete lease.
 func (e *encoder) writeLease(l lease) {
 	e.leases.use(l)
 	distance, found := e.leases.findDistance(l)
@@ -143,7 +140,7 @@ func (e *encoder) writeLease(l lease) {
 	e.leases.add(l)
 }
 
-// writeString writes the number of a string, and at its first use also its length and bytes.
+// writeString writes a string's index in the table, followed by its length and bytes if this is its first use.
 func (e *encoder) writeString(s string) {
 	number, found := e.strings.findNumber(s)
 	if found {

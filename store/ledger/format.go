@@ -2,46 +2,43 @@ package ledger
 
 import "hash/crc32"
 
-// This file defines the stored format of a ledger. ledger.go explains the fields of a Run. encode.go writes the format,
-// and decode.go reads it. A store writes the whole ledger with each fetch and each settlement, so a run usually takes
-// only a few bytes: the format has deltas in place of sequences and times, and refers back to repeated leases and
-// strings.
+// This file defines how a ledger is stored. Since a store rewrites the whole ledger for every fetch and settlement, the
+// format is compact: it stores sequences and times as deltas and refers back to repeated leases and strings, so a run
+// usually takes only a few bytes.
 //
-// Processes of the last release read this format, and so do the view rheo_lag of mysqlstore and the functions in
-// pgstore/sql/functions/ledger. add_leases.sql and write_stand_in.sql of pgstore also write it. So no constant here may
-// change. New state needs a new version, which only ledgers with that state get. TestEncodingIsPinned guards the old
-// ones.
+// Besides decode.go, the format is read by processes of earlier releases, by mysqlstore's rheo_lag view and by the
+// functions in pgstore/sql/functions/ledger. pgstore's add_leases.sql and write_stand_in.sql also write it. Never
+// change a constant here. New state needs a new version, used only for ledgers that contain that state.
+// TestEncodingIsPinned guards the existing versions.
 
-// The encoding of a ledger. Numbers are uvarints in their shortest form unless
-// said otherwise; a delta is a difference, zigzag coded, that wraps around.
+// The layout of an encoded ledger. Unless noted, numbers are uvarints in their shortest form. A delta is a zigzag-coded
+// difference that wraps around.
 //
 //	version     1 byte
 //	cursor
-//	missed      from version 3 on; not 0 in version 3: how many events were removed before the group reached them
-//	rows        only in version 4: the fields of [Rows] (rows.go), which sums up the unfinished events that are stored outside the ledger:
-//	            Set, Stamp, Count, Failed, PutOff, Floor, Due, and Unranked<<1 with 1 more if InOrder
-//	runs        how many
-//	each run:   head      attempt<<5 | flags; from version 2 on, attempt<<6 | flags
-//	            gap-1     if flagGap:  sequences between the run before, or 0, and this
+//	missed      since version 3: events removed before the group reached them; not 0 in version 3
+//	rows        only in version 4: the fields of [Rows], in the order Set, Stamp, Count, Failed,
+//	            PutOff, Floor, Due, and Unranked<<1 | InOrder
+//	runs        the number of runs
+//	each run:   head      attempt<<5 | flags; since version 2, attempt<<6 | flags
+//	            gap-1     if flagGap: the number of sequences since the previous run, or since 0
 //	            length-2  if flagLong
-//	            reason    if flagReason: a string, not empty
-//	            strikes   if flagStrikes: strikes<<1, and 1 more if the lease is alone; not 0
-//	            if leased, unless flagSameLease (as the leased run before):
-//	            lease     1 to 16 to repeat a lease, counted back among those written in full; or 0, and the lease in full:
-//	                        claim     8 bytes, little endian: the fencing token of the fetch
-//	                        expires   delta to that of the last lease written in full, or to 0
+//	            reason    if flagReason: a non-empty string
+//	            strikes   if flagStrikes: Strikes<<1 | Alone, where Strikes is not 0
+//	            if leased, unless flagSameLease (the same as the previous leased run):
+//	            lease     1 to 16 to refer back among the leases written in full, or 0 followed by:
+//	                        claim     8 bytes, little endian: the fetch's fencing token
+//	                        expires   a delta from the last lease written in full, or from 0
 //	                        consumer  a string
-//	            if available (not leased), unless flagDueAtOnce:
-//	            at        the due time, as a delta to the last such at, or 0
+//	            if available, unless flagDueAtOnce:
+//	            at        the due time, as a delta from the previous due time, or from 0
 //	checksum    CRC-32C of all of the above, 4 bytes, little endian
 //
-// Strikes count against a possible poison message when its lease expires. A lease is alone if its process handles nothing else.
+// A string is written as its index in order of first use, starting at 1, or as 0 if it is empty. On first use, its
+// length and bytes follow.
 //
-// A string is 0 if empty, else its place in the order of first use, from 1; at
-// its first use its length and bytes follow.
-//
-// There is one encoding of a state. Decoding accepts no other: it refuses data that
-// could be shorter. So a ledger has version 4 if it has rows, else 3 if its group has missed events, else 2 if it has strikes.
+// Each state has exactly one encoding, and the decoder rejects data that could have been shorter. A ledger therefore
+// always uses the lowest version that can express it.
 const (
 	versionPlain   = 1
 	versionStrikes = 2
@@ -49,7 +46,7 @@ const (
 	versionRows    = 4
 )
 
-// The flags in the head of a run. Bit 4 has one meaning for a leased run, and another for an available one.
+// The flags in a run's head. The meaning of bit 4 depends on whether the run is leased.
 const (
 	flagLeased    = 1 << 0
 	flagGap       = 1 << 1
@@ -57,10 +54,9 @@ const (
 	flagReason    = 1 << 3
 	flagSameLease = 1 << 4
 	flagDueAtOnce = 1 << 4
-	flagStrikes   = 1 << 5 // from version 2 on
+	flagStrikes   = 1 << 5 // since version 2
 )
 
-// countFlagBits returns the number of flags in the head of a run.
 func countFlagBits(version byte) int {
 	if version == versionPlain {
 		return 5
@@ -68,11 +64,11 @@ func countFlagBits(version byte) int {
 	return 6
 }
 
-// leasesBack is how far back a run may refer among the leases written in full. It is a part of the stored format.
-// A fetch gives one lease to neighbouring events, so the runs of that lease lie close together.
+// leasesBack is how far back a run may refer among the leases written in full. A short window is enough because a fetch
+// leases neighbouring events, so runs with the same lease lie close together.
 const leasesBack = 16
 
-// newLeaseMark stands in place of that distance if the lease follows in full.
+// newLeaseMark is written instead of a back reference when a complete lease follows.
 const newLeaseMark = 0
 
 const checksumSize = 4
@@ -95,7 +91,6 @@ func (l *Ledger) encodingVersion() byte {
 	return versionPlain
 }
 
-// packFlag shifts a number left, and puts a flag into its lowest bit.
 func packFlag(number uint64, flag bool) uint64 {
 	if flag {
 		return number<<1 | 1

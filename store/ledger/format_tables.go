@@ -1,24 +1,25 @@
 package ledger
 
-// This file has the two dictionaries that keep an encoded ledger small. Many of its runs repeat a lease or a string
-// such as a consumer's name. The encoding has each in full at its first use, and later only a number that refers back
-// to it.
+// This file has the two dictionaries that keep an encoded ledger small. Many runs repeat the same lease or string, such
+// as a consumer's name, so the encoding spells out each value once and then refers back to it by number.
 //
-// The dictionaries are not stored: the encoder and the decoder each build them as they go. So the numbering is a part of the stored
-// format (format.go), and only the way of looking up may change. TestEncodingIsPinned guards that.
+// The dictionaries aren't stored; the encoder and the decoder both build them as they go. The numbering is therefore
+// part of the stored format (format.go), and you may change only how entries are looked up. TestEncodingIsPinned guards
+// this.
 
-// A lease has the fields that all runs of one fetch share.
+// A lease holds the fields that all the runs of one fetch share.
 type lease struct {
 	claim    uint64
 	expires  int64
 	consumer string
 }
 
-// recentLeases has the leases that were last written in full. A run refers to one by its distance: 1 is the newest.
+// recentLeases holds the leases that were most recently written in full. Runs refer to them by distance, where 1 is the
+// newest.
 type recentLeases struct {
 	ring     [leasesBack]lease
-	added    int   // how many leases were ever added
-	lastUsed lease // that of the last leased run; valid if added > 0
+	added    int   // the total number of leases added
+	lastUsed lease // the lease of the previous leased run; valid if added > 0
 }
 
 func (r *recentLeases) add(l lease) {
@@ -28,7 +29,7 @@ func (r *recentLeases) add(l lease) {
 
 func (r *recentLeases) maxDistance() int { return min(r.added, leasesBack) }
 
-// atDistance returns a lease. The distance lies in 1..maxDistance.
+// atDistance requires a distance in 1..maxDistance.
 func (r *recentLeases) atDistance(distance int) *lease { return &r.ring[(r.added-distance)%leasesBack] }
 
 func (r *recentLeases) findDistance(l lease) (distance int, found bool) {
@@ -40,12 +41,12 @@ func (r *recentLeases) findDistance(l lease) (distance int, found bool) {
 	return 0, false
 }
 
-// use notes the lease of a run, which the next leased run can repeat with a flag.
+// use records a run's lease, so that the next leased run can repeat it with flagSameLease.
 func (r *recentLeases) use(l lease) { r.lastUsed = l }
 
 func (r *recentLeases) isLastUsed(l lease) bool { return r.added > 0 && r.lastUsed == l }
 
-// newestExpiry returns the expiry of the newest lease, or 0. The expiry of the next new lease is stored as a difference to it.
+// newestExpiry returns the base for the next new lease's expiry delta, which is 0 for the first lease.
 func (r *recentLeases) newestExpiry() int64 {
 	if r.added == 0 {
 		return 0
@@ -56,10 +57,11 @@ func (r *recentLeases) newestExpiry() int64 {
 // A stringTable numbers strings from 1 in the order of first use. The empty string is 0.
 type stringTable struct {
 	list    []string
-	numbers map[string]int // the same as a map; nil up to scanStrings
+	numbers map[string]int // an index of list; nil until there are more than scanStrings strings
 }
 
-// Up to scanStrings, a search needs no map. With one, a small ledger takes twice the allocations in BenchmarkEncode.
+// scanStrings is the largest table that is searched linearly. Building a map would double the allocations for a small
+// ledger in BenchmarkEncode.
 const scanStrings = 8
 
 func (t *stringTable) findNumber(s string) (number int, found bool) {
@@ -78,7 +80,7 @@ func (t *stringTable) findNumber(s string) (number int, found bool) {
 	return 0, false
 }
 
-// add gives the next number to a string that has none yet.
+// add assigns the next number to a string that isn't in the table yet.
 func (t *stringTable) add(s string) (number int) {
 	t.list = append(t.list, s)
 	number = len(t.list)

@@ -1,20 +1,19 @@
 package ledger
 
-// While its circuit breaker is open, a consumer holds back (defers) events: it releases them with a long delay. When
-// the breaker closes, some process must end exactly these delays (Wake), and none that a handler has asked for. So the
-// ledger marks the events that were held back.
+// While its circuit breaker is open, a consumer defers events by releasing them with a long delay. We call these events
+// "held". When the breaker closes, Wake must cancel exactly these delays and leave alone the delays that handlers asked
+// for, so held events need a mark.
 //
-// The mark is encoded in that time. So it needs no field in ledgers and rows, processes of earlier releases can read it, and it is gone
-// as soon as any process settles the event again:
+// The mark is encoded in the due time. That way it needs no field in ledgers or rows, earlier releases can still read
+// the ledger, and the mark disappears as soon as any process settles the event again:
 //
 //	mark   At of the available run                                    set by
 //	held   microsecond 999,983 of any second, as in 14:30:07.999983   DueAt
 //	woken  microsecond 999,979 of 1970, so the event is due at once   endWait
 //	none   any other time                                             DueAt, which avoids the held microsecond
 //
-// Other code of this package asks isHeld and isWoken. ledger_to_rows.go of pgstore recognizes the held mark because
-// DueAt(t, false) changes no other time. The two numbers are stored, so they must not change.
-// TestOnlyHeldEventsAreWoken checks the marks.
+// Both numbers are stored, so they must not change. pgstore's ledger_to_rows.go detects the held mark by relying on
+// DueAt(t, false) changing no other time. TestOnlyHeldEventsAreWoken checks the marks.
 
 const (
 	microsecondsPerSecond = 1_000_000
@@ -29,7 +28,7 @@ func DueAt(at int64, isHeld bool) int64 {
 	case isHeld:
 		untilMark := (heldMicrosecond - at%microsecondsPerSecond + microsecondsPerSecond) % microsecondsPerSecond
 		return at + untilMark
-	case hasHeldMark(at): // by chance
+	case hasHeldMark(at): // an ordinary due time that happens to look like the mark
 		return at + 1
 	}
 	return at
@@ -37,13 +36,14 @@ func DueAt(at int64, isHeld bool) int64 {
 
 func hasHeldMark(at int64) bool { return at%microsecondsPerSecond == heldMicrosecond }
 
-// isHeld reports whether an open circuit breaker has deferred the events, and nobody has woken them.
+// isHeld reports whether a circuit breaker has deferred the events and they have not been woken since.
 func (r *Run) isHeld() bool { return r.State == Available && hasHeldMark(r.At) }
 
-// isWoken reports whether the events were held, and their wait was ended early.
+// isWoken reports whether a circuit breaker deferred the events and that delay was cut short.
 func (r *Run) isWoken() bool { return r.State == Available && r.At == wokenAt }
 
-// endWait makes an available run due at once. The next claim can still tell whether it was held.
+// endWait makes an available run due immediately, in a way that lets the next claim tell whether a circuit breaker had
+// deferred it.
 func (r *Run) endWait() {
 	if r.isHeld() {
 		r.At = wokenAt

@@ -1,15 +1,16 @@
 package ledger
 
-// This file tells a claim whether the key of an event is free. A group may keep order per key, or limit how many events
-// of a key are in flight. The ledger stores no keys, so the caller supplies them, and each claim counts anew. It first
-// reports the events in flight, and then each other event, by ascending sequence:
+// This file tracks which keys are busy during a claim, for groups that order or limit their events per key. The ledger
+// stores no keys, so the caller supplies them and each claim counts from scratch. The claim first reports the events in
+// flight, and then every other event in sequence order:
 //
 //	the event                      method       with order per key           with a limit
 //	is in flight in another fetch  addInFlight  blocks its key               counts towards the limit
 //	is leased by this claim        addLeased    lets the next one follow it  counts towards the limit
-//	is passed without a lease      addWaiting   blocks its key               does not count
+//	is left waiting                addWaiting   blocks its key               does not count
 //
-// If a key is unknown, the claim must stop and never guess: a wrong guess breaks the order. TestOperationsAgainstModel checks the rules.
+// At an unknown key the claim must stop, because a wrong guess would break the order. TestOperationsAgainstModel checks
+// these rules.
 
 // TestFetchEndsBehindTooManyEvents in package delivery checks MaxBehind. storekit's Fetch.Missing duplicates the
 // rule to choose which keys to read, and package waiting parks at most this many events in one step (maxParked).
@@ -20,10 +21,11 @@ const MaxBehind = 10_000
 
 // Keys limits how many events with the same key are leased at the same time.
 //
-// If Limit is 0, the events of a key are leased in order: none is leased while another fetch has one of them, or while an earlier one waits
-// for its next attempt. One fetch may lease several in a row. Its consumer handles them one after the other.
+// If Limit is 0, each key's events are leased in order: an event is never leased while another fetch has an event with
+// its key, or while an earlier one is waiting for a retry. One fetch may lease several consecutive events with the same
+// key, which its consumer then handles in order.
 type Keys struct {
-	// Of returns the hash of an event's key, or 0 if it has none. If known is false, the claim stops there.
+	// Of returns the hash of an event's key, or 0 if the event has no key. If known is false, the claim stops there.
 	Of func(sequence int64) (key uint64, known bool)
 	// Limit is how many events of a key may be leased at the same time, in any order.
 	Limit int
@@ -31,27 +33,28 @@ type Keys struct {
 	// them together with the events. The claim then leases new events of any key, and Of is not called for them.
 	// See [LateKeys].
 	Late bool
-	// Waits reports whether an event waits behind one that package waiting has moved from the ledger to rows of the store. It may be nil.
+	// Waits reports whether an event is waiting behind an event that package waiting has parked outside the ledger. It
+	// may be nil.
 	Waits func(sequence int64, key uint64) bool
 }
 
-// noKey stands for events without a key. They never wait for each other.
+// noKey is the hash for events without a key, which never wait for each other.
 const noKey = 0
 
-// keyCount is what one claim knows of the keys so far.
+// A keyCount tracks which keys are busy during one claim.
 type keyCount struct {
 	keys      *Keys
 	isInOrder bool
 
-	// A key is free while it has fewer blockers than maxBlockers. The table above says which events are blockers.
+	// A key is free while it has fewer than maxBlockers blockers. The table above shows which events count.
 	blockers    map[uint64]int
 	maxBlockers int
-	// taken has the keys of which this claim has leased or hidden (addHidden) an event. It stays empty unless isInOrder. The claim ends
-	// the expired leases of these keys' later events, so that their former consumer cannot finish them out of order (claim_keys.go).
+	// taken holds the ordered keys of which this claim has leased or hidden an event. The claim must end the expired
+	// leases on these keys' later events; see claim_keys.go.
 	taken map[uint64]bool
 
-	waiting    int64 // how many events were passed without a lease, of all keys
-	hasUnknown bool  // lookUp has failed
+	waiting    int64 // the number of events left waiting, across all keys
+	hasUnknown bool  // whether lookUp has met an unknown key
 }
 
 func newKeyCount(keys *Keys) *keyCount {
@@ -62,7 +65,7 @@ func newKeyCount(keys *Keys) *keyCount {
 	}
 }
 
-// lookUp returns the key of an event. If that is unknown, canLookFurther is false from then on.
+// lookUp returns an event's key. Once a key is unknown, canContinue returns false.
 func (c *keyCount) lookUp(sequence int64) (key uint64, isKnown bool) {
 	key, isKnown = c.keys.Of(sequence)
 	if !isKnown {
@@ -71,10 +74,8 @@ func (c *keyCount) lookUp(sequence int64) (key uint64, isKnown bool) {
 	return key, isKnown
 }
 
-// canLookFurther reports whether the claim may go on to the next event.
 func (c *keyCount) canLookFurther() bool { return !c.hasUnknown && c.waiting < MaxBehind }
 
-// isFree reports whether an event with this key may be leased.
 func (c *keyCount) isFree(sequence int64, key uint64) bool {
 	if key == noKey {
 		return true
@@ -86,7 +87,7 @@ func (c *keyCount) isFree(sequence int64, key uint64) bool {
 	return !waitsOutside
 }
 
-// addInFlight counts all events that have a valid lease. It stops at an unknown key.
+// addInFlight counts every event that has a valid lease, stopping at the first unknown key.
 func (c *keyCount) addInFlight(runs *runList, now int64) (areAllKnown bool) {
 	for run := range runs.all() {
 		if !run.inFlight(now) {
@@ -118,7 +119,7 @@ func (c *keyCount) addWaiting(key uint64) {
 	}
 }
 
-// addHidden counts a possible poison message that this claim has delayed, so that its process can fetch it alone.
+// addHidden counts a possible poison message that this claim has delayed so that the process can fetch it alone.
 func (c *keyCount) addHidden(key uint64) {
 	c.addWaiting(key)
 	if c.isInOrder {

@@ -5,18 +5,18 @@ import (
 	"strconv"
 )
 
-// This file has the type Ledger and the methods that read it or move its cursor. A ledger with the cursor 4500
-// might have these runs:
+// This file defines Ledger and the methods that read it or move its cursor. A ledger with cursor 4500 might have these
+// runs:
 //
 //	4001..4100  leased     until 09:00:15
 //	4351..4351  available  from 09:01:00, after one failed attempt
 //
-// Then 101 events are open, the frontier is 4000, and the next new event is 4501. If very many events wait, package
-// waiting moves them into rows of the store, and l.rows sums them up. Times are Unix microseconds.
+// In that case 101 events are open, the frontier (committed offset) is 4000, and the next new event is 4501. Times are
+// Unix microseconds.
 //
-// A new field of Run must also be compared in canMergeWith, stored as format.go describes, and kept by the rows of
-// package waiting. A new field of Ledger belongs in Clone and in the encoding. doc.go lists the invariants, and
-// TestOperationsAgainstModel checks them.
+// If you add a field to Run, compare it in canMergeWith, encode it (format.go) and preserve it in package waiting's
+// rows. If you add a field to Ledger, update Clone and the encoding. doc.go lists the invariants, which
+// TestOperationsAgainstModel checks.
 
 // DefaultMaxRuns is the default limit for the runs of a ledger; see [Claim].
 const DefaultMaxRuns = 10_000
@@ -27,7 +27,7 @@ type State uint8
 const (
 	// Available events wait to be fetched.
 	Available State = iota + 1
-	// Leased events were fetched, and have no outcome yet. Their lease may have expired.
+	// Leased events have been fetched but not yet settled. Their lease may have expired.
 	Leased
 )
 
@@ -50,13 +50,13 @@ func (s State) String() string {
 type Run struct {
 	From, To int64 // inclusive
 	State    State
-	Attempt  int    // leased: the attempt under way, from 1; available: the attempts that have failed
+	Attempt  int    // leased: the current attempt, starting at 1; available: the number of failed attempts
 	Strikes  int    // evidence that the events crash the process that handles them; see [MaxStrikes]
-	Alone    bool   // leased only: the process handles only this suspected event, so that a crash can be blamed on it
+	Alone    bool   // leased only: the process handles nothing else, so a crash can be blamed on this event
 	At       int64  // leased: when the lease expires; available: the due time, or 0 for immediately
-	Claim    uint64 // leased only: the fencing token of the fetch
+	Claim    uint64 // leased only: the fetch's fencing token
 	Consumer string // leased only
-	Reason   string // why the last attempt failed, if one did; or the progress of a [Settlement] with Continues
+	Reason   string // why the last attempt failed, or the progress of a [Settlement] with Continues
 }
 
 // dueAtOnce is the At of an available run that has no delay.
@@ -64,14 +64,11 @@ const dueAtOnce = 0
 
 func (r *Run) len() int64 { return r.To - r.From + 1 }
 
-// inFlight reports whether the run is leased and unexpired.
 func (r *Run) inFlight(now int64) bool { return r.State == Leased && r.At > now }
 
-// isExpired reports whether the run is leased, and the lease has ended without an answer.
 func (r *Run) isExpired(now int64) bool { return r.State == Leased && r.At <= now }
 
-// canMergeWith reports whether next begins where r ends, in the same state, so
-// that the two have to be one run.
+// canMergeWith reports whether next directly follows r and has the same state, in which case the two must be merged.
 func (r *Run) canMergeWith(next *Run) bool {
 	return r.To == next.From-1 &&
 		r.At == next.At && r.Claim == next.Claim && r.State == next.State && r.Attempt == next.Attempt &&
@@ -82,17 +79,17 @@ func (r *Run) canMergeWith(next *Run) bool {
 type Counts struct {
 	InFlight int64 // leased and unexpired
 	Waiting  int64 // open but not in flight: available, or leased and expired
-	Behind   int64 // of Waiting: no failed attempt and no delay; for example, behind an earlier event with the same key
-	PutOff   int64 // of Waiting: no failed attempt, but released with a delay, which may be over
+	Behind   int64 // of Waiting: neither failed nor delayed, for example queued behind their key
+	PutOff   int64 // of Waiting: never failed, but released with a delay, which may have elapsed
 }
 
 // A Ledger is the progress of one group in one partition. The
 // zero value is a ledger at cursor 0. It is not safe for concurrent use.
 type Ledger struct {
 	cursor int64
-	missed int64   // see Missed
-	runs   runList // ascending, in chunks
-	rows   Rows    // sums up the open events that are not in runs
+	missed int64
+	runs   runList
+	rows   Rows // summarizes the open events that are parked outside the ledger
 }
 
 // New returns a ledger in which everything up to cursor is finished, so the first event that it leases is cursor+1.
@@ -110,7 +107,7 @@ func (l *Ledger) Missed() int64 { return l.missed }
 // Frontier returns the committed offset: the highest sequence number up to which every event is finished.
 func (l *Ledger) Frontier() int64 {
 	if first := l.runs.firstRun(); first != nil {
-		return min(first.From, l.rowFloor()) - 1 // the floor is the lowest sequence that waits in a row
+		return min(first.From, l.rowFloor()) - 1 // an earlier open event may be parked in a waiting row
 	}
 	if l.rows.Count > 0 {
 		return l.rows.Floor - 1
@@ -132,10 +129,11 @@ func (l *Ledger) All() iter.Seq[Run] {
 	}
 }
 
-// IsOpen reports whether a fetch has reached the event, and it is not finished. It does not see events that wait in rows; see [Ledger.Rows].
+// IsOpen reports whether the group has reached the event but not finished it. It ignores events in waiting rows; see
+// [Ledger.Rows].
 func (l *Ledger) IsOpen(sequence int64) bool { return l.findRun(sequence) != nil }
 
-// findRun returns the run that has the event, or nil.
+// findRun returns the run that contains the event, or nil.
 func (l *Ledger) findRun(sequence int64) *Run {
 	i := l.runs.findChunk(sequence)
 	if i == len(l.runs.chunks) {
@@ -181,7 +179,7 @@ func (l *Ledger) Count(now int64) Counts {
 		}
 		counts.Waiting += run.len()
 		switch {
-		case run.Attempt > 0: // it has failed or its lease has expired, so it is neither Behind nor PutOff
+		case run.Attempt > 0: // failed or expired events are neither Behind nor PutOff
 		case run.At == dueAtOnce:
 			counts.Behind += run.len()
 		default:
@@ -196,7 +194,7 @@ func (l *Ledger) Clone() *Ledger {
 	return &Ledger{cursor: l.cursor, missed: l.missed, runs: l.runs.clone(), rows: l.rows}
 }
 
-// skipTo finishes the new events up to a sequence, and returns how many.
+// skipTo advances the cursor to last, finishing the new events on the way, and returns their number.
 func (l *Ledger) skipTo(last int64) (skipped int64) {
 	if last <= l.cursor {
 		return 0
@@ -206,14 +204,14 @@ func (l *Ledger) skipTo(last int64) (skipped int64) {
 	return skipped
 }
 
-// skipMissed finishes the new events before the partition's first one, counts them as missed, and returns how many.
+// skipMissed skips the new events before first, which are no longer in the partition, and counts them as missed.
 func (l *Ledger) skipMissed(first int64) int64 {
 	missed := l.skipTo(first - 1)
 	l.missed += missed
 	return missed
 }
 
-// restoreCursor repeats the move of a recorded claim, unless the ledger has it already.
+// restoreCursor replays a recorded claim's cursor movement, unless the ledger already reflects it.
 func (l *Ledger) restoreCursor(cursor, missed int64) {
 	if cursor > l.cursor {
 		l.missed += missed
@@ -221,24 +219,24 @@ func (l *Ledger) restoreCursor(cursor, missed int64) {
 	}
 }
 
-// addNewRun adds a run that begins right after the cursor, and moves the cursor to its end.
+// addNewRun appends a run that starts right after the cursor, and advances the cursor to the run's end.
 func (l *Ledger) addNewRun(run *Run) {
 	l.runs.push(run)
 	l.cursor = run.To
 }
 
-// Rewind moves the cursor back to last. Call it if the log has lost the events after last, because new events will reuse their sequences.
-// It sees only the runs, and not the rows of package waiting.
+// Rewind moves the cursor back to last. Call it if the log has lost the events after last, because new events will
+// reuse their sequence numbers. It does not affect waiting rows.
 func (l *Ledger) Rewind(last int64) {
 	last = max(last, 0)
 	if last < l.cursor {
 		l.Finish([]Range{{last + 1, l.cursor}})
 		l.cursor = last
-		l.missed = min(l.missed, last) // the decoder refuses a count above the cursor
+		l.missed = min(l.missed, last) // the decoder rejects a count above the cursor
 	}
 }
 
-// AddMissed adds n to [Ledger.Missed], the number of events that were gone from the log before the group got them. It never exceeds the cursor.
+// AddMissed adds n to [Ledger.Missed], but never raises it above the cursor.
 func (l *Ledger) AddMissed(n int64) { l.missed = min(l.missed+max(n, 0), l.cursor) }
 
 // Reset returns the ledger to the state that [New] creates: everything up to cursor is finished, and everything

@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// Settle and Renew change a ledger in one pass, from low sequences to high. But callers list their events in any order, and want the
-// results in the order of their request. So a batch stays as it is, and only its indexes are sorted: the sequences 9, 4, 7 give the
-// order 1, 2, 0.
+// Settle and Renew change a ledger in a single forward pass, but callers list their events in any order and expect the
+// results in that same order. We therefore sort a batch's indexes instead of the batch itself: the sequences 9, 4, 7
+// give the order 1, 2, 0.
 //
-// The sort must stay stable, because the first item counts if a batch names an event twice; see TestSequenceNamedTwiceIsSettledOnce.
+// The sort must be stable, because if a batch names an event twice, the first item wins; see
+// TestSequenceNamedTwiceIsSettledOnce.
 
 // A batchOrder lists the indexes of a batch by ascending sequence.
 type batchOrder struct {
-	indexes []int // nil if the batch is ascending already, so that the usual batch needs no allocation
+	indexes []int // nil if the batch is already ascending, which usually saves an allocation
 }
 
-// sortBatch returns the order of a batch with count items.
 func sortBatch(count int, sequenceOf func(index int) int64) batchOrder {
 	if isAscending(count, sequenceOf) {
 		return batchOrder{}
@@ -40,7 +40,7 @@ func isAscending(count int, sequenceOf func(index int) int64) bool {
 	return true
 }
 
-// indexAt returns the index in the batch of the item that has this position in the order.
+// indexAt converts a position in sequence order to an index into the batch.
 func (o batchOrder) indexAt(position int) int {
 	if o.indexes == nil {
 		return position

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// This file has the type Range, and helpers for lists of ranges. Events mostly come in long stretches, so requests and results name them by
-// ranges: 1, 2, 3, 7 is 1..3 and 7..7. Each such list is ascending and has no overlaps, which the binary search relies on.
+// Events mostly come in long stretches, so requests and results list them as ranges: 1, 2, 3, 7 becomes 1..3 and 7..7.
+// Every list of ranges must be ascending and free of overlaps, because findRange uses binary search.
 
 // Range is an inclusive range of sequence numbers.
 type Range struct{ From, To int64 }
 
 func (r Range) len() int64 { return r.To - r.From + 1 }
 
-// first returns the first n sequences of the range, or all if it has fewer.
+// first shortens the range to at most n sequences.
 func (r Range) first(n int64) Range { return Range{r.From, r.From + min(r.len(), n) - 1} }
 
 // ExtendRanges adds a sequence number to ranges. It must be higher than any that they already contain.
@@ -25,7 +25,7 @@ func ExtendRanges(ranges []Range, sequence int64) []Range {
 	return append(ranges, Range{sequence, sequence})
 }
 
-// findRange returns the range that has the sequence.
+// findRange returns the range that contains sequence.
 func findRange(ranges []Range, sequence int64) (found Range, ok bool) {
 	i, _ := slices.BinarySearchFunc(ranges, sequence, func(r Range, sequence int64) int { return cmp.Compare(r.To, sequence) })
 	if i == len(ranges) || ranges[i].From > sequence {

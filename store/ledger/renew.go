@@ -1,17 +1,18 @@
 package ledger
 
-// A renewal extends leases, so that other consumers do not take events whose handler still works. A consumer renews all
-// its leases in one call. A Ref names a lease by the event's sequence and the claim. The ledger keeps neighbouring
-// events in the same state as one run, so renewing the 100 leases of a fetch usually changes one run.
+// A renewal extends leases so that other consumers don't take events that are still being handled. A consumer renews
+// all of its leases in one call. Since neighbouring events in the same state form one run, renewing the 100 leases of a
+// fetch usually changes a single run.
 //
-// A renewal must never bring back a lease that another claim has taken. seekLease, in settle.go, makes that check for both files.
+// A renewal must never revive a lease that another claim has taken over. seekLease (settle.go) checks this, and
 // TestExpiredLeaseMayBeRenewedUntilItIsTaken guards it.
 
-// Renew sets the expiry of leases, and reports for each ref whether its lease was valid. A lease is valid until its event is settled
-// or another claim takes it, even after it has expired. Refs may repeat and be in any order. Ascending is fastest.
+// Renew sets a new expiry on leases, and reports for each ref whether its lease was still valid. Even an expired lease
+// stays valid until its event is settled or taken by another claim. Refs may repeat and may be in any order, though
+// ascending order is fastest.
 //
-// A lease is Alone if its event is a suspect, and the process handles nothing else. If the ref is not Alone,
-// the process has begun other work. Renew then clears Alone, so that a crash counts less against the event; see [MaxStrikes].
+// A suspect is leased with Alone set while its process handles nothing else. If the ref does not have Alone, the
+// process has started other work, so Renew clears the flag and a crash counts less against the event; see [MaxStrikes].
 func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
 	r := renewal{
 		editor:  l.runs.newEditor(),
@@ -27,17 +28,17 @@ func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
 	return r.isValid
 }
 
-// A renewal is the working state of one call of Renew.
+// A renewal holds the working state of one call to Renew.
 type renewal struct {
-	editor  editor // walks through the runs, and changes them; see edit.go
+	editor  editor
 	refs    []Ref
-	order   batchOrder // the editor only moves forward, so the refs are taken by ascending sequence
+	order   batchOrder // the editor only moves forward, so refs are processed in sequence order
 	expires int64
-	isValid []bool // the result, by the index in refs
+	isValid []bool // the result, parallel to refs
 }
 
-// renewFrom renews the ref at a position of the order. If the next refs name the next sequences of the same run, it
-// renews them in the same edit. It returns the position at which to go on.
+// renewFrom renews the ref at the given position in r.order, together with any following refs for consecutive events in
+// the same run. It returns the position of the first ref that it did not process.
 func (r *renewal) renewFrom(position int) (next int) {
 	first := r.refs[r.order.indexAt(position)]
 	if !r.editor.seekLease(first) {
@@ -48,7 +49,7 @@ func (r *renewal) renewFrom(position int) (next int) {
 	for next = position; next < len(r.refs); next++ {
 		index := r.order.indexAt(next)
 		ref := r.refs[index]
-		if ref.Sequence == last { // the first ref itself, or one that repeats an event
+		if ref.Sequence == last { // the first ref itself, or a duplicate
 			r.isValid[index] = ref.Claim == first.Claim
 			continue
 		}

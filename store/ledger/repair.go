@@ -2,15 +2,15 @@ package ledger
 
 import "cmp"
 
-// These methods change open events for a caller that holds no lease on them. That may be an operator, or the store
-// itself. Package waiting also calls Finish for events that move into rows and stay open, so Finish must do nothing but
-// remove them from the runs.
+// The methods in this file change open events on behalf of a caller that has no lease on them, such as an operator or
+// the store itself. They see only the ledger's runs, so if the store parks events in waiting rows, call them through
+// package waiting, which loads the rows first.
 //
-// They see only the ledger's runs. A store may have moved other open events out of the ledger, into waiting rows. In
-// that case, call these methods through package waiting, which loads the rows first.
+// Package waiting also calls Finish for events that it is parking, which stay open. Finish must therefore do nothing
+// except remove events from the runs.
 //
-// To add a repair, pass editRuns a function that changes one run. It does the splitting and merging of runs, with the editor of edit.go.
-// A handler may still work on a leased event, so RetryNow and GiveUp leave those alone; see TestRetryNowAndGiveUp.
+// To add a repair, pass editRuns a function that changes one run. RetryNow and GiveUp leave leased events alone,
+// because a handler may still be working on them; see TestRetryNowAndGiveUp.
 
 // The consumer, pgstore's SQL and redisstore's strikes.lua duplicate this string.
 
@@ -22,7 +22,7 @@ const ReasonGivenUp = "given up by hand"
 // circuit breaker, and returns the number affected. The ranges must be ascending and disjoint.
 func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
-		// Attempt counts the failures, and At is the due time. A woken run was held, and is due already.
+		// A woken run (held.go) has a non-zero At, but is already due.
 		waitsForRetry := run.Attempt > 0 && run.At != dueAtOnce && !run.isWoken()
 		if waitsForRetry || run.isHeld() {
 			n += run.len()
@@ -33,8 +33,8 @@ func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 	return n
 }
 
-// GiveUp rejects the open events of the ranges that are not leased, and returns them for the dead-letter queue. For leased events, see
-// [Ledger.GiveUpLeases]. The ranges are ascending and do not overlap.
+// GiveUp rejects the open events in the ranges that are not leased, and returns them for the dead-letter queue. For
+// leased events, see [Ledger.GiveUpLeases]. The ranges must be ascending and disjoint.
 func (l *Ledger) GiveUp(ranges []Range) (dead []Dead) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
 		dead = appendDead(dead, Dead{From: run.From, To: run.To, Attempts: run.Attempt, Reason: cmp.Or(run.Reason, ReasonGivenUp)})
@@ -43,8 +43,8 @@ func (l *Ledger) GiveUp(ranges []Range) (dead []Dead) {
 	return dead
 }
 
-// editRuns calls change for each run in the given state, cut to the part that lies in the ranges. If change returns false, these
-// events are finished. Otherwise they get the state that it returns.
+// editRuns calls change for each run in the given state, clipped to the ranges. The events get the state that change
+// returns, or are finished if it returns false.
 func (l *Ledger) editRuns(ranges []Range, state State, change func(run Run) (changed Run, isOpen bool)) {
 	e := l.runs.newEditor()
 	for _, r := range ranges {
@@ -68,11 +68,11 @@ func (l *Ledger) editRuns(ranges []Range, state State, change func(run Run) (cha
 		}
 	}
 	e.close()
-	l.runs.tightenDue() // recomputes the cached time at which the first run is due
+	l.runs.tightenDue()
 }
 
-// Finish marks the events of the ranges as finished, even if they are leased, and makes no dead letters. The ranges are ascending and do
-// not overlap. It reports whether the ledger has changed.
+// Finish marks the events in the ranges as finished, even if they are leased, without creating dead letters. The ranges
+// must be ascending and disjoint. It reports whether the ledger changed.
 func (l *Ledger) Finish(ranges []Range) (changed bool) {
 	e := l.runs.newEditor()
 	for _, r := range ranges {

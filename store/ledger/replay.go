@@ -5,12 +5,12 @@ import (
 	"fmt"
 )
 
-// A replay makes finished events open again, so that the group gets them once more. The cursor stays where it is. With
-// the cursor at 4500, a replay of 1..1000 adds the single run 1..1000, and 1001..4500 stay as they are. Scattered
-// events need a run each, so ReopenEach has a limit.
+// A replay reopens finished events so that they are redelivered, without moving the cursor. With the cursor at 4500,
+// replaying 1..1000 adds a single run and leaves 1001..4500 unchanged. Scattered events need one run each, which is why
+// ReopenEach has a limit.
 //
-// A replay ends the leases in its range, so that a handler that began before it cannot finish the event. And it never
-// reopens an event beyond the cursor, which would then come twice. replay_test.go checks both.
+// A replay revokes the leases in its range, so that a handler that started before the replay can't finish the event. It
+// never reopens an event beyond the cursor, which would then be delivered twice. replay_test.go checks both rules.
 
 // ErrTooManyRuns is returned by ReopenEach if the ranges would fragment the ledger into too many runs.
 var ErrTooManyRuns = errors.New("ledger: too many runs")
@@ -27,7 +27,7 @@ func (l *Ledger) Reopen(from, to int64) {
 // end up with more runs than before and more than maxRuns, ReopenEach returns [ErrTooManyRuns] and changes nothing.
 // If maxRuns is below 1, there is no such limit.
 func (l *Ledger) ReopenEach(ranges []Range, maxRuns int) error {
-	reopened := l.runs.clone() // only the result tells how many runs there will be, so try it on a copy
+	reopened := l.runs.clone() // edit a copy, because we only know the number of runs afterwards
 	e := reopened.newEditor()
 	for _, r := range ranges {
 		l.reopenRange(&e, r)

@@ -6,16 +6,15 @@ import (
 	"slices"
 )
 
-// This file is crash recovery for a store with a write-ahead log. Such a store does not write the whole ledger for each
-// fetch. It logs a Record of the claim: which ranges of events it has leased (spans), and how far it has moved the
-// cursor, after which all events are new. After a restart the store reads the last ledger, applies the later records
-// with Restore, and ends all leases with ExpireAll.
+// This file provides crash recovery for a store with a write-ahead log. Instead of writing the whole ledger for each
+// fetch, such a store logs a Record of which events the claim leased and how far it moved the cursor. After a restart,
+// the store reads the last ledger, applies the later records with Restore, and calls ExpireAll.
 //
-// No store of Rheo writes records. Package filestore applies those that its earlier releases have left (old_claims.go),
-// and otherwise needs only ExpireAll. Stores of other people may use the whole file.
+// None of Rheo's own stores writes records, but third-party stores may. Package filestore applies the records that its
+// earlier releases left behind (old_claims.go), and otherwise needs only ExpireAll.
 //
-// Records are stored, so Restore trusts none, and applying one twice must give the same ledger.
-// TestRestoreRepeatsAClaim compares the result with that of the claim itself.
+// Records come from disk, so Restore validates them, and applying a record twice must be harmless.
+// TestRestoreRepeatsAClaim compares the result with that of the original claim.
 
 // Record describes the changes of a [Claim], for a store that keeps a log of changes since it last wrote the
 // ledger. It does not include the events that the claim dead-lettered.
@@ -26,7 +25,8 @@ type Record struct {
 	Spans    []Span
 	// Before and After are the cursor before and after the claim.
 	Before, After int64
-	// Missed counts new events that the partition no longer had. Behind has the new events that wait for an earlier event of their key.
+	// Missed counts the new events that the partition no longer had. Behind lists the new events that are waiting for
+	// an earlier event with the same key.
 	Missed int64
 	Behind []Range
 }
@@ -74,7 +74,7 @@ func checkSpans(spans []Span, cursor int64) error {
 			return fmt.Errorf("%w: span %d ends at %d, beyond the cursor %d", ErrCorrupt, i, s.To, cursor)
 		case s.Attempt < 1 || s.Attempt > highestAttempt:
 			return fmt.Errorf("%w: span %d is on attempt %d", ErrCorrupt, i, s.Attempt)
-		case s.Strikes < 0 || s.Strikes > highestStrikes: // an event gets strikes when its lease expires
+		case s.Strikes < 0 || s.Strikes > highestStrikes:
 			return fmt.Errorf("%w: span %d has %d strikes", ErrCorrupt, i, s.Strikes)
 		}
 		previousEnd = s.To
@@ -93,12 +93,12 @@ func checkBehind(behind []Range, cursor int64) error {
 	return nil
 }
 
-// ExpireAll makes every lease expire at now, or earlier. A store that belongs to one process calls it after a restart.
-// The events stay leased until another claim takes them. Suspects become due, too, because their delay only hid them
-// from others for a process that has now ended.
+// ExpireAll makes every lease expire at now or earlier. A single-process store calls it after a restart. The events
+// stay leased until another claim takes them. Suspects become due too, because they were only delayed to reserve them
+// for the process that has now ended.
 func (l *Ledger) ExpireAll(now int64) {
 	before := l.runs
-	l.runs = runList{} // built anew, because runs with the same new time may have to merge
+	l.runs = runList{} // rebuild the list, because runs that get the same time may have to merge
 	for run := range before.all() {
 		if run.State == Leased || run.isSuspect() {
 			run.At = min(run.At, now)

@@ -7,34 +7,36 @@ import (
 	"sort"
 )
 
-// This file is the container for the runs of a ledger.
+// This file is the container for a ledger's runs.
 //
-// A ledger may have 10,000 runs. In one slice, each change would move half of them, and each fetch would scan all to find the due
-// ones. So the sorted list is cut into chunks of at most 64 runs, and each chunk knows its earliest due time. A change rewrites one
-// chunk, and a search skips the chunks in which nothing is due.
+// A ledger may have 10,000 runs. If they were in one slice, every change would move half of them and every fetch would
+// scan them all for due events. The sorted list is therefore split into chunks of at most 64 runs, each of which knows
+// its earliest due time. A change rewrites one chunk, and a search skips the chunks in which nothing is due.
 //
-// Runs are added at the end with push, and changed only by the editor (edit.go), which calls replaceRuns. After each of them:
+// Runs are appended with push, and otherwise changed only by the editor (edit.go) through replaceRuns. Both maintain
+// these invariants:
 //
-//   - No chunk is empty or longer than chunkRuns, and its summary is exact.
-//   - Two runs that touch and have the same state are one, even across chunks.
+//   - No chunk is empty or longer than chunkRuns, and every chunk's summary is exact.
+//   - Adjacent runs in the same state are merged, even across chunks.
 //
-// TestOperationsAgainstModel checks that, and work_test.go bounds the cost. Chunks are not stored, so their sizes can change freely.
+// TestOperationsAgainstModel checks the invariants, and work_test.go bounds the cost. Chunks aren't stored, so you can
+// change their sizes freely.
 
-// chunkRuns bounds the runs in a chunk: few enough that rewriting one costs
-// less than a microsecond, and enough that a long list has few chunks to skip. TestSettlingCostsWhatItChanges bounds that work.
+// chunkRuns is the maximum number of runs in a chunk. It is small enough that rewriting a chunk takes less than a
+// microsecond, and large enough that a long list has few chunks to skip. See TestSettlingCostsWhatItChanges.
 const chunkRuns = 64
 
-// Chunks are split and joined well below that bound, so that the next edits do not undo it.
+// Splitting and joining leave chunks well below chunkRuns, so that the next edit doesn't reverse the change.
 const (
 	runsAfterSplit = chunkRuns * 3 / 4
 	mostRunsToJoin = chunkRuns / 2
 )
 
-// A chunk is a part of the run list, never empty, with a summary.
+// A chunk is a non-empty section of the run list, with a summary of its times.
 type chunk struct {
 	runs        []Run
-	due         int64 // the least At: before it, nothing here is due
-	leasedUntil int64 // the greatest At of a lease: from then on, nothing here is in flight
+	due         int64 // the earliest At of any run
+	leasedUntil int64 // the latest expiry of any lease
 }
 
 func newChunk(runs []Run) chunk {
@@ -51,7 +53,6 @@ func (c *chunk) summarize() {
 	}
 }
 
-// addToSummary updates due and leasedUntil for one more run.
 func (c *chunk) addToSummary(run *Run) {
 	c.due = min(c.due, run.At)
 	if run.State == Leased {
@@ -61,22 +62,22 @@ func (c *chunk) addToSummary(run *Run) {
 
 func (c *chunk) lastRun() *Run { return &c.runs[len(c.runs)-1] }
 
-// findRun returns the index of the first run that ends at sequence or after.
+// findRun returns the index of the first run that ends at or after sequence.
 func (c *chunk) findRun(sequence int64) int {
 	return sort.Search(len(c.runs), func(i int) bool { return c.runs[i].To >= sequence })
 }
 
-// A runList has the runs of a ledger, ascending and merged, in chunks.
+// A runList holds a ledger's runs in ascending order.
 type runList struct {
 	chunks []chunk
-	count  int   // runs in all chunks
-	due    int64 // no chunk is due before this time; it may be too early, but never too late
+	count  int   // the total number of runs
+	due    int64 // a lower bound on the due times of all chunks
 
-	// These buffers have no runs. They only save allocations.
-	scratch []Run // for the output of the next editor
-	spare   []Run // for the next first chunk
+	// Empty buffers, kept to save allocations.
+	scratch []Run // for the next editor's output
+	spare   []Run // for the first chunk, when the list grows from empty
 
-	work int // counts the runs and summaries that were read or moved; only tests read it
+	work int // for tests: the number of runs and summaries read or moved
 }
 
 func (r *runList) all() iter.Seq[*Run] {
@@ -91,7 +92,6 @@ func (r *runList) all() iter.Seq[*Run] {
 	}
 }
 
-// allDue is like all, for the runs that are due.
 func (r *runList) allDue(now int64) iter.Seq[*Run] {
 	return func(yield func(*Run) bool) {
 		for i := r.findDueChunk(0, now); i < len(r.chunks); i = r.findDueChunk(i+1, now) {
@@ -120,13 +120,13 @@ func (r *runList) clone() runList {
 	return runList{chunks: chunks, count: r.count, due: r.due}
 }
 
-// findChunk returns the index of the first chunk that ends at sequence or after.
+// findChunk returns the index of the first chunk that ends at or after sequence.
 func (r *runList) findChunk(sequence int64) int {
 	return sort.Search(len(r.chunks), func(i int) bool { return r.chunks[i].lastRun().To >= sequence })
 }
 
-// findDueChunk returns the index of the first chunk, from i on, in which something
-// is due, or the number of chunks.
+// findDueChunk returns the index of the first chunk at or after i that has a due run, or len(r.chunks) if there is no
+// such chunk.
 func (r *runList) findDueChunk(i int, now int64) int {
 	for ; i < len(r.chunks) && r.chunks[i].due > now; i++ {
 		r.work++
@@ -134,7 +134,7 @@ func (r *runList) findDueChunk(i int, now int64) int {
 	return i
 }
 
-// tightenDue sets due to the earliest due time of all chunks. Edits only ever lower it.
+// tightenDue recalculates r.due exactly. Edits only ever lower r.due, so it drifts too early.
 func (r *runList) tightenDue() {
 	r.due = math.MaxInt64
 	for i := range r.chunks {
@@ -143,12 +143,11 @@ func (r *runList) tightenDue() {
 	r.work += len(r.chunks)
 }
 
-// hasInFlight reports whether any lease is unexpired.
 func (r *runList) hasInFlight(now int64) bool {
 	return slices.ContainsFunc(r.chunks, func(c chunk) bool { return c.leasedUntil > now })
 }
 
-// push adds a run that comes after all others, merging it with the last.
+// push appends a run, merging it into the last run if possible.
 func (r *runList) push(run *Run) {
 	if len(r.chunks) > 0 {
 		last := r.chunks[len(r.chunks)-1].lastRun()
@@ -160,7 +159,7 @@ func (r *runList) push(run *Run) {
 	r.pushUnmerged(run)
 }
 
-// pushUnmerged is push for a run that is known not to continue the last.
+// pushUnmerged appends a run that the caller knows can't be merged with the last run.
 func (r *runList) pushUnmerged(run *Run) {
 	hasRoom := len(r.chunks) > 0 && len(r.chunks[len(r.chunks)-1].runs) < chunkRuns
 	if !hasRoom {
@@ -174,8 +173,7 @@ func (r *runList) pushUnmerged(run *Run) {
 	r.work++
 }
 
-// replaceRuns replaces runs[from:to] of chunk i, and restores what the list promises
-// of its chunks: none empty, none too long, none that ought to be merged.
+// replaceRuns replaces runs[from:to] in chunk i, and then removes, splits or joins chunks to restore the invariants.
 func (r *runList) replaceRuns(i, from, to int, with []Run) {
 	if len(r.chunks) == 0 {
 		r.chunks = append(r.chunks, chunk{runs: r.takeBuffer()})
@@ -184,7 +182,7 @@ func (r *runList) replaceRuns(i, from, to int, with []Run) {
 	r.count += len(with) - (to - from)
 	r.work += len(c.runs) + len(with)
 	c.runs = slices.Replace(c.runs, from, to, with...)
-	parts := 1 // how many chunks stand in the place of chunk i
+	parts := 1 // how many chunks replace chunk i
 	switch {
 	case len(c.runs) == 0:
 		r.removeChunk(i)
@@ -196,12 +194,12 @@ func (r *runList) replaceRuns(i, from, to int, with []Run) {
 		c.summarize()
 		r.due = min(r.due, c.due)
 	}
-	// A join may remove a chunk, and so shift the later indexes. So the right border comes first.
+	// Join the right border first, because a join may remove a chunk and shift the later indexes.
 	r.joinChunks(i + parts)
 	r.joinChunks(i)
 }
 
-// splitChunk cuts chunk i into several that have room to grow, and returns how many.
+// splitChunk splits chunk i into several chunks with room to grow, and returns their number.
 func (r *runList) splitChunk(i int) int {
 	var parts []chunk
 	for part := range slices.Chunk(r.chunks[i].runs, runsAfterSplit) {
@@ -213,8 +211,8 @@ func (r *runList) splitChunk(i int) int {
 	return len(parts)
 }
 
-// joinChunks merges the runs that meet where chunk i begins, and then the two chunks
-// there if both are short.
+// joinChunks merges the two runs at the border between chunks i-1 and i if it can, and then joins the chunks themselves
+// if they are short.
 func (r *runList) joinChunks(i int) {
 	if i <= 0 || i >= len(r.chunks) {
 		return
@@ -238,8 +236,8 @@ func (r *runList) joinChunks(i int) {
 	}
 }
 
-// removeChunk takes chunk i, whose runs are gone or have been moved, off the list.
-// A short buffer is kept, so that a ledger that fills and empties again and again, as most do, allocates nothing.
+// removeChunk removes chunk i, whose runs are gone or have been moved. It keeps a short buffer for reuse, because most
+// ledgers fill and empty constantly and would otherwise allocate each time.
 func (r *runList) removeChunk(i int) {
 	runs := r.chunks[i].runs
 	if cap(runs) <= shortBuffer {
@@ -249,12 +247,13 @@ func (r *runList) removeChunk(i int) {
 	r.chunks = slices.Delete(r.chunks, i, i+1)
 }
 
-// shortBuffer is the capacity, in runs, up to which keeping a buffer is
-// cheaper than allocating it again. TestClaimAndSettleAllocateOnlyTheirResults needs it.
+// shortBuffer is the largest capacity, in runs, at which keeping a buffer is cheaper than reallocating it.
+// TestClaimAndSettleAllocateOnlyTheirResults depends on this reuse.
 const shortBuffer = 16
 
-// takeBuffer returns an empty slice for a chunk at the end of the list. Most ledgers have few runs, so the first chunk gets the spare
-// buffer, or grows from nothing. A list that needs another chunk is long, so that chunk gets its full size at once.
+// takeBuffer returns an empty slice for a new last chunk. Most ledgers have few runs, so the first chunk reuses the
+// spare buffer or grows from nil. A list that needs more chunks is evidently long, so those get their full capacity up
+// front.
 func (r *runList) takeBuffer() []Run {
 	if len(r.chunks) > 0 {
 		return make([]Run, 0, chunkRuns)
@@ -272,14 +271,14 @@ func (r *runList) recycleBuffer(buffer []Run) {
 	}
 }
 
-// reserve allocates the first chunk's buffer for an empty list that is about to get so many runs.
+// reserve preallocates the first chunk of an empty list that is about to receive count runs.
 func (r *runList) reserve(count uint64) {
 	if count > 0 {
 		r.spare = make([]Run, 0, min(count, chunkRuns))
 	}
 }
 
-// shrinkBuffer copies runs to a smaller buffer if they use less than a quarter of theirs. TestMemoryFollowsTheRuns needs it.
+// shrinkBuffer reallocates runs if less than a quarter of the capacity is in use; see TestMemoryFollowsTheRuns.
 func shrinkBuffer(runs []Run) []Run {
 	if cap(runs) > shortBuffer && cap(runs) > 4*len(runs) {
 		return slices.Clone(runs)

@@ -5,38 +5,37 @@ import (
 	"strconv"
 )
 
-// To settle an event is to end its lease with an outcome. A settlement names a claim, and counts only if the event is
-// still leased under it. That keeps out a consumer that has lost its lease:
+// Settling an event ends its lease with an outcome. A settlement names the claim that leased the event, and takes
+// effect only if the event is still leased under that claim. This fences off a consumer that has lost its lease:
 //
 //	A leases event 7 with claim 5, and hangs
 //	the lease expires, and B leases event 7 with claim 9
 //	A acknowledges 7 with claim 5: the lease is lost, and nothing changes
 //
-// An editor (edit.go) walks through the runs. To finish events, it drops them from the current run. Strikes count
-// against an event whose lease has expired, to find poison messages (strikes.go).
+// If an operator has given up on a leased event (give_up.go), Ack is refused and any other outcome dead-letters the
+// event.
 //
-// An operator can give up an event that is leased (give_up.go). Then Ack is refused, and any other outcome makes it a dead letter.
-//
-// A new outcome belongs in applyOutcome and isKnown, and a new field of Settlement in hasSameEffect. Redis and PostgreSQL have the same
-// rules in Lua and SQL. TestOperationsAgainstModel compares Settle with a model that settles one event at a time.
+// If you add an outcome, update applyOutcome and isKnown; if you add a field to Settlement, update hasSameEffect. Redis
+// and PostgreSQL implement the same rules in Lua and SQL. TestOperationsAgainstModel compares Settle with a model that
+// settles one event at a time.
 
 // A Ref names a delivery and the claim that has leased it.
 type Ref struct {
 	Sequence int64
 	Claim    uint64
-	Alone    bool // the process handles no other event; only Renew uses it
+	Alone    bool // whether the process is handling no other event; used only by Renew
 }
 
 // An Outcome is how a delivery is settled.
 type Outcome uint8
 
 const (
-	// Ack ends the delivery: the event was handled.
+	// Ack finishes the event as successfully handled.
 	Ack Outcome = iota + 1
 	// Nack makes the event available again at NotBefore. On the last attempt, it rejects the event. Nack clears the
 	// strikes, because the process survived.
 	Nack
-	// Reject ends the delivery: the event is a dead letter.
+	// Reject finishes the event as a dead letter.
 	Reject
 	// Release makes the event available again at NotBefore, as if it had not been fetched.
 	Release
@@ -65,16 +64,21 @@ func (o Outcome) String() string {
 type Settlement struct {
 	Ref
 	Outcome   Outcome
-	NotBefore int64  // Nack and Release; 0 is at once
-	Reason    string // Nack and Reject
-	After     int64  // an earlier event that must be finished first, or 0; Release ignores it, unless Continues is set
-	Continues bool   // Release only: the handler has done a part of its work. Reason replaces the stored one, and the strikes are cleared
+	NotBefore int64  // for Nack and Release; 0 means immediately
+	Reason    string // for Nack and Reject
+	// After is an earlier event that must be finished first, or 0. Release ignores it unless Continues is set.
+	After int64
+	// Continues marks a Release whose handler has done part of its work. Reason then replaces the stored reason, and
+	// the event's strikes are cleared.
+	Continues bool
 }
 
 // Settled is the result of a batch of settlements.
 type Settled struct {
-	Held []bool // for each item in the batch, whether it still held its lease and was settled; unrelated to circuit breaker holds
-	Dead []Dead // ascending; neighbours with the same attempts and reason are one entry
+	// Held reports for each item in the batch whether it still held its lease and was settled. It is unrelated to
+	// circuit breaker holds.
+	Held []bool
+	Dead []Dead // ascending; neighbours with the same attempts and reason share an entry
 	// Early lists the indexes of the items that had no effect because their After event is unfinished. Their leases
 	// remain valid.
 	Early []int
@@ -83,18 +87,18 @@ type Settled struct {
 	GivenUp []int
 }
 
-// Settle settles each delivery that is still leased under the claim of its item, even if the lease has expired. It ignores the
-// other items, and their Held is false. Held is also false if an earlier item has settled the delivery, if the outcome is unknown,
-// or if the item is in Early or GivenUp; see [Settled].
+// Settle settles each delivery that is still leased under its item's claim, even if the lease has expired. It ignores
+// the other items and reports them as not Held. Held is also false if an earlier item settled the same delivery, if the
+// outcome is unknown, or if the item is in Early or GivenUp; see [Settled].
 //
-// A Nack of attempt maxAttempts or above rejects, with the same reason; if
-// maxAttempts is below 1 there is no bound.
+// A Nack on or after attempt maxAttempts rejects the event with the Nack's reason. A maxAttempts below 1 means no
+// limit.
 //
-// The batch may be in any order, and is fastest ascending. Items next to each
-// other with the same claim and outcome cost little more than one.
+// The batch may be in any order, though ascending order is fastest. Consecutive items with the same claim and outcome
+// cost little more than a single item.
 func (l *Ledger) Settle(batch []Settlement, maxAttempts int) Settled {
 	order := sortBatch(len(batch), func(i int) int64 { return batch[i].Sequence })
-	early := l.findEarly(batch, order) // it must see the ledger before any change
+	early := l.findEarly(batch, order) // must run before the ledger changes
 	s := settler{
 		editor:      l.runs.newEditor(),
 		batch:       withoutOutcomes(batch, early),
@@ -109,7 +113,8 @@ func (l *Ledger) Settle(batch []Settlement, maxAttempts int) Settled {
 	return s.result
 }
 
-// withoutOutcomes returns a batch in which the items with these indexes have no known outcome, so that Settle ignores them.
+// withoutOutcomes returns the batch with the outcomes at the given indexes cleared, so that Settle ignores those items.
+// It doesn't modify the caller's slice.
 func withoutOutcomes(batch []Settlement, indexes []int) []Settlement {
 	if len(indexes) == 0 {
 		return batch
@@ -121,17 +126,18 @@ func withoutOutcomes(batch []Settlement, indexes []int) []Settlement {
 	return batch
 }
 
-// A settler is the working state of one call of Settle.
+// A settler holds the working state of one call to Settle.
 type settler struct {
 	editor      editor
 	batch       []Settlement
-	order       batchOrder // the editor only moves forward, so the items are taken by ascending sequence
+	order       batchOrder // the editor only moves forward, so items are processed in sequence order
 	maxAttempts int
 	result      Settled
 }
 
-// settleFrom settles the item at a position of the order. If the next items settle the next sequences of the same run in
-// the same way, it settles them in the same edit. It returns the position at which to go on.
+// settleFrom settles the item at the given position in s.order, together with any following items that settle
+// consecutive events of the same run in the same way. It returns the position of the first item that it did not
+// process.
 func (s *settler) settleFrom(position int) (next int) {
 	index := s.order.indexAt(position)
 	first := &s.batch[index]
@@ -148,7 +154,7 @@ func (s *settler) settleFrom(position int) (next int) {
 		index = s.order.indexAt(next)
 		item := &s.batch[index]
 		if item.Sequence == last {
-			continue // the batch has this event twice, and the first item settles it
+			continue // a duplicate; the first item wins
 		}
 		isNextInRun := item.Sequence == last+1 && last < s.editor.current.To
 		if !isNextInRun || !item.hasSameEffect(first) {
@@ -161,12 +167,12 @@ func (s *settler) settleFrom(position int) (next int) {
 	return next
 }
 
-// hasSameEffect reports whether two settlements do the same to events of one run.
+// hasSameEffect reports whether two settlements would change the events of one run in the same way.
 func (a *Settlement) hasSameEffect(b *Settlement) bool {
 	return a.Claim == b.Claim && a.Outcome == b.Outcome && a.NotBefore == b.NotBefore && a.Reason == b.Reason && a.Continues == b.Continues
 }
 
-// applyOutcome settles the editor's current run up to and including last. The first case that fits counts.
+// applyOutcome settles the editor's current run up to and including last. The order of the cases matters.
 func (s *settler) applyOutcome(item *Settlement, last int64) {
 	e := &s.editor
 	run := &e.current
@@ -182,19 +188,20 @@ func (s *settler) applyOutcome(item *Settlement, last int64) {
 		e.replaceThrough(last, Run{State: Available, Attempt: attemptGivenBack, At: item.NotBefore, Reason: run.Reason, Strikes: run.Strikes})
 	case item.Outcome == Nack && hasAttemptsLeft(run, s.maxAttempts):
 		e.replaceThrough(last, Run{State: Available, Attempt: run.Attempt, At: item.NotBefore, Reason: item.Reason})
-	default: // Reject, or Nack of the last attempt
+	default: // Reject, or Nack on the last attempt
 		s.reject(last, item.Reason)
 	}
 }
 
-// reject makes dead letters of the editor's current run, up to and including last.
+// reject dead-letters the editor's current run up to and including last.
 func (s *settler) reject(last int64, reason string) {
 	run := &s.editor.current
 	s.result.Dead = appendDead(s.result.Dead, Dead{From: run.From, To: last, Attempts: run.Attempt, Reason: reason})
 	s.editor.dropThrough(last)
 }
 
-// seekLease moves to the event of ref, and reports whether it is still leased under the claim of ref. That is the fencing.
+// seekLease moves to ref's event and performs the fencing check: it reports whether the event is still leased under
+// ref.Claim.
 func (e *editor) seekLease(ref Ref) bool {
 	if !e.seek(ref.Sequence) {
 		return false

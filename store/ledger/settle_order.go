@@ -2,43 +2,44 @@ package ledger
 
 import "slices"
 
-// This file keeps the order of a key across a failover. One fetch may lease several events of a key, and its consumer settles (for example,
-// acknowledges) them one after the other. If the database loses its last writes meanwhile, it may keep the leases and lose an acknowledgement:
+// This file preserves the order of a key's events across a failover. One fetch may lease several events with the same
+// key, which its consumer then settles in order. If the database loses its latest writes in the meantime, it may keep
+// the leases but lose an acknowledgement:
 //
 //	fetch 1 and 2, acknowledge 1, [the database loses that], acknowledge 2
 //
-// Event 1 will come again. If event 2 were finished, the older event would be the last one handled. So a settlement
-// names the event that it follows, in After. If that event is still open, the settlement is early, and does not count.
+// Event 1 will be redelivered, so if event 2 were finished, the older event would be handled last. A settlement
+// therefore names its predecessor in After. If the predecessor is still open, the settlement is "early" and has no
+// effect.
 //
-// Settle calls findEarly before it changes anything. An early item must leave its lease as it is, so that the consumer can still
-// give the event back. The cases in last_event.go of package storetest check the rule.
+// An early item must leave its lease intact, so that the consumer can still release the event. The cases in storetest's
+// last_event.go check this rule.
 
-// findEarly returns the indexes of the early items. It goes through the batch by sequence, as Settle will, and notes which events the
-// items finish: an item is not early if the same batch finishes its event After.
+// findEarly returns the indexes of the items whose predecessor is still open. It goes through the batch in sequence
+// order, as Settle will, because an earlier item in the same batch may finish the predecessor.
 func (l *Ledger) findEarly(batch []Settlement, order batchOrder) (early []int) {
 	if !slices.ContainsFunc(batch, func(s Settlement) bool { return s.After != 0 }) {
 		return nil
 	}
-	var finished []Range // by the items so far
+	var finished []Range // the events that earlier items will finish
 	staysOpen := func(sequence int64) bool {
 		_, isFinished := findRange(finished, sequence)
 		return !isFinished && l.IsOpen(sequence)
 	}
-	var lastSettled int64 // the sequence of the last item that counts
-	var run *Run          // the ledger's entry for the item's event; neighbours mostly share one, which saves a search (BenchmarkSettleInKeyOrder)
+	var lastSettled int64 // the sequence of the last item that will take effect
+	var run *Run          // reused for neighbouring items to save a search; see BenchmarkSettleInKeyOrder
 	for position := range batch {
 		index := order.indexAt(position)
 		item := &batch[index]
 		if run == nil || item.Sequence > run.To {
 			run = l.findRun(item.Sequence)
 		}
-		// item.Claim is the fencing token of the lease. To give up an event is an operator's request to make it a dead letter while it is leased.
 		switch {
-		case run == nil: // the event is finished already
-		case run.isGivenUpUnder(item.Claim) && item.Outcome != Ack: // it becomes a dead letter, in any order
+		case run == nil: // the event is already finished
+		case run.isGivenUpUnder(item.Claim) && item.Outcome != Ack: // dead-lettered regardless of order
 			finished = ExtendRanges(finished, item.Sequence)
 		case !run.isLeasedUnder(item.Claim): // the lease is lost
-		case item.Sequence == lastSettled: // the batch has the event twice
+		case item.Sequence == lastSettled: // a duplicate
 		case item.followsEarlier() && staysOpen(item.After):
 			early = append(early, index)
 		default:
@@ -51,8 +52,9 @@ func (l *Ledger) findEarly(batch []Settlement, order batchOrder) (early []int) {
 	return early
 }
 
-// followsEarlier reports whether the settlement counts only if its event After is finished. A plain release stores nothing, so it always
-// counts. A release with Continues stores a handler's progress, which would be out of order if the earlier event comes again.
+// followsEarlier reports whether the settlement has to wait until its predecessor (After) is finished. A plain release
+// stores nothing, so it needn't wait. A release with Continues stores the handler's progress, which would be out of
+// order if the predecessor were redelivered.
 func (a *Settlement) followsEarlier() bool {
 	return a.After != 0 && (a.Outcome != Release || a.Continues)
 }
