@@ -7,17 +7,19 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the fetch in which keys take turns, as under a rate limit. One key's backlog must not hide the others:
-// if "acme" has appended 5,000 events and then "bob" one, the order of the log could make bob wait for hours. So this
-// fetch leases nothing straight from the log. It first parks the events. Then it serves the lanes round-robin. If a key
-// has reached its limit, its lane is closed: its turn is put off.
+// This file is the fetch for groups whose keys take turns, for example under a rate limit. If "acme" appends 5,000
+// events and then "bob" appends one, delivering in log order could make bob wait for hours. This fetch therefore never
+// leases straight from the log. It first parks the events in lanes (one queue per key), and then serves the lanes
+// round-robin. When a key reaches its limit, its lane is closed, which postpones its turn.
 //
-// A change must keep these rules:
+// Preserve these rules:
 //
-//   - Events are leased only from lanes, or they would not wait for their key's turn; see TestNothingIsLeasedUntilALargeReplayIsInLanes.
-//   - An event that a consumer has given back unfinished comes before the later events of its key. So it is parked first;
-//     see the case keysTakeTurns of package storetest.
-//   - A closed lane costs no further writes while it waits. TestEventsOfLimitedKeysAreWrittenThreeTimes in package delivery counts them.
+//   - Events are leased only from lanes, or they would bypass their key's turn; see
+//     TestNothingIsLeasedUntilALargeReplayIsInLanes.
+//   - Released events are parked before new ones, so that they stay ahead of their key's later events; see storetest's
+//     keysTakeTurns.
+//   - A closed lane causes no writes while it waits. TestEventsOfLimitedKeysAreWrittenThreeTimes in package delivery
+//     counts the writes.
 
 // Turns mirrors store.Turns, with lanes instead of keys. A claim with Turns parks new events in lanes before it
 // leases them, so a key with one event is served just as soon as a key with a million.
@@ -29,22 +31,22 @@ type Turns struct {
 	Closed      map[int64]int64
 }
 
-// maxNewParked bounds Turns.New, and with it the size of a write.
+// maxNewParked caps Turns.New, to limit the size of a write.
 const maxNewParked = 5000
 
-// claimFromLanes parks events, closes lanes, and serves the other lanes that have their turn.
+// claimFromLanes parks waiting and new events, closes the lanes that have to wait, and serves the remaining due lanes.
 func (f *fetch) claimFromLanes(ctx context.Context, claim ledger.Claim, turns *Turns) (ledger.Claimed, *Write, error) {
 	parked, err := f.parkAll(ctx, claim, turns.New)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
 
-	// The first rule: the ledger must find nothing to lease but the events that are loaded from lanes.
+	// From here on, the ledger may lease only the events that we load from lanes.
 	claim = withoutNewEvents(claim)
 	if parked.mayHaveLeftSome {
 		claim.Max = 0 // lease nothing until later fetches have parked the rest
 	}
-	due, places, err := f.findDueLanes(ctx, claim) // places is how many events the lanes may give together
+	due, places, err := f.findDueLanes(ctx, claim)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
@@ -56,11 +58,11 @@ func (f *fetch) claimFromLanes(ctx context.Context, claim ledger.Claim, turns *T
 	claimed.Missed += parked.missed
 	claimed.Unselected += parked.unselected
 
-	w, err := f.commit(ctx) // only builds the write, which the store then makes
+	w, err := f.commit(ctx)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
-	// A fetch reads only the next few lanes. If it has closed them all, open ones may follow. Rows().Due is when the next one may be due.
+	// A fetch reads only the next few lanes, so if it closed all of those, there may still be due lanes behind them.
 	mayHaveMissedLanes := hasClosedSome && len(claimed.Spans) == 0 && f.ledger.Rows().Due <= f.now
 	if parked.mayHaveLeftSome || parked.hasMoreInLog || mayHaveMissedLanes {
 		askToFetchAgain(&claimed, parked.count)
@@ -68,15 +70,14 @@ func (f *fetch) claimFromLanes(ctx context.Context, claim ledger.Claim, turns *T
 	return claimed, w, nil
 }
 
-// parkResult says what parkAll has done.
 type parkResult struct {
-	count              int64 // parked events
+	count              int64 // the number of events parked
 	missed, unselected int64 // new events that were skipped; see [ledger.Claimed]
-	mayHaveLeftSome    bool  // the ledger may still have events that wait, because one write parks at most maxParked
+	mayHaveLeftSome    bool  // parkAll stopped at maxParked, so the ledger may still have waiting events
 	hasMoreInLog       bool  // another fetch would park more new events
 }
 
-// parkAll parks the events that were given back to the ledger, and then up to maxNew new ones.
+// parkAll parks the events that are waiting in the ledger, followed by up to maxNew new events.
 func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (parkResult, error) {
 	givenBack, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys)
 	if err != nil {
@@ -86,14 +87,14 @@ func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (pa
 		return parkResult{count: givenBack, mayHaveLeftSome: true}, nil
 	}
 
-	claim.Max = min(maxNew, maxNewParked, maxParked-1-int(givenBack)) // both kinds together stay below maxParked
+	claim.Max = min(maxNew, maxNewParked, maxParked-1-int(givenBack)) // keep the total below maxParked
 	cursorBefore := f.ledger.Cursor()
-	opened := f.ledger.OpenNew(claim) // moves the cursor, and puts the new events into the ledger without a lease
+	opened := f.ledger.OpenNew(claim)
 	fresh, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys)
 	if err != nil {
 		return parkResult{}, err
 	}
-	// If the cursor has not moved although it might have, the next fetch would get no further either.
+	// If the cursor had room to advance but didn't, another fetch would get no further.
 	isStuck := claim.Max != 0 && f.ledger.Cursor() == cursorBefore
 	return parkResult{
 		count: givenBack + fresh, missed: opened.Missed, unselected: opened.Unselected,
@@ -101,13 +102,14 @@ func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (pa
 	}, nil
 }
 
-// withoutNewEvents returns a claim whose filter selects no new event, and skips none.
+// withoutNewEvents returns a claim that neither leases nor skips any new events.
 func withoutNewEvents(claim ledger.Claim) ledger.Claim {
 	claim.Selection = &ledger.Selection{After: math.MaxInt64}
 	return claim
 }
 
-// closeLanes puts off the turn of each due lane that must wait, and returns the others. It reuses the slice.
+// closeLanes postpones the turn of each due lane that has to wait, and returns the other lanes. It reuses the due
+// slice.
 func (f *fetch) closeLanes(due []dueLane, closedUntil map[int64]int64) (open []dueLane, hasClosedSome bool) {
 	open = due[:0]
 	for _, d := range due {

@@ -7,34 +7,37 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// The type change is the unit of work of each operation on rows:
+// A change is the unit of work for every operation on waiting rows:
 //
-//  1. Read the few rows that matter, and load their events into the ledger.
+//  1. Read the few relevant rows, and load their events into the ledger (move.go).
 //  2. Let the ledger do the work, such as a claim or a repair.
-//  3. Park what still waits (move.go has load and park). Then commit compares the lanes with the rows that were read, and returns the difference.
+//  3. Park the events that are still waiting, and call commit, which compares the result with the rows that were read
+//     and returns the difference.
 //
-// This file has its state, and reads lanes from the front. Nothing here writes to the store.
+// This file holds a change's state, and reads lanes (per-key queues of rows) from the front. It never writes to the
+// store.
 //
-// Each stored row that enters a lane must pass through addStored. Otherwise commit would not know that the store has
-// it, and would keep or add it a second time. TestWaitingRowsAgreeWithAModel in package delivery checks the rows after
-// each step.
+// Add stored rows to a lane only through addStored. Otherwise commit wouldn't know that the store has them, and would
+// fail to remove them or add them twice. TestWaitingRowsAgreeWithAModel in package delivery checks the rows after every
+// step.
 
-// pageRows is the limit of one read of rows in the order of their sequences. It bounds the size of a reply, and how long a ledger stays locked.
+// pageRows is the page size for reading rows in sequence order. It limits the size of a reply and how long a ledger
+// stays locked.
 const pageRows = 1000
 
-// change has the few rows that an operation has read, and changes them in memory.
+// A change holds the rows that an operation has read, and modifies them in memory.
 type change struct {
 	ledger *ledger.Ledger
 	source Source
 	now    int64 // Unix microseconds
-	// summary is the ledger's summary of the rows. Its counts and its Floor (the lowest sequence) describe the stored rows: commit adds
-	// the change to a copy. Its Set is the ID under which the store keeps this ledger's rows.
+	// summary is the ledger's summary of its rows. The counts and Floor keep describing the stored rows throughout the
+	// change, because commit updates a copy.
 	summary ledger.Rows
 
-	stored map[int64]Row   // the rows that were read, as the store has them, by their last sequence (Row.To)
-	lanes  map[int64]*lane // the lanes that the change has met (looked up with meetLane), as they are now
+	stored map[int64]Row   // the rows read so far, unmodified, by Row.To
+	lanes  map[int64]*lane // the current state of each lane that trackLane has added
 	loaded loadedRows
-	// nextHeads has the stored heads whose turn is next. It is nil unless a fetch has read them.
+	// nextHeads holds the first row of each stored lane that is next in line. It is nil until a fetch reads them.
 	nextHeads *heads
 }
 
@@ -42,23 +45,24 @@ func newChange(l *ledger.Ledger, source Source, now int64) *change {
 	return &change{ledger: l, source: source, now: now, summary: l.Rows(), stored: make(map[int64]Row), lanes: make(map[int64]*lane)}
 }
 
-// newChangeWithoutClock begins a change that leases nothing, at the time 0. So a lane that it makes due is served
-// first.
+// newChangeWithoutClock starts a change that leases nothing. Its time is 0, so any lane that it makes due goes to the
+// front of the queue.
 func newChangeWithoutClock(l *ledger.Ledger, source Source) *change { return newChange(l, source, 0) }
 
-// hasRows reports whether the store had rows when the change began.
+// hasRows reports whether the store had rows when the change started.
 func (c *change) hasRows() bool { return c.summary.Count > 0 }
 
-// readNextHeads gets at least the wanted number of stored heads, or all, from the cache or the store.
+// readNextHeads sets nextHeads to at least the wanted number of lane heads, if there are that many.
 func (c *change) readNextHeads(ctx context.Context, cache *Memory, wanted int) (err error) {
 	c.nextHeads, err = cache.readHeads(ctx, c.source, c.summary, wanted, c.now)
 	return err
 }
 
-// knowsAllLanes reports whether nextHeads has the head of each stored lane.
+// knowsAllLanes reports whether nextHeads covers every stored lane.
 func (c *change) knowsAllLanes() bool { return c.nextHeads != nil && c.nextHeads.areAll() }
 
-// isKnownEmpty reports whether nextHeads shows that a lane has no rows. It is false for a lane in c.lanes, which may have changed since.
+// isKnownEmpty reports whether nextHeads proves that a lane has no rows. It returns false for a tracked lane, which may
+// have changed since.
 func (c *change) isKnownEmpty(id int64) bool {
 	if !c.knowsAllLanes() || c.lanes[id] != nil {
 		return false
@@ -67,8 +71,8 @@ func (c *change) isKnownEmpty(id int64) bool {
 	return !hasHead
 }
 
-// meetLane returns a lane, and adds it to c.lanes if it is not there. It never reads, but uses what nextHeads says of the lane.
-// A lane's readDepth is how many of its first rows were asked for.
+// trackLane returns the change's working copy of a lane, creating it if necessary. It fills in the lane's first row
+// from nextHeads if it can, but never reads from the store.
 func (c *change) meetLane(id int64) *lane {
 	l := c.lanes[id]
 	if l == nil {
@@ -89,7 +93,8 @@ func (c *change) meetLane(id int64) *lane {
 	return l
 }
 
-// addStored adds a row that was read to its lane. A row that was read before is ignored, because the change may have taken it out since.
+// addStored adds a row from the store to its lane. It ignores a row that was read earlier, because the change may have
+// removed that row since.
 func (c *change) addStored(l *lane, r Row) {
 	if _, ok := c.stored[r.To]; ok {
 		return
@@ -98,8 +103,8 @@ func (c *change) addStored(l *lane, r Row) {
 	l.addStored(r)
 }
 
-// readLanes reads further into lanes that the change has met. A Source reads a lane only from its front, so this asks for the rows that were
-// read before, plus the number in more.
+// readLanes reads the given number of additional rows from tracked lanes. A Source can read a lane only from the front,
+// so the request includes the rows that were read before.
 func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
 	if len(ids) == 0 {
 		return nil
@@ -127,14 +132,14 @@ func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
 	return nil
 }
 
-// readUnknownHeads sorts each lane that the change has met, and reads until it knows the head of each. That may take several reads, because
-// the change may have taken many rows out of a lane.
+// readUnknownHeads sorts every tracked lane, and reads until it knows each lane's first row. That may take several
+// reads if the change has removed many rows from a lane.
 func (c *change) readUnknownHeads(ctx context.Context) error {
-	const growth = 8 // of each read over the one before; TestRepairOfALongLaneTakesFewReads needs it
+	const growth = 8 // each read is this much larger than the last; see TestRepairOfALongLaneTakesFewReads
 	for more := 1; ; more *= growth {
 		var unknown []int64
 		for id := range c.lanes {
-			l := c.meetLane(id) // nextHeads may have been read since the lane was met
+			l := c.meetLane(id) // picks up nextHeads, in case they were read after the lane was added
 			l.sortRows()
 			if !l.knowsHead() {
 				unknown = append(unknown, id)
@@ -149,26 +154,25 @@ func (c *change) readUnknownHeads(ctx context.Context) error {
 	}
 }
 
-// setOrderPerKey begins to sort the rows again, if the group's ordering is not the one by which they are sorted. The summary's InOrder means
-// order per key.
+// setOrderPerKey starts re-sorting the rows if they were sorted for a different ordering.
 func (c *change) setOrderPerKey(hasOrderPerKey bool) {
 	if c.summary.InOrder == hasOrderPerKey {
 		return
 	}
 	c.summary.InOrder = hasOrderPerKey
 	if c.hasRows() {
-		c.summary.Unranked = c.summary.Floor // the lowest sequence in a row
+		c.summary.Unranked = c.summary.Floor // start at the lowest row
 	}
 }
 
-// allSorted is the summary's Unranked if no row needs sorting. Otherwise that is the sequence at which sorting goes on.
+// allSorted is the value of summary.Unranked when no rows need re-sorting.
 const allSorted = 0
 
 func (c *change) isSorting() bool { return c.summary.Unranked != allSorted }
 
-// noteSorted moves the sorting past a page of rows. A page that is not full is the last.
+// noteSorted records that a page of rows has been re-sorted. A short page is the last.
 func (c *change) noteSorted(page []Row) {
-	c.summary.Due = dueAtOnce // a lane may have another first row now, so the next fetch must look at the lanes
+	c.summary.Due = dueAtOnce // a lane's first row may have changed, so the next fetch must check
 	c.summary.Unranked = allSorted
 	if len(page) == pageRows {
 		c.summary.Unranked = page[pageRows-1].To + 1

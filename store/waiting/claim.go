@@ -6,29 +6,30 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the entry of a fetch for a group in which many events wait. Only the ledger leases events, so a fetch
-// loads due rows back into it, calls its claim, and parks what is left.
+// This file is the entry point for a fetch when many events are waiting. Since only the ledger can lease events, the
+// fetch loads due rows back into the ledger, claims there, and parks whatever is left.
 //
-// Claim chooses one of four ways to do that. sortPage only sorts some rows for the new ordering, and leases nothing.
+// Claim chooses one of four strategies:
 //
-//	the group                            way                    file
+//	the group                            strategy               file
 //	handles each partition in order      claimInOrder           claim_ordering.go
 //	has just changed its ordering        sortPage               claim_ordering.go
 //	lets its keys take turns (Turns)     claimFromLanes         all_lanes.go
 //	any other                            claimFromLogAndLanes   claim_usual.go
 //
-// Each way must call commit once, after its last change of a lane, because only that brings the ledger's summary of the rows up to date.
-// TestWaitingRowsAgreeWithAModel in package delivery checks the summary after each fetch.
+// Each strategy must call commit exactly once, after its last change to a lane, because commit is what updates the
+// ledger's summary of the rows. TestWaitingRowsAgreeWithAModel in package delivery checks the summary after every
+// fetch.
 
 // Storage provides what a claim needs in addition to the ledger.
 type Storage struct {
 	Source Source  // reads the rows from the store
-	Memory *Memory // this process's cache of the first rows of the lanes that are served next
+	Memory *Memory // this process's cache of the lanes that are next in line
 	// ReadKeys calls receive with the hashed key (see [ledger.Keys]) of each event in the ranges, omitting events
 	// that are not in the log.
 	ReadKeys func(ctx context.Context, ranges []ledger.Range, receive func(sequence int64, key uint64)) error
-	// Turns is nil unless the fetch has a store.Turns, as under a rate limit. Then new events are parked, too, and the
-	// lanes take turns.
+	// Turns is nil unless the fetch has a store.Turns, as it does under a rate limit. If it is set, even new events are
+	// parked, and the lanes take turns.
 	Turns *Turns
 }
 
@@ -41,7 +42,7 @@ func IsNeeded(l *ledger.Ledger, isOrdered, hasKeys bool) bool {
 	if isOrdered || l.Len() == 0 { // with OrderingPartition, a fetch never parks events
 		return false
 	}
-	delayed, undelayed := countParkable(l) // events that wait until a time, and events that are due but may be blocked by their keys
+	delayed, undelayed := countParkable(l) // undelayed events may still be blocked by their keys
 	mayHaveManyBlocked := hasKeys && undelayed > ledger.FewDelayed
 	return delayed > ledger.FewDelayed || mayHaveManyBlocked
 }
@@ -52,7 +53,7 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	before := l.Rows()
 	f := newFetch(l, s, claim.Now)
 	if !claim.Ordered {
-		hasOrderPerKey := claim.Keys != nil && claim.Keys.Limit == 0 // a Limit above 0 only caps the leases of a key, in any order
+		hasOrderPerKey := claim.Keys != nil && claim.Keys.Limit == 0 // a positive Limit caps a key's leases without ordering them
 		f.setOrderPerKey(hasOrderPerKey)
 	}
 	switch {
@@ -65,19 +66,20 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	default:
 		claimed, w, err = f.claimFromLogAndLanes(ctx, claim)
 	}
-	if w != nil && f.hasIdleKeys { // the mark alone is not worth a write
+	if w != nil && f.hasIdleKeys { // the mark alone isn't worth a write; see idle_keys.go
 		l.SetRows(markIdleKeys(l.Rows(), claim.Now))
 	}
 	claimed.ChangedRows = w != nil || l.Rows() != before
 	return claimed, w, err
 }
 
-// fetch is the working state of one call of [Claim].
+// A fetch holds the working state of one call to [Claim].
 type fetch struct {
-	*change // the ledger, and the rows that were read; see change.go
+	*change
 	storage Storage
 	waits   keyWaits
-	// hasFreeBacklog says that a key with parked events, other than retries, competes with the new events.
+	// hasFreeBacklog is true if some key's parked backlog (not counting retries) is competing with new events for
+	// slots.
 	hasFreeBacklog bool
 	hasIdleKeys    bool // see idle_keys.go
 }
@@ -86,6 +88,6 @@ func newFetch(l *ledger.Ledger, s Storage, now int64) *fetch {
 	return &fetch{change: newChange(l, s.Source, now), storage: s}
 }
 
-// askToFetchAgain makes the consumer fetch again at once, because the fetch has stopped at a bound. Moved is how many events it has
-// parked or sorted.
+// askToFetchAgain tells the consumer to fetch again immediately, because this fetch stopped at a work limit after
+// parking or sorting the given number of events.
 func askToFetchAgain(claimed *ledger.Claimed, moved int64) { claimed.Moved = max(moved, 1) }

@@ -6,30 +6,31 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A ledger enforces order per key, or a cap on the leases of a key. But it sees neither keys nor parked events. So the
-// ledger's claim needs two callbacks, which this file supplies:
+// The ledger enforces the order or limit per key, but it knows neither the keys nor the parked events. This file
+// supplies the two callbacks that fill the gap:
 //
-//   - Keys.Of returns the hash of an event's key. For an event that this fetch has loaded from rows, the ID of its lane gives that hash.
-//   - With order per key, Keys.Waits says whether an earlier event of the key is parked. If event 7 of "acme" is in a row, the new event
-//     900 of "acme" must wait, although the ledger has nothing of that key.
+//   - Keys.Of returns the hash of an event's key. For an event that was loaded from a row, the hash is its lane's ID.
+//   - With order per key, Keys.Waits reports whether an earlier event with the same key is parked. If acme's event 7 is
+//     in a row, its new event 900 has to wait, even though the ledger itself has no events for acme.
 //
-// The callbacks cannot read from the store, so the heads that they need are read beforehand. If a head is unknown all the same, the event must
-// wait: that costs another fetch, whereas a guess could break the order. TestWaitingRowsAgreeWithAModel in package delivery checks the order.
+// The callbacks can't read from the store, so we read each relevant lane's head (first row) in advance. If a head is
+// still unknown, the event waits. That costs another fetch, whereas guessing could break the order, which
+// TestWaitingRowsAgreeWithAModel in package delivery checks.
 
-// claimOnLedger calls the ledger's own claim with these callbacks. Call it after the fetch has loaded its rows.
+// claimOnLedger runs the ledger's own claim with the callbacks described above. Call it after loading the rows.
 func (f *fetch) claimOnLedger(ctx context.Context, claim ledger.Claim) (ledger.Claimed, error) {
-	if claim.Keys != nil { // the group has order per key, or a cap
+	if claim.Keys != nil {
 		keys := f.withLoadedKeys(claim.Keys)
 		if err := f.addWaits(ctx, keys, &claim); err != nil {
 			return ledger.Claimed{}, err
 		}
 		claim.Keys = keys
 	}
-	claim.TakesTurns = false // this package divides the batch between retries and new events, so the ledger must not do it again
+	claim.TakesTurns = false // this package has already divided the batch between retries and new events
 	return f.ledger.Claim(claim), nil
 }
 
-// withLoadedKeys returns a copy of keys that also knows the events that were loaded so far.
+// withLoadedKeys returns a copy of keys that also knows the keys of the events loaded so far.
 func (f *fetch) withLoadedKeys(keys *ledger.Keys) *ledger.Keys {
 	loaded := rangesOf(f.loaded)
 	extended := *keys
@@ -44,31 +45,34 @@ func (f *fetch) withLoadedKeys(keys *ledger.Keys) *ledger.Keys {
 	return &extended
 }
 
-// addWaits makes keys aware of parked events, if the group has order per key. It reads the heads that the claim may ask about.
+// addWaits sets keys.Waits if the group has order per key, and reads the first row of every lane that the claim may ask
+// about.
 func (f *fetch) addWaits(ctx context.Context, keys *ledger.Keys, claim *ledger.Claim) error {
 	if !f.summary.InOrder {
 		return nil
 	}
 	keys.Waits = f.waitsBehindRow
 	if f.hasRows() && !f.knowsAllLanes() {
-		keys.Late = false // Late would lease new events before their keys are known, but the keys say which heads to read
+		keys.Late = false // we need the keys before the claim, to know which lanes to read
 		f.meetLanesOf(claim)
 	}
 	return f.readUnknownHeads(ctx)
 }
 
-// keyWaits has what the calls of Keys.Waits have found during a fetch.
+// keyWaits records what Keys.Waits has found during a fetch.
 type keyWaits struct {
-	// hasEventBehindRow says that an event in the ledger waits for a parked event of its key. Blocked events are then parked even if they are few.
+	// hasEventBehindRow is true if an event in the ledger is waiting for a parked event with the same key. In that case
+	// the fetch parks blocked events even if there are only a few.
 	hasEventBehindRow bool
 }
 
-// waitsBehindRow implements Keys.Waits. If an event waits, it notes that for the fetch, which then parks the event, too.
+// waitsBehindRow implements Keys.Waits. It also records when an event has to wait, so that the fetch parks that event
+// too.
 func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
-	if f.isKnownEmpty(laneOf(key)) { // the usual case, which needs no allocation (BenchmarkBesideParked in package memstore)
+	if f.isKnownEmpty(laneOf(key)) { // avoids an allocation in the usual case; see memstore's BenchmarkBesideParked
 		return false
 	}
-	l := f.meetLane(laneOf(key)) // gets or adds the entry in f.lanes; never reads from the store
+	l := f.meetLane(laneOf(key))
 	hasEarlierRow := len(l.rows) > 0 && l.rows[0].From < sequence
 	if l.knowsHead() && !hasEarlierRow {
 		return false
@@ -77,9 +81,10 @@ func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
 	return true
 }
 
-// meetLanesOf adds the lane of each event that the claim may lease to f.lanes. Then readUnknownHeads reads all their heads in one round trip.
+// trackLanesOf tracks the lane of every event that the claim may lease, so that readUnknownHeads can read them all in
+// one round trip.
 func (f *fetch) meetLanesOf(claim *ledger.Claim) {
-	for run := range f.ledger.All() { // a run is a range of unfinished events in the same state
+	for run := range f.ledger.All() {
 		if !isInFlight(run, f.now) {
 			f.meetLanesBetween(claim.Keys, run.From, run.To)
 		}
@@ -97,10 +102,10 @@ func (f *fetch) meetLanesOf(claim *ledger.Claim) {
 func (f *fetch) meetLanesBetween(keys *ledger.Keys, first, last int64) {
 	for sequence := first; sequence <= last; sequence++ {
 		key, isKnown := keys.Of(sequence)
-		if !isKnown { // the claim stops here, too
+		if !isKnown { // the claim will stop here too
 			return
 		}
-		if laneOf(key) != laneWithoutKey { // such events never wait for each other
+		if laneOf(key) != laneWithoutKey { // events without a key never wait for each other
 			f.meetLane(laneOf(key))
 		}
 	}

@@ -7,33 +7,31 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the usual fetch of a group in which many events wait.
+// This file is the usual fetch when many events are waiting; claimFromLogAndLanes has the steps. It decides when to
+// park the two kinds of waiting events: delayed events, such as retries, which wait for a time, and blocked events,
+// which wait for another event with the same key.
 //
-// Two kinds of events wait. A delayed event waits for a time, such as a retry. A blocked event waits for another event
-// of its key. This file decides when each kind is parked, and claimFromLogAndLanes has the steps of the fetch. The
-// function Claim chooses other fetches for special cases, such as an ordered partition or a group with rate limits.
-//
-// These decisions only say where events wait, never whether they may be leased. So a bound of this file changes only
-// the cost and the fairness of a fetch, as long as it stays below ledger.MaxBehind. The tests that are named beside the
-// bounds count that cost.
+// These decisions affect only where events wait, never whether they may be leased. As long as the limits below stay
+// under ledger.MaxBehind, changing them affects only cost and fairness, which the tests named next to them measure.
 
-// Up to fewBlocked events may wait behind their keys in a ledger before they are parked, or fewBlockedWithRows if the
-// ledger has rows already. A busy group always has some that wait for a moment, and to park those would only cost writes.
-// TestBusyKeysWriteNoRows and TestBusyKeysBesideRowsLeaveASmallLedger in package delivery need them.
+// A ledger keeps up to fewBlocked events waiting behind their keys before it parks them, or fewBlockedWithRows if it
+// already has rows. A busy group always has some events that are blocked for a moment, and parking those would only
+// waste writes. See TestBusyKeysWriteNoRows and TestBusyKeysBesideRowsLeaveASmallLedger in package delivery.
 const (
 	fewBlocked         = 1000
 	fewBlockedWithRows = 16
 )
 
-// The more leases a ledger has, the more events wait for a moment, and the less it would shrink without them. So two
-// may wait for each leased run, up to this number (TestManyLeasesWriteNoRows in package delivery).
+// A ledger with many leases also has more briefly blocked events, and would barely shrink if we parked them. We
+// therefore allow two blocked events per leased run, up to this limit; see TestManyLeasesWriteNoRows in package
+// delivery.
 const maxBlockedBesideLeases = 4000
 
-// minBacklog is the number of blocked events from which a key has a backlog, rather than waiting for a moment.
+// minBacklog is how many blocked events a key needs before we consider it backlogged rather than briefly busy.
 const minBacklog = 16
 
-// areBacklogs reports whether the blocked events are many, and belong to few keys. In the ledger they would always come
-// before new events and starve all other keys, whereas lanes leave half of each fetch to the log.
+// areBacklogs reports whether there are many blocked events on only a few keys. If those stayed in the ledger, they
+// would always precede new events and starve the other keys. Once parked, they leave half of each fetch to new events.
 func areBacklogs(runs []ledger.Run, count int64, keys *ledger.Keys) bool {
 	if count <= ledger.FewDelayed {
 		return false
@@ -41,7 +39,7 @@ func areBacklogs(runs []ledger.Run, count int64, keys *ledger.Keys) bool {
 	distinct := make(map[uint64]bool)
 	for _, run := range runs {
 		for sequence := run.From; sequence <= run.To; sequence++ {
-			key, _ := keys.Of(sequence) // the claim has looked it up
+			key, _ := keys.Of(sequence) // known, because the claim has already looked it up
 			distinct[key] = true
 			if int64(len(distinct))*minBacklog > count {
 				return false
@@ -60,26 +58,27 @@ func countLeasedRuns(l *ledger.Ledger) (runs int64) {
 	return runs
 }
 
-// claimFromLogAndLanes leases new events and parked ones.
+// claimFromLogAndLanes leases both new and parked events.
 func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (ledger.Claimed, *Write, error) {
 	if claim.Alone {
 		return f.claimSuspect(ctx, claim)
 	}
-	// Park before the lanes are served, so that the ledger's delayed events queue up with those in rows, and do not overtake them.
+	// Park the ledger's delayed events first, so that they queue behind those that are already parked instead of
+	// overtaking them.
 	parkedDelayed, err := f.parkDelayed(ctx, claim.Keys)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
-	lanes, places, err := f.findDueLanes(ctx, claim) // places is how many events the lanes may give together
+	lanes, places, err := f.findDueLanes(ctx, claim)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
 	cursorBefore := f.ledger.Cursor()
-	claimed, err := f.serveLanes(ctx, claim, lanes, places, unlimitedRoom) // also makes the claim, which includes new events
+	claimed, err := f.serveLanes(ctx, claim, lanes, places, unlimitedRoom) // also leases new events
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
-	// Park the blocked events last, because only the claim has found out which they are. Behind has the new ones, and Blocked the older ones.
+	// Park the blocked events last, because only the claim can tell us which they are.
 	blocked := slices.Concat(claimed.Blocked, claimed.Behind)
 	hasRows := f.hasRows() || parkedDelayed > 0
 	starvesNew := f.ledger.Cursor() == cursorBefore && cursorBefore < claim.High
@@ -88,15 +87,15 @@ func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (l
 		return ledger.Claimed{}, nil, err
 	}
 	hasSeenEvents := len(blocked) > 0 || f.ledger.Cursor() > cursorBefore
-	// If one key floods the log, the next fetch looks further ahead for other keys. An idle fetch cannot tell whether that is over.
-	if f.hasFreeBacklog { // the lanes would take each place that the new events leave
+	// If one key is flooding the log, have the next fetch read further ahead to find other keys. A fetch that saw no
+	// events can't tell whether the flood is over, so it leaves the estimate alone.
+	if f.hasFreeBacklog { // the backlog would take every slot that new events leave
 		f.storage.Memory.noteFlood(max(parkedBlocked, minBacklog))
 	} else if hasSeenEvents {
 		f.storage.Memory.noteFlood(parkedBlocked)
 	}
 
-	// If the claim has stopped among events that are parked now, the next one gets further. KeyUnknown means that it has stopped at an
-	// event whose key the store had not read.
+	// If the claim stopped early among events that we have since parked, another fetch will get further.
 	parked := parkedDelayed + parkedBlocked
 	hasStoppedEarly := parked >= maxParked || claimed.KeyUnknown
 	if parked > 0 && hasStoppedEarly {
@@ -106,7 +105,7 @@ func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (l
 	return claimed, w, err
 }
 
-// claimSuspect is the fetch for a possible poison message. Those are never parked, so it serves no lane.
+// claimSuspect fetches a possible poison message. Such events are never parked, so it serves no lanes.
 func (f *fetch) claimSuspect(ctx context.Context, claim ledger.Claim) (ledger.Claimed, *Write, error) {
 	claimed, err := f.claimOnLedger(ctx, claim)
 	if err != nil {
@@ -116,7 +115,7 @@ func (f *fetch) claimSuspect(ctx context.Context, claim ledger.Claim) (ledger.Cl
 	return claimed, w, err
 }
 
-// parkDelayed parks the events that wait for a time, unless they are few and there are no rows yet.
+// parkDelayed parks the ledger's delayed events, unless there are only a few and nothing is parked yet.
 func (f *fetch) parkDelayed(ctx context.Context, keys *ledger.Keys) (parked int64, err error) {
 	delayed, _ := countParkable(f.ledger)
 	if delayed <= ledger.FewDelayed && !f.hasRows() {
@@ -125,8 +124,9 @@ func (f *fetch) parkDelayed(ctx context.Context, keys *ledger.Keys) (parked int6
 	return f.parkRuns(ctx, firstParkable(f.ledger, isDelayed), keys)
 }
 
-// chooseBlocked returns the blocked events if they should be parked, and otherwise none. They should if they are many. They also should if
-// one waits behind a row, because that may take long, or if they are backlogs and the claim has not reached the new events.
+// chooseBlocked returns the blocked events if they should be parked, and nil otherwise. They are parked if there are
+// many, if any of them is behind a parked event (which may mean a long wait), or if they are backlogs that kept the
+// claim from reaching new events.
 func (f *fetch) chooseBlocked(blocked []ledger.Range, keys *ledger.Keys, hasRows, starvesNew bool) (runs []ledger.Run) {
 	if len(blocked) == 0 {
 		return nil

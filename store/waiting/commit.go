@@ -9,23 +9,21 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file ends each operation on waiting rows. The operation has read a few rows (c.stored), and changed them in
-// memory (c.lanes).
+// Every operation on waiting rows ends with commit, which compares the rows that were read (c.stored) with their
+// modified versions (c.lanes) and returns the difference as a Write. If a fetch leased 101..105 from the row 101..900,
+// for example, the write removes that row and adds 106..900. commit also updates the ledger's summary of the rows, and
+// the caller stores both atomically.
 //
-// commit computes the difference as a Write. For example, if a fetch has leased 101..105 of the row 101..900, the write
-// removes that row and adds 106..900. It also updates the summary of the rows in the ledger. The caller stores both
-// atomically.
+// After every commit, TestWaitingRowsAgreeWithAModel in package delivery checks that:
 //
-// After each commit, TestWaitingRowsAgreeWithAModel in package delivery checks that:
-//
-//   - Each lane has exactly one row with a turn, and that is its first.
-//   - The summary's counts and its Floor, the lowest sequence in a row, are exact.
-//   - The summary's Due is not after any turn. If it is too early, that costs only a read.
+//   - In each lane, the first row has a turn and no other row does.
+//   - The summary's counts and Floor are exact.
+//   - The summary's Due is no later than any turn. Being too early costs only a read.
 
-// commit brings the ledger's summary of the rows up to date, and returns what the store must write. It returns nil if
-// no row has changed.
+// commit updates the ledger's summary of the rows and returns the changes for the store to write, or nil if no row
+// changed. It stores nothing itself.
 func (c *change) commit(ctx context.Context) (*Write, error) {
-	if err := c.readUnknownHeads(ctx); err != nil { // a lane may have a new head, which must get the turn
+	if err := c.readUnknownHeads(ctx); err != nil { // a lane may have a new first row, which inherits the turn
 		return nil, err
 	}
 	w := c.findWrite()
@@ -37,11 +35,11 @@ func (c *change) commit(ctx context.Context) (*Write, error) {
 			return nil, err
 		}
 		summary.Floor = floor
-		if !c.hasRows() { // these are the first rows. They all carry the ID Set, which tells them from stale rows of an earlier ledger
+		if !c.hasRows() { // a new set ID distinguishes these first rows from any orphaned rows
 			summary.Set = randomID()
 		}
 		w.Set = summary.Set
-		summary.Stamp = randomID() // so that no process uses its cached rows any longer
+		summary.Stamp = randomID() // invalidates every process's cached rows
 		addCounts(&summary, w.Remove, -1)
 		addCounts(&summary, w.Add, 1)
 	}
@@ -49,11 +47,11 @@ func (c *change) commit(ctx context.Context) (*Write, error) {
 	return w, nil
 }
 
-// findWrite gives the changed lanes their final rows, and compares them with the stored ones. A store never updates a row, so any
-// difference means a removal and a new row.
+// findWrite finalizes the rows of the changed lanes and compares them with the stored rows. Stores never update a row
+// in place, so a changed row is removed and added again.
 func (c *change) findWrite() *Write {
 	var w Write
-	isKept := make(map[int64]bool) // by the field To, which identifies a row
+	isKept := make(map[int64]bool) // by Row.To
 	for _, l := range c.lanes {
 		if !l.isChanged {
 			continue
@@ -87,9 +85,9 @@ func (c *change) findWrite() *Write {
 
 func (c *change) hasChanged(lane int64) bool { return c.lanes[lane] != nil && c.lanes[lane].isChanged }
 
-// chooseDue returns the summary's new Due. Before that time, fetches do not look at the rows.
+// chooseDue returns the summary's new Due, before which fetches ignore the rows.
 func (c *change) chooseDue(hasWrite bool) int64 {
-	if c.isSorting() { // the group's ordering has changed, and fetches sort the lanes again, a page each. They must keep coming
+	if c.isSorting() { // keep fetches coming until they have re-sorted every page
 		return dueAtOnce
 	}
 	due := c.findEarliestStoredTurn()
@@ -98,7 +96,8 @@ func (c *change) chooseDue(hasWrite bool) int64 {
 			due = min(due, l.findTurn(c.now))
 		}
 	}
-	// If no row has changed, a new time would cost a write of the ledger. That pays only if it stops fetches from looking in vain.
+	// If no row has changed, updating Due costs an extra ledger write, which pays off only if it stops fetches from
+	// reading the rows in vain.
 	savesReads := c.summary.Due <= c.now && due > c.now
 	if hasWrite || savesReads {
 		return due
@@ -106,13 +105,13 @@ func (c *change) chooseDue(hasWrite bool) int64 {
 	return c.summary.Due
 }
 
-// findEarliestStoredTurn returns a time before which no unchanged lane has its turn.
+// findEarliestStoredTurn returns a lower bound on the turns of the lanes that haven't changed.
 func (c *change) findEarliestStoredTurn() int64 {
 	const never = math.MaxInt64
 	if !c.hasRows() {
 		return never
 	}
-	if c.nextHeads == nil { // the operation has not read the heads whose turn is next, so nothing new is known
+	if c.nextHeads == nil { // we haven't read the next lanes, so the old bound still applies
 		return c.summary.Due
 	}
 	heads := c.nextHeads.rows // sorted by turn
@@ -124,11 +123,11 @@ func (c *change) findEarliestStoredTurn() int64 {
 	if c.nextHeads.areAll() {
 		return never
 	}
-	return heads[len(heads)-1].Turn // the unread heads have no earlier turn
+	return heads[len(heads)-1].Turn // the heads that we haven't read come no earlier
 }
 
-// findFloor returns the lowest sequence that is in a row after the write. It needs a read only if the write removes the
-// lowest row, and adds none in its place.
+// findFloor returns the lowest sequence that will be in any row after the write. It reads from the store only if the
+// write removes the lowest row without replacing it.
 func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
 	lowestAdded := int64(math.MaxInt64)
 	if len(w.Add) > 0 {
@@ -143,10 +142,10 @@ func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
 		return lowestAdded, nil
 	case !removesLowestRow:
 		return min(lowestAdded, oldFloor), nil
-	case lowestAdded <= w.Remove[0].To+1: // all rows that stay begin after the removed one
+	case lowestAdded <= w.Remove[0].To+1: // every remaining row starts after the removed row
 		return lowestAdded, nil
 	}
-	rows, err := c.source.Rows(ctx, c.summary.Set, oldFloor, len(w.Remove)+1) // one more than are removed, so at least one stays
+	rows, err := c.source.Rows(ctx, c.summary.Set, oldFloor, len(w.Remove)+1) // one extra, so that at least one remains
 	if err != nil {
 		return 0, err
 	}
@@ -156,10 +155,10 @@ func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
 			return min(lowestAdded, r.From), nil
 		}
 	}
-	return min(lowestAdded, oldFloor), nil // another process has changed the rows and the ledger, so the store will refuse this write
+	return min(lowestAdded, oldFloor), nil // another process changed the ledger, so the store will refuse this write
 }
 
-// addCounts adds the events of the rows to the summary if sign is 1, and subtracts them if it is -1.
+// addCounts adds the rows' events to the summary's counts if sign is 1, and subtracts them if it is -1.
 func addCounts(summary *ledger.Rows, rows []Row, sign int64) {
 	for i := range rows {
 		r := &rows[i]

@@ -5,16 +5,18 @@ import (
 	"slices"
 )
 
-// Without order per key, a lane has two parts: first its backlog, which has no due time, and then its delayed rows,
-// such as retries, by due time. So a retry that is not due blocks nothing. But a due retry must not wait for the whole
-// backlog, and endless retries must not starve the backlog. So a fetch takes from the front of both parts.
+// Without order per key, a lane (one key's queue of rows) has two parts: its backlog, which has no due time, followed
+// by its delayed rows, such as retries, sorted by due time. That way a retry that isn't due blocks nothing. A fetch
+// takes events from the front of both parts, so that a due retry doesn't wait for the whole backlog and endless retries
+// don't starve the backlog.
 
-// rankedSource is a [Source] with its optional method.
+// rankedSource is the optional method of a [Source].
 type rankedSource interface {
 	LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]Row, error)
 }
 
-// readDelayed reads up to limit delayed rows of each lane whose backlog hides them.
+// readDelayed reads up to limit delayed rows from each lane whose backlog is too long for an ordinary read to reach
+// them.
 func (c *change) readDelayed(ctx context.Context, lanes []dueLane, limit int) error {
 	if c.summary.Failed+c.summary.PutOff == 0 {
 		return nil
@@ -46,7 +48,7 @@ func (c *change) findDelayed(ctx context.Context, lanes []int64, limit int) ([]R
 	if source, ok := c.source.(rankedSource); ok {
 		return source.LanesFrom(ctx, c.summary.Set, lanes, firstRank+1, limit)
 	}
-	// Retries are older than the backlog of their key, so they are usually among the lowest rows.
+	// A key's retries are older than its backlog, so they are usually among the lowest rows.
 	rows, err := c.source.Rows(ctx, c.summary.Set, c.summary.Floor, pageRows)
 	return slices.DeleteFunc(rows, func(r Row) bool { return r.Rank == firstRank || !slices.Contains(lanes, r.Lane) }), err
 }

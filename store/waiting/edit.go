@@ -6,16 +6,16 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// The ledger's methods do not see parked events. The ledger keeps only a summary, such as the ID of the rows (Set) and
-// their lowest sequence (Floor). This file is for repairs (store.RepairRequest), which must see both the ledger and
-// the rows. A repair loads the rows in question back into the ledger, calls the ledger, and parks what still waits. It
-// returns the changes of the rows as a Write, which the caller stores together with the ledger.
+// A repair (store.RepairRequest) has to affect parked events too, but the ledger's methods can't see them. Edit
+// therefore loads the relevant rows into the ledger, runs the repair, and parks whatever is still waiting. The caller
+// stores the resulting Write together with the ledger.
 //
-// For example, an operator retries the events 1..5000 now, and each of them has a row. Edit loads the first 1,000 rows,
-// lets the ledger end their wait, and returns 1001..5000 as remaining for the next call.
+// For example, suppose that an operator retries the events 1..5000, each of which has its own row. Edit loads the first
+// 1,000 rows, lets the ledger make them due, and returns 1001..5000 for the next call.
 //
-// To add a repair, write it as a method of the ledger, and pass that to Edit. It needs no code for rows, but it must keep to the
-// part that Edit gives it: the rows of other events are not loaded. TestWaitingRowsAgreeWithAModel in package delivery checks repairs.
+// To add a repair, write it as a ledger method and call that from Edit's callback. It needs no code for rows, but must
+// stay within the ranges that the callback receives, because other rows aren't loaded. TestWaitingRowsAgreeWithAModel
+// in package delivery checks repairs.
 
 // Edit applies a change to both a ledger and its rows. The ranges must be ascending and disjoint. If they cover
 // many rows, edit receives only their first part; store the result and call Edit again with the remaining ranges.
@@ -30,6 +30,6 @@ func Edit(
 	}
 	edit(part)
 	c.parkLoaded()
-	w, err = c.commit(ctx) // updates the summary, and stores nothing
+	w, err = c.commit(ctx)
 	return w, remaining, err
 }

@@ -7,23 +7,19 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// When the circuit breaker of one key closes, a consumer wakes the delayed events of that key. They may be parked, in
-// the lane that the hash of the key identifies.
+// When one key's circuit breaker closes, a consumer wakes that key's deferred events, which may be parked. Using Edit
+// for this would also wake and rewrite the rows of other keys, so EditLanes loads only the given keys' lanes.
 //
-// EditLanes loads the rows of the given lanes back into the ledger, lets the caller change the ledger, and parks what still waits.
-// Edit does the same for all lanes, so it would also wake and rewrite the rows of other keys.
-//
-// EditLanes reads either by lane or by sequence. Both ways must change the same events, which TestEditLanes checks.
+// EditLanes reads either by lane or by sequence. Both paths must change the same events, which TestEditLanes checks.
 
-// EditLanes is like [Edit], but only for the rows of some lanes, whose IDs must be sorted. The edit function also
-// sees the events of other keys that are in the ledger itself, because the ledger does not know their keys.
+// EditLanes is like [Edit], but loads only the rows of the given lanes, whose IDs must be sorted. The edit function
+// also sees other keys' events if they are in the ledger itself, because the ledger does not know their keys.
 //
-// The ranges are the sequences to change. One call may load only their first part, and passes that part to edit.
-// Afterwards, store the ledger and w (the changes of the rows) atomically. If ranges remain, call EditLanes again
-// with them.
+// A call may load only the first part of the ranges, which it passes to edit. Afterwards, store the ledger and w
+// atomically, and call EditLanes again with any remaining ranges.
 //
-// If the ranges begin at sequence 1 and all lanes are short, one call reads them by lane. Otherwise EditLanes goes
-// through all rows by sequence, one page per call, and writes only those of the lanes.
+// If the ranges start at sequence 1 and all the lanes are short, a single call reads them by lane. Otherwise EditLanes
+// scans all rows in sequence order, one page per call, and rewrites only those in the given lanes.
 func EditLanes(
 	ctx context.Context, l *ledger.Ledger, source Source, lanes []int64, ranges []ledger.Range, edit func(part []ledger.Range),
 ) (w *Write, remaining []ledger.Range, err error) {
@@ -38,9 +34,10 @@ func EditLanes(
 	return w, remaining, err
 }
 
-// loadLanes loads the rows of the lanes for the first part of the ranges, and returns that part and the remaining ones.
+// loadLanes loads the lanes' rows for the first part of the ranges, and returns that part and the remainder.
 func (c *change) loadLanes(ctx context.Context, lanes []int64, ranges []ledger.Range) (part, remaining []ledger.Range, err error) {
-	// Only ranges that begin at sequence 1 try to read by lane. Others are usually the remainder of a call that has already found a lane too long.
+	// Try reading by lane only if the ranges start at sequence 1. Other ranges are usually left over from a call that
+	// already found the lanes too long.
 	isFirstStep := len(ranges) > 0 && ranges[0].From <= 1
 	if isFirstStep {
 		isLoaded, err := c.loadShortLanes(ctx, lanes)
@@ -57,10 +54,11 @@ func (c *change) loadLanes(ctx context.Context, lanes []int64, ranges []ledger.R
 	})
 }
 
-// loadShortLanes loads all rows of the lanes. If a lane has too many for one step, it loads nothing and returns false.
+// loadShortLanes loads every row of the given lanes. If any lane is too long for one read, it loads nothing and returns
+// false.
 func (c *change) loadShortLanes(ctx context.Context, lanes []int64) (isLoaded bool, err error) {
-	// The lanes share a page, but each gets at least so many rows. Otherwise, among hundreds of lanes, one with a single row would count as long.
-	// TestWakeOfManyKeysReadsOnlyTheirRows in package delivery needs it.
+	// The lanes share one page, but each gets at least leastDepth rows. Otherwise, with hundreds of lanes, even a
+	// single row would make a lane count as too long; see TestWakeOfManyKeysReadsOnlyTheirRows in package delivery.
 	const leastDepth = 8
 	if !c.hasRows() || len(lanes) == 0 {
 		return true, nil
@@ -73,7 +71,7 @@ func (c *change) loadShortLanes(ctx context.Context, lanes []int64) (isLoaded bo
 	counts := make(map[int64]int)
 	for i := range rows {
 		counts[rows[i].Lane]++
-		if counts[rows[i].Lane] == depth { // the lane may have more rows than were read
+		if counts[rows[i].Lane] == depth { // the lane may have more rows than we read
 			return false, nil
 		}
 	}

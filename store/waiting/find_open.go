@@ -8,11 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file tells which events of a partition a group has reached and not finished: which are open. Retention, for
-// example, asks that before it removes an event. The ledger cannot answer alone, because events that wait are moved
-// into rows of the store.
-//
-// Nothing here writes. An open event that is left out may be removed, and is then lost. So both the ledger and the rows must be asked.
+// This file finds a group's open (reached but unfinished) events, which may be either in the ledger or parked in rows.
+// Retention checks this before it removes an event, so overlooking an open event would lose it.
 
 // OpenIn is like [ledger.Ledger.OpenIn], for a ledger that may have rows. The result is valid only if the rows do
 // not change during the call, so either lock the ledger or check afterwards that its [ledger.Rows].Stamp is
@@ -23,7 +20,7 @@ func OpenIn(ctx context.Context, l *ledger.Ledger, source Source, first, last in
 	if summary.Count == 0 {
 		return open, nil
 	}
-	from := max(first, summary.Floor) // no row has a lower sequence
+	from := max(first, summary.Floor)
 	for from <= last {
 		limit := countMostRows(ledger.Range{From: from, To: last})
 		rows, err := source.Rows(ctx, summary.Set, from, limit)

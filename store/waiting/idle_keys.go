@@ -2,19 +2,19 @@ package waiting
 
 import "github.com/rheo-go/rheo/store/ledger"
 
-// An autoscaler needs to know whether parked events are waiting for their keys or for a handler. Ten thousand events of
-// one busy key look the same in a ledger as fifty events for each of 200 idle keys, and to read the lanes for every
-// count would be too expensive, especially in a SQL view. A fetch reads the next lanes anyway, so it leaves its answer
-// in the ledger's summary of the rows.
+// An autoscaler needs to know whether parked events are waiting for their keys or for a free handler. In the ledger,
+// 10,000 events for one busy key look the same as 50 events for each of 200 idle keys, and reading the rows for every
+// count would be too expensive, especially in a SQL view. A fetch reads the next keys' rows anyway, so it records the
+// answer in the ledger's summary of the rows.
 //
-// The summary has no field for the answer, but its Due may always be too early. If the fetch has found idle keys, it
-// therefore stores Due in seconds, which makes the number far smaller than any real position. A process of an earlier
-// release reads that number as a position that is due, and drops the mark with its next fetch.
+// The summary has no field for this, but its Due is always allowed to be too early. A fetch that finds idle keys
+// therefore marks Due by storing it in seconds, which makes it far smaller than any real queue position (position.go).
+// A process of an earlier release reads the number as a position that is due, and drops the mark with its next fetch.
 //
-// The mark affects only the counts. The case idleKeysAreClaimable of package storetest checks them.
+// The mark affects only the counts, which storetest's idleKeysAreClaimable checks.
 
-// These bounds of a marked Due are stored. splitWaiting of storekit, count_ledger.sql of pgstore and rheo_lag of
-// mysqlstore have them, too.
+// The range of a marked Due is part of the stored format. storekit's splitWaiting, pgstore's count_ledger.sql and
+// mysqlstore's rheo_lag duplicate it.
 const (
 	firstMarkedDue = 1 << 29 // in 1987
 	lastMarkedDue  = 1 << 33 // in 2242
@@ -24,7 +24,7 @@ const (
 
 func isMarked(due int64) bool { return firstMarkedDue <= due && due <= lastMarkedDue }
 
-// removeMark returns a Due without the mark. A position comes back up to a second earlier than it was.
+// removeMark converts a marked Due back to a queue position, which may be up to a second earlier than the original.
 func removeMark(due int64) int64 {
 	if isMarked(due) {
 		return due * positionsPerSecond
@@ -32,7 +32,7 @@ func removeMark(due int64) int64 {
 	return due
 }
 
-// markIdleKeys marks a summary whose Due has come, unless all its rows are retries or deferred events.
+// markIdleKeys marks a summary that is due, unless all of its rows are retries or deferred events.
 func markIdleKeys(rows ledger.Rows, now int64) ledger.Rows {
 	position := removeMark(rows.Due)
 	if position > lastPosition {
@@ -45,15 +45,16 @@ func markIdleKeys(rows ledger.Rows, now int64) ledger.Rows {
 	return rows
 }
 
-// minPiledUpKeys is how many keys must have become idle between two fetches to show that nobody was waiting for them.
+// minPiledUpKeys is how many keys must become idle between two fetches before we conclude that no handler was free to
+// take them.
 const minPiledUpKeys = 4
 
-// findsIdleKeys reports whether another process would find work in the lanes. Call it after loadShares, with the lanes
-// that had room before.
+// findsIdleKeys reports whether an additional process would find work among the parked events. Call it after
+// loadShares, passing the lanes that had room before that call.
 //
-// That is certain if the fetch leaves a lane with room. But a consumer with fast handlers can prefetch events of all
-// keys, although it handles only a few at a time. Such a consumer lets idle keys pile up until its next fetch, whereas
-// a consumer with free handlers fetches as soon as a key is free.
+// There is certainly work if this fetch leaves a lane with room. However, a consumer with fast handlers can prefetch
+// events for every key while handling only a few at a time. We recognize such a consumer because idle keys pile up
+// between its fetches, whereas a consumer with free handlers fetches as soon as a key is free.
 func (f *fetch) findsIdleKeys(lanes []dueLane, perKey int64, hasBusyKey bool) bool {
 	loaded := make(map[int64]int64)
 	for i := range f.loaded {
@@ -63,7 +64,7 @@ func (f *fetch) findsIdleKeys(lanes []dueLane, perKey int64, hasBusyKey bool) bo
 	for _, d := range lanes {
 		isServed := loaded[d.id] > 0
 		if d.wasClosed || isServed && f.lanes[d.id].isKnownToWait(f.now) {
-			continue // the key's rate is the limit, or the key has no backlog
+			continue // the key is rate limited or has no backlog
 		}
 		isOrdered := f.summary.InOrder && d.id != laneWithoutKey
 		if !isServed || !isOrdered && loaded[d.id] < min(d.room, perKey) {
@@ -74,7 +75,7 @@ func (f *fetch) findsIdleKeys(lanes []dueLane, perKey int64, hasBusyKey bool) bo
 	return hasBusyKey && piledUp >= minPiledUpKeys
 }
 
-// wasClosed reports whether the lane of a due head has been closed since it was last served.
+// wasClosed reports whether a due lane had its turn postponed, for example by a rate limit, since it was last served.
 func (f *fetch) wasClosed(head Row) bool {
 	if l, ok := f.lanes[head.Lane]; ok {
 		head = l.storedHead

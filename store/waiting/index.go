@@ -7,28 +7,29 @@ import (
 	"sync"
 )
 
-// A fetch reads rows through the interface Source (rows.go). A store in memory has no database to sort them, so Index
-// keeps them in three orders:
+// An in-memory store has no database to sort its waiting rows, so Index keeps them in the three orders that Source
+// (rows.go) needs:
 //
 //   - all: by To, the row's last sequence.
-//   - inLane: by lane, and then by the position in it.
-//   - heads: only the first row of each lane, by its turn, the time at which the lane is served next.
+//   - inLane: by lane, and then by position within the lane.
+//   - heads: only each lane's first row, by the time at which the lane is next served.
 //
-// The orders must be those that the comments of Source state, because the SQL stores have them as indexes. The conformance suite of
-// memstore runs on an Index.
+// These must match the orders that Source documents, which the SQL stores implement as indexes. memstore's conformance
+// tests run on an Index.
 
 // Index is a [Source] in memory, for the rows of one ledger. The zero value is empty. It is safe for concurrent use.
 type Index struct {
 	mu                 sync.RWMutex
-	set                int64      // the ID that the ledger has given all its rows together; a read with another ID returns nothing
-	all, heads, inLane sortedRows // they share the rows, which never change
+	set                int64      // the set that the rows belong to; reads of any other set return nothing
+	all, heads, inLane sortedRows // all three point to the same immutable rows
 }
 
 func bySequence(a, b *Row) int { return compareSequences(*a, *b) }
 func byTurn(a, b *Row) int     { return compareTurns(*a, *b) }
 func byLane(a, b *Row) int     { return cmp.Or(cmp.Compare(a.Lane, b.Lane), compareInLane(*a, *b)) }
 
-// Apply stores a write, which may be nil. If the ledger has a new ID for its rows (w.Set), as after a seek, the index first forgets all rows.
+// Apply stores a write, which may be nil. If the write belongs to a new set, as it does after a seek, the index first
+// discards all of its rows.
 func (x *Index) Apply(w *Write) {
 	if w == nil {
 		return
@@ -73,13 +74,13 @@ func (x *Index) Lanes(ctx context.Context, set int64, lanes []int64, limit int) 
 // LanesFrom is the optional method of [Source].
 func (x *Index) LanesFrom(_ context.Context, set int64, lanes []int64, rank int64, limit int) (rows []Row, err error) {
 	for _, lane := range lanes {
-		found := x.readFirst(set, &x.inLane, &Row{Lane: lane, Rank: rank}, byLane, limit) // after a short lane, it goes on with the next ones
+		found := x.readFirst(set, &x.inLane, &Row{Lane: lane, Rank: rank}, byLane, limit) // may run on into later lanes
 		rows = append(rows, slices.DeleteFunc(found, func(r Row) bool { return r.Lane != lane })...)
 	}
 	return rows, nil
 }
 
-// readFirst returns up to limit rows of a list, from the place at which the row from would stand.
+// readFirst returns up to limit rows of a list, starting where from would sort.
 func (x *Index) readFirst(set int64, list *sortedRows, from *Row, order rowOrder, limit int) (rows []Row) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -2,50 +2,48 @@ package waiting
 
 import "slices"
 
-// This file has what one operation, such as a fetch, knows of one lane. It does no I/O. Only its methods change a
-// lane, and commit.go computes the write for each lane with isChanged.
+// A lane is the queue of one key's parked rows. This file holds what one operation, such as a fetch, knows about a
+// lane, and does no I/O. Change a lane only through its methods, because commit.go writes only the lanes that have
+// isChanged set.
 //
-// Rows are sorted by due time, or by sequence if the key must stay in order (findRank in move.go). A lane may have a
-// million rows, so an operation reads only its beginning. The head carries the lane's turn: the time from which a fetch
-// may serve it, or a position. Fetches serve the lanes by their turns, so findTurn and findSortKey decide
-// their order.
+// Rows are sorted by Rank and then by sequence (see findRank). The backlog has firstRank, as does every row of an
+// ordered key. The remaining rows are "delayed", and their Rank is their due time, even if that has passed. Since a
+// lane may have a million rows, an operation reads only the first few. The first row, or head, carries the lane's turn,
+// which is either the time from which a fetch may serve the lane or a queue position (position.go).
 //
-// Rank is a row's sort key. It is firstRank for the backlog, and for all rows of a key that must stay in order, even
-// those with a due time. The other rows are "delayed", whether or not they are due: their Rank is their due time.
-//
-// Two rules must hold, which TestWaitingRowsAgreeWithAModel in package delivery checks: take rows from the front only while knowsHead is
-// true, and never let a turn come before the head is due. Times are Unix microseconds.
+// TestWaitingRowsAgreeWithAModel in package delivery checks two rules: take rows from the front only while knowsHead is
+// true, and never give a lane its turn before its head is due.
 
-// lane has what an operation knows of a lane. Each of its rows stands for a range of sequences.
 type lane struct {
-	// rows has the rows that were read and are still in the lane, and those that were added. Call sortRows after adding some.
+	// rows holds the stored rows that were read and not yet taken, plus any added rows. Call sortRows after adding
+	// rows.
 	rows      []Row
-	isChanged bool // the rows or the turn may differ from the stored ones
+	isChanged bool // the rows or the turn may differ from what is stored
 
-	// How far the stored rows were read from the front.
-	readDepth  int  // how many rows were asked for
+	// How far the stored lane has been read from the front.
+	readDepth  int  // how many rows were requested
 	lastRead   Row  // valid if readDepth > 0; all unread rows come after it
-	isComplete bool // no stored row is unread
+	isComplete bool // every stored row has been read
 
-	hasReadDelayed bool // the delayed rows behind the backlog were asked for, too
+	hasReadDelayed bool // the delayed rows behind the backlog have been requested too
 
-	// What the next turn depends on.
-	storedHead  Row // valid if its isHead is true; otherwise the lane is new, or its head was not read
+	// The inputs to findTurn.
+	storedHead  Row // zero if the lane is new or its head hasn't been read
 	turnChange  turnChange
 	closedUntil int64 // for turnClosed
 }
 
-// turnChange says what the operation has done to a lane's place in the queue of lanes.
+// A turnChange records how the operation has affected a lane's position in the round-robin queue.
 type turnChange int
 
 const (
 	turnKept     turnChange = iota
-	turnServed              // the fetch has leased one of its events
-	turnClosed              // its key must wait, as for a rate limit
-	turnReopened            // that wait has ended early
+	turnServed              // the fetch leased one of the lane's events
+	turnClosed              // the key has to wait, for example for a rate limit
+	turnReopened            // that wait was cut short
 )
 
-// addStored adds a row that the store has. That is no change.
+// addStored adds a row that is already in the store, so it doesn't set isChanged.
 func (l *lane) addStored(r Row) {
 	l.rows = append(l.rows, r)
 	if r.isHead() {
@@ -53,10 +51,10 @@ func (l *lane) addStored(r Row) {
 	}
 }
 
-// advanceRead notes that a read from the front has returned all stored rows up to r.
+// advanceRead records that every stored row up to r has been read.
 func (l *lane) advanceRead(r Row) { l.lastRead = r }
 
-// endRead ends a read from the front, which has asked for so many rows, and found so many.
+// endRead records how many rows a read from the front requested and how many it found.
 func (l *lane) endRead(asked, found int) {
 	l.sortRows()
 	l.readDepth = asked
@@ -65,7 +63,8 @@ func (l *lane) endRead(asked, found int) {
 
 func (l *lane) noteNothingStored() { l.isComplete = true }
 
-// tryBeginDelayedRead reports whether unread backlog may hide delayed rows. It is true only once: the caller reads them.
+// tryBeginDelayedRead reports whether there may be delayed rows behind the unread part of the backlog. It returns true
+// at most once, because the caller then reads those rows.
 func (l *lane) tryBeginDelayedRead() bool {
 	if l.isComplete || l.hasReadDelayed || l.lastRead.Rank != firstRank {
 		return false
@@ -79,7 +78,7 @@ func (l *lane) park(r Row) {
 	l.isChanged = true
 }
 
-// takeRows removes whole rows, which isTaken names by their last sequence.
+// takeRows removes the rows whose To is in isTaken.
 func (l *lane) takeRows(isTaken map[int64]bool) {
 	l.rows = slices.DeleteFunc(l.rows, func(r Row) bool { return isTaken[r.To] })
 	l.isChanged = true
@@ -101,7 +100,7 @@ func (l *lane) reopen() {
 	l.isChanged = true
 }
 
-// findTurn returns the next turn of a lane that has rows.
+// findTurn returns the next turn of a non-empty lane.
 func (l *lane) findTurn(now int64) int64 {
 	due := l.rows[0].Due
 	turnAt := func(at int64) int64 {
@@ -121,21 +120,21 @@ func (l *lane) findTurn(now int64) int64 {
 			return turnAt(l.storedHead.Turn)
 		}
 		return max(due, l.storedHead.Turn)
-	case due > dueAtOnce: // the lane joins the queue anew, at its head's due time. A head without a delay has the time 0, and must not jump the queue
+	case due > dueAtOnce: // rejoin the queue at the head's due time; a time of 0 would jump the queue
 		return due
 	}
 	return turnAt(now)
 }
 
-// hasPlaceInQueue reports whether the stored turn still counts: it has come, or the lane is closed. Any other turn is only the due time
-// of the stored head, and the lane may have a new head that is due earlier.
+// hasPlaceInQueue reports whether the stored turn still applies, because it has already come or the lane is closed.
+// Otherwise the turn is merely the old head's due time, and a new head may be due earlier.
 func (l *lane) hasPlaceInQueue(now int64) bool {
 	return l.storedHead.isHead() && (l.storedHead.Turn <= now || l.storedHead.isClosed(now))
 }
 
 func (l *lane) sortRows() { slices.SortFunc(l.rows, compareInLane) }
 
-// knowsHead reports whether rows[0] is the lane's first row, or the lane is known to be empty.
+// knowsHead reports whether rows[0] is certainly the lane's first row, or the lane is certainly empty.
 func (l *lane) knowsHead() bool {
 	if l.isComplete {
 		return true
@@ -143,12 +142,13 @@ func (l *lane) knowsHead() bool {
 	return l.readDepth > 0 && len(l.rows) > 0 && compareInLane(l.rows[0], l.lastRead) <= 0
 }
 
-// isKnownToWait reports whether the lane has nothing to give now, whatever its unread rows are.
+// isKnownToWait reports whether we can tell, without reading more rows, that the lane has no due events.
 func (l *lane) isKnownToWait(now int64) bool { return l.knowsHead() && !l.isFirstRowDue(now) }
 
 func (l *lane) isFirstRowDue(now int64) bool { return len(l.rows) > 0 && l.rows[0].Due <= now }
 
-// takeDue removes up to wanted due events from the front, and appends their rows to a list. It splits the last row if that is too long.
+// takeDue removes up to wanted due events from the front of the lane, splitting a row if necessary, and appends their
+// rows to list.
 func (l *lane) takeDue(list []Row, wanted, now int64) (extended []Row, taken int64) {
 	for taken < wanted && l.knowsHead() && l.isFirstRowDue(now) {
 		r := l.rows[0]
@@ -165,7 +165,7 @@ func (l *lane) takeDue(list []Row, wanted, now int64) (extended []Row, taken int
 	return list, taken
 }
 
-// takeDelayed is takeDue for the delayed rows behind a backlog.
+// takeDelayed is like takeDue, but takes from the delayed rows behind the backlog.
 func (l *lane) takeDelayed(list []Row, wanted, now int64) (extended []Row, taken int64) {
 	first := slices.IndexFunc(l.rows, func(r Row) bool { return r.Rank != firstRank })
 	if first <= 0 {
@@ -178,7 +178,7 @@ func (l *lane) takeDelayed(list []Row, wanted, now int64) (extended []Row, taken
 	return list, taken
 }
 
-// joinRows makes one row of neighbours in the same state.
+// joinRows merges adjacent rows that have the same state.
 func (l *lane) joinRows() {
 	joined := l.rows[:0]
 	for _, r := range l.rows {

@@ -8,19 +8,20 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is a cache that saves a fetch one read. Each fetch needs the heads of the lanes that are served next. They
-// seldom change between two fetches, so a process caches them. The ledger has a stamp that changes whenever a row does.
-// So the stamp tells whether the cache is valid. TestWaitingRowsCostOtherEventsNothing in package delivery needs the
-// cache.
+// Every fetch needs the heads (first rows) of the lanes that are next in line. They rarely change between fetches, so
+// each process caches them to save a read; see TestWaitingRowsCostOtherEventsNothing in package delivery. The cache is
+// valid as long as the ledger's Stamp is unchanged, because any write to the rows changes the Stamp.
 //
-// Whatever you add to Memory must be valid only with that stamp, or be harmless if it is wrong, as the lookahead is.
+// Anything that you add to Memory must either be checked against the Stamp or be harmless when it is wrong, like the
+// lookahead.
 
-// spareHeads is how many more heads a read asks for. So the cache has all heads of a few lanes, and a fetch knows without a read that
-// other keys have no rows. TestWaitingRowsCostOtherEventsNothing needs it.
+// spareHeads is how many extra heads each read requests. When there are only a few lanes, the cache then covers them
+// all, so a fetch knows without reading that other keys have no rows; see TestWaitingRowsCostOtherEventsNothing.
 const spareHeads = 32
 
-// If one key floods the log, each fetch looks at lookaheadGrowth times as many new events as the last one has parked, to reach the other keys
-// soon. maxLookahead bounds the size of the write. TestFewFetchesGetPastAFlood in package delivery needs them.
+// While one key is flooding the log, each fetch examines lookaheadGrowth times as many new events as the previous fetch
+// parked, so that it soon reaches other keys. maxLookahead limits the size of the resulting write. See
+// TestFewFetchesGetPastAFlood in package delivery.
 const (
 	lookaheadGrowth = 4
 	maxLookahead    = 5000
@@ -29,28 +30,29 @@ const (
 // Memory is a process's cache of one ledger's rows. The zero value is empty. It is safe for concurrent use.
 type Memory struct {
 	heads atomic.Pointer[heads]
-	// lookahead is how many more keys the next fetch should read. It is only a guess, and needs no stamp.
+	// lookahead is how many extra keys the next fetch should read. It is only an estimate, so it may be stale.
 	lookahead atomic.Int64
 }
 
-// heads has the heads of the lanes that are served next, sorted by their turn (the time from which a lane may be served). It is valid as long
-// as the ledger has the same stamp. Nobody changes it, so fetches can share it.
+// heads holds the first rows of the lanes that are next in line, sorted by turn. It is valid while the ledger has the
+// same stamp, and is immutable so that fetches can share it.
 type heads struct {
 	stamp  int64
-	asked  int // how many heads the read has asked for
+	asked  int // how many heads the read requested
 	rows   []Row
 	byLane map[int64]Row
 
-	// Positions grow with the clock, but sort before all times (position.go). If those up to positionAt(now) fill rows,
-	// later has the first heads beyond it. A fetch merges both lists, so that lanes with a due time do not starve.
+	// A turn is either a queue position or a time, and positions sort first (position.go). If current positions fill
+	// all of rows, later holds the first heads beyond positionAt(now). A fetch merges both lists, so that lanes with a
+	// due time don't starve.
 	later []Row
 }
 
-// areAll reports whether the read has returned fewer heads than it asked for. Then a lane that is not among them has no
-// rows.
+// areAll reports whether the read returned fewer heads than requested, in which case no other lane has rows.
 func (h *heads) areAll() bool { return len(h.rows) < h.asked }
 
-// noteFlood tells the next fetch how many events this one has parked because they wait behind their key. With 0, the flood is over.
+// noteFlood sizes the next fetch's lookahead from the number of blocked events that this fetch parked. Passing 0 means
+// that the flood is over.
 func (m *Memory) noteFlood(parked int64) {
 	m.lookahead.Store(min(lookaheadGrowth*parked, maxLookahead))
 }
@@ -75,12 +77,12 @@ func (m *Memory) AllowsLateKeys(l *ledger.Ledger) bool {
 	if !l.Rows().InOrder {
 		return true
 	}
-	cached := m.heads.Load() // it may be stale, which is harmless: the fetch checks the stamp, and reads the keys first if it must
+	cached := m.heads.Load() // may be stale; the fetch checks the stamp, and reads the keys first if necessary
 	return cached != nil && cached.areAll()
 }
 
-// readHeads returns at least the wanted number of next heads, or all if there are fewer. It reads only if the cached ones will not do.
-// Summary is what the ledger knows of its rows, and summary.Set is their ID in the store.
+// readHeads returns at least the wanted number of upcoming lane heads, or all of them if there are fewer. It reads from
+// the store only if the cache is stale or too short.
 func (m *Memory) readHeads(ctx context.Context, source Source, summary ledger.Rows, wanted int, now int64) (*heads, error) {
 	cached := m.heads.Load()
 	isCurrent := cached != nil && cached.stamp == summary.Stamp

@@ -6,11 +6,11 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file ends the wait of keys early, as when an operator resumes a key or raises a rate. A lane is closed if a
-// fetch has postponed its turn until the end of the key's wait (all_lanes.go).
+// When a key has to wait, a fetch closes its lane by postponing the lane's turn (all_lanes.go). This file reopens lanes
+// early, for example when an operator resumes a key or raises a rate limit.
 //
-// Opening a lane gives it the turn that a new lane would get. It changes only the head's turn, and never when an event is due, so a retry
-// still waits for its backoff. The case closedKeyWaits of package storetest checks opening, and TestOpenLanesGoesThroughAllPages the pages.
+// A reopened lane gets the same turn as a new lane. Its events' due times don't change, so a retry still waits out its
+// backoff. See storetest's closedKeyWaits, and TestOpenLanesGoesThroughAllPages for the paging.
 
 // OpenLanes reopens lanes that were closed by [Turns].Closed, and returns the number opened. The source reads the
 // rows that belong to the ledger l. Store the returned write together with l.
@@ -25,7 +25,7 @@ func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64
 	opensAll := len(ids) == 0
 	var heads []Row
 	if opensAll {
-		heads, err = source.Heads(ctx, c.summary.Set, max(from, now+1), pageRows) // the turn of a closed lane is in the future
+		heads, err = source.Heads(ctx, c.summary.Set, max(from, now+1), pageRows) // a closed lane's turn is in the future
 	} else {
 		heads, err = source.Lanes(ctx, c.summary.Set, ids, 1)
 	}
@@ -34,7 +34,7 @@ func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64
 	}
 	for _, head := range heads {
 		if head.isClosed(now) {
-			closed := c.meetLane(head.Lane) // c keeps a working copy of the lane, from which commit computes w
+			closed := c.meetLane(head.Lane)
 			c.addStored(closed, head)
 			closed.reopen()
 			opened++
@@ -47,11 +47,11 @@ func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64
 	return w, opened, next, err
 }
 
-// findNextPage returns the turn at which to go on after a full page of heads.
+// findNextPage returns the turn at which to continue after a full page of heads.
 func findNextPage(heads []Row, opened int64) int64 {
 	lastTurn := heads[len(heads)-1].Turn
-	if opened == 0 { // nothing has changed, so a read from the same turn could return the same page
+	if opened == 0 { // nothing changed, so reading from lastTurn could return the same page forever
 		return lastTurn + 1
 	}
-	return lastTurn // unread lanes may have this turn, too, and the opened ones no longer do
+	return lastTurn // unread lanes may share this turn, and the reopened lanes no longer have it
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the garbage collector for waiting rows.
+// This file is the garbage collector for waiting rows. Seeking or deleting a group can't wait for a million rows to be
+// removed, so it only replaces or removes the ledger, leaving the rows as orphans. The collector scans the table's sets
+// and removes, 1,000 rows at a time, every set that its ledger no longer refers to.
 //
-// A seek or the deletion of a group must not wait until a million rows are removed. It only replaces or removes the ledger, which leaves
-// the rows as orphans. This file goes through the sets of the table, and removes those that their ledger no longer names, 1,000 rows at a time.
-//
-// Removing a set that a ledger names would lose events. So in doubt, keep the rows. TestOrphansAreRemovedInSteps checks that.
+// Removing a set that is still in use would lose events, so when in doubt, keep the rows. TestOrphansAreRemovedInSteps
+// checks this.
 
 // Sets is a table with the rows of many ledgers.
 type Sets interface {
@@ -31,7 +31,7 @@ type Sets interface {
 
 // Orphans removes rows that no ledger refers to. The zero value is ready to use, and it is safe for concurrent use.
 type Orphans struct {
-	after atomic.Int64 // where RemoveSome goes on
+	after atomic.Int64 // where the next RemoveSome continues
 }
 
 // RemoveAll removes all orphans. Call it after a seek or a deletion.
@@ -43,16 +43,17 @@ func (*Orphans) RemoveAll(ctx context.Context, sets Sets) error {
 // RemoveSome does a small amount of cleanup, continuing where the previous call stopped. It eventually finds
 // whatever an interrupted RemoveAll left behind.
 func (o *Orphans) RemoveSome(ctx context.Context, sets Sets) error {
-	const steps = 20 // so that a trim returns soon; see TestOrphansAreRemovedInSteps
+	const steps = 20 // keeps each trim short; see TestOrphansAreRemovedInSteps
 	after, err := removeOrphans(ctx, sets, o.after.Load(), steps)
 	o.after.Store(after)
 	return err
 }
 
-// beforeAllSets is where a pass through the table begins. NextSet also returns it if no set is left.
+// beforeAllSets is where a scan of the table starts. NextSet also returns it when no sets are left.
 const beforeAllSets = 0
 
-// removeOrphans goes through the sets above after. A step looks at one set, or removes one page of rows. It returns where the next call goes on.
+// removeOrphans scans the sets above after, and returns where the next call should continue. Checking a set or removing
+// a page of rows counts as one step.
 func removeOrphans(ctx context.Context, sets Sets, after int64, steps int) (next int64, err error) {
 	for steps > 0 {
 		set, encodedLedger, err := sets.NextSet(ctx, after)
@@ -63,7 +64,7 @@ func removeOrphans(ctx context.Context, sets Sets, after int64, steps int) (next
 		if isOrphan(set, encodedLedger) {
 			pages, isGone, err := removeSet(ctx, sets, set, steps)
 			if err != nil || !isGone {
-				return after, err // the next call meets this set again
+				return after, err // the next call resumes with this set
 			}
 			used = pages
 		}
@@ -73,18 +74,19 @@ func removeOrphans(ctx context.Context, sets Sets, after int64, steps int) (next
 	return after, nil
 }
 
-// isOrphan reports whether the ledger for which a set was written is gone, or names another set.
+// isOrphan reports whether the set's ledger is gone or now refers to a different set.
 func isOrphan(set int64, encodedLedger []byte) bool {
 	if len(encodedLedger) == 0 {
 		return true
 	}
 	var l ledger.Ledger
-	isReadable := l.UnmarshalBinary(encodedLedger) == nil // if not, it is damaged or of a newer release, and may still name the set
+	isReadable := l.UnmarshalBinary(encodedLedger) == nil // a damaged or newer ledger may still use the set
 	return isReadable && l.Rows().Set != set
 }
 
-// removeSet removes up to maxPages pages of a set's rows. Each page begins where the last one has ended, because a database
-// keeps deleted rows in its index for a while, and would step over all of them; see TestRemovalDoesNotStepOverDeletedRows.
+// removeSet removes up to maxPages pages of a set's rows. Each page starts where the previous page ended, because
+// databases keep deleted rows in their indexes for a while, and reading from the start would scan them all again; see
+// TestRemovalDoesNotStepOverDeletedRows.
 func removeSet(ctx context.Context, sets Sets, set int64, maxPages int) (pages int, isGone bool, err error) {
 	from := int64(0)
 	for pages < maxPages {

@@ -7,14 +7,12 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file loads the rows of some ranges of sequences, a page at a time, from all lanes.
-
 func anyRow(*Row) bool { return true }
 
-// loadPage reads one page of rows from the beginning of the ranges, and loads the selected ones into the ledger. Part has the
-// sequences that the page covers, and remaining the others.
+// loadPage reads one page of rows, from any lane, at the start of the ranges, and loads the selected rows into the
+// ledger. It returns the part of the ranges that the page covered, and the remainder.
 func (c *change) loadPage(ctx context.Context, ranges []ledger.Range, isSelected func(*Row) bool) (part, remaining []ledger.Range, err error) {
-	withRows := ranges[findFirstRange(ranges, c.summary.Floor):] // the earlier ranges end before the lowest row
+	withRows := ranges[findFirstRange(ranges, c.summary.Floor):] // skip the ranges that end before the lowest row
 	if !c.hasRows() || len(withRows) == 0 {
 		return ranges, nil, nil
 	}
@@ -32,10 +30,10 @@ func (c *change) loadPage(ctx context.Context, ranges []ledger.Range, isSelected
 	return part, remaining, nil
 }
 
-// choosePageSize returns how many rows to read for the ranges, so that a small repair needs no full page.
+// choosePageSize returns how many rows to read for the ranges, so that a small repair doesn't read a full page.
 func choosePageSize(ranges []ledger.Range) int {
-	// The read also returns the rows between the ranges. Their number is a guess: if it is too low, the caller needs another step.
-	// TestRepairOfScatteredEventsTakesFewCalls in package delivery needs it.
+	// The read also returns the rows that lie between the ranges, so we have to guess how many there are. Guessing too
+	// low only costs the caller another step; see TestRepairOfScatteredEventsTakesFewCalls in package delivery.
 	const rowsPerScatteredEvent = 16
 	size := 0
 	for _, r := range ranges {
@@ -47,5 +45,6 @@ func choosePageSize(ranges []ledger.Range) int {
 	return size
 }
 
-// countMostRows returns how many rows a range can have, one for each event, but at most a page. The range may end at math.MaxInt64.
+// countMostRows returns the most rows that a range can cover (one per event), capped at a page. It avoids overflow if
+// the range ends at math.MaxInt64.
 func countMostRows(r ledger.Range) int { return int(min(r.To-r.From, pageRows-1)) + 1 }

@@ -6,18 +6,19 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file parks events. A ledger is written whole with each fetch, so it must not keep many events that only wait.
-// The fetches of this package decide when to park, and so does MakeRoom.
+// This file parks events, moving them from the ledger into rows, because every fetch rewrites the whole ledger and
+// would slow down if it held many waiting events.
 //
-// A run can have events of several keys, but a row only of one. So the run 1..5 with the keys a, a, b, a, a becomes the
+// A ledger run can span several keys, but a row can't. The run 1..5 with the keys a, a, b, a, a therefore becomes the
 // rows 1..2, 3 and 4..5.
 //
-// A row must keep all that the ledger knew of its events. If Run gets a field that Row lacks, mayPark must refuse the runs that use it.
-// TestWaitingRowsAgreeWithAModel in package delivery checks that no event, attempt or due time is lost.
+// A row must preserve everything that the ledger knew about its events. If you add a field to Run but not to Row,
+// mayPark must refuse the runs that use it. TestWaitingRowsAgreeWithAModel in package delivery checks that no event,
+// attempt or due time is lost.
 
-// maxParked is how many events firstParkable returns. It bounds the size of a write. It equals MaxBehind, at which a
-// claim stops: a fetch that has parked so many asks for another one (claim_usual.go). all_lanes.go sizes its claim to
-// stay below it.
+// maxParked caps the events that firstParkable returns, to limit the size of a write. It equals MaxBehind, where a
+// claim stops, so a fetch that has parked this many events asks for another fetch (claim_usual.go). all_lanes.go sizes
+// its claim to stay below this limit.
 const maxParked = ledger.MaxBehind
 
 // MakeRoom parks events once a ledger has reached half its run limit, to make room for the runs that a replay adds.
@@ -28,7 +29,7 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 		return w, nil
 	}
 	f := newFetch(l, s, now)
-	if !f.hasRows() { // otherwise the new rows must be sorted like the others, until a fetch sorts all again
+	if !f.hasRows() { // otherwise keep the existing rows' order until a fetch re-sorts them all
 		f.setOrderPerKey(inOrder)
 	}
 	if _, err := f.parkRuns(ctx, firstParkable(l, anyRun), nil); err != nil {
@@ -37,16 +38,14 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 	return f.commit(ctx)
 }
 
-// mayPark reports whether the events of a run may move into a row. They must be available (waiting to be fetched): a row has no field for a
-// lease. Nor has it one for strikes.
+// mayPark reports whether a run can be stored as a row, which has no fields for leases or strikes.
 func mayPark(run ledger.Run) bool { return run.State == ledger.Available && run.Strikes == 0 }
 
-// isDelayed reports whether an available run was given a due time, which may have come.
+// isDelayed reports whether an available run has a due time, even one that has passed.
 func isDelayed(run ledger.Run) bool { return run.At != dueAtOnce }
 
 func anyRun(ledger.Run) bool { return true }
 
-// countParkable counts the events of the ledger that may be parked.
 func countParkable(l *ledger.Ledger) (delayed, undelayed int64) {
 	for run := range l.All() {
 		switch {
@@ -60,7 +59,7 @@ func countParkable(l *ledger.Ledger) (delayed, undelayed int64) {
 	return delayed, undelayed
 }
 
-// firstParkable returns the first selected runs that may be parked, with at most maxParked events in all.
+// firstParkable returns the first parkable runs that isSelected accepts, up to a total of maxParked events.
 func firstParkable(l *ledger.Ledger, isSelected func(ledger.Run) bool) (runs []ledger.Run) {
 	left := int64(maxParked)
 	for run := range l.All() {
@@ -73,7 +72,8 @@ func firstParkable(l *ledger.Ledger, isSelected func(ledger.Run) bool) (runs []l
 	return runs
 }
 
-// parkRuns parks the events of ascending runs, and returns how many. Known has the keys that the caller has already, and may be nil.
+// parkRuns parks the given ascending runs and returns the number of events. It reads any keys that known, which may be
+// nil, doesn't have.
 func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.Keys) (parked int64, err error) {
 	if len(runs) == 0 {
 		return 0, nil
@@ -92,7 +92,7 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.K
 				continue
 			}
 			r := Row{From: sequence, To: sequence, Lane: lane, Due: run.At, Attempt: run.Attempt, Reason: run.Reason}
-			r.Rank = f.findRank(&r) // the sort key in its lane
+			r.Rank = f.findRank(&r)
 			rows = append(rows, r)
 		}
 		parked += countEvents(run)
@@ -101,8 +101,8 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.K
 	return parked, nil
 }
 
-// findKeys returns the keys of the events by sequence. It reads those that are not known from the log. An event that the log has lost
-// counts as one without a key.
+// findKeys returns the events' keys by sequence, reading unknown keys from the log. An event that is missing from the
+// log is treated as having no key.
 func (f *fetch) findKeys(ctx context.Context, runs []ledger.Run, known *ledger.Keys) (map[int64]uint64, error) {
 	keys := make(map[int64]uint64)
 	var unknown []ledger.Range

@@ -8,12 +8,11 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file converts between three forms of a range of events, and searches lists of them. A ledger.Range has only the
-// sequences. A ledger.Run is a range of unfinished events in the same state, inside a ledger. A Row is such a range
-// after it was parked.
+// This file converts between three kinds of event ranges: a ledger.Range has only sequences, a ledger.Run adds the
+// events' state, and a Row is a parked run. All lists must be ascending and free of overlaps, because we use binary
+// search.
 //
-// Nothing here changes a ledger or a row. All lists are ascending and do not overlap, which the binary searches rely on. If Row gets a field
-// that describes its events, Run must copy it, or loading the row would lose it.
+// If you add a field to Row that describes its events, copy it in Row.Run, or loading the row will lose it.
 
 // Run converts the row to a ledger run.
 func (r *Row) Run() ledger.Run {
@@ -32,25 +31,23 @@ func rangesOf(rows []Row) []ledger.Range {
 	return ranges
 }
 
-// findFirstRange returns the index of the first range that ends at the sequence or after it, or len(ranges).
+// findFirstRange returns the index of the first range that ends at or after sequence, or len(ranges).
 func findFirstRange(ranges []ledger.Range, sequence int64) int {
 	i, _ := slices.BinarySearchFunc(ranges, sequence, func(r ledger.Range, sequence int64) int { return cmp.Compare(r.To, sequence) })
 	return i
 }
 
-// overlapsRanges reports whether an event of the row lies in one of the ranges.
 func (r *Row) overlapsRanges(ranges []ledger.Range) bool {
 	i := findFirstRange(ranges, r.From)
 	return i < len(ranges) && ranges[i].From <= r.To
 }
 
-// overlapsSpans is overlapsRanges for the events that a fetch has leased.
 func (r *Row) overlapsSpans(spans []ledger.Span) bool {
 	i, _ := slices.BinarySearchFunc(spans, r.From, func(s ledger.Span, sequence int64) int { return cmp.Compare(s.To, sequence) })
 	return i < len(spans) && spans[i].From <= r.To
 }
 
-// splitRanges returns the sequences up to last, and the others.
+// splitRanges splits the ranges after the sequence last.
 func splitRanges(ranges []ledger.Range, last int64) (part, remaining []ledger.Range) {
 	for _, r := range ranges {
 		if r.From <= last {
@@ -63,7 +60,7 @@ func splitRanges(ranges []ledger.Range, last int64) (part, remaining []ledger.Ra
 	return part, remaining
 }
 
-// parkableIn yields the parts of the ledger's runs that lie in the ranges and may be parked (see mayPark), each with the index of its range.
+// parkableIn yields the ledger's parkable runs, clipped to the ranges, each with the index of its range.
 func parkableIn(l *ledger.Ledger, ranges []ledger.Range) iter.Seq2[int, ledger.Run] {
 	return func(yield func(int, ledger.Run) bool) {
 		for run := range l.All() {

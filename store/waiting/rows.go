@@ -43,11 +43,8 @@
 // see [Orphans].
 package waiting
 
-// Redis and PostgreSQL duplicate the rules for lanes and turns in Lua and SQL. docs/design/rules.md names the files
-// that change together.
-//
-// In the source, an operation meets a lane when it first looks it up (meetLane), and a place is room for one event
-// in a claim.
+// Redis and PostgreSQL duplicate the rules for lanes and turns in Lua and SQL. docs/design/rules.md lists the files
+// that must change together.
 
 import (
 	"cmp"
@@ -58,28 +55,28 @@ import (
 // exactly, and never updates a row. Numeric fields are never negative, and Reason is the last error. Rows in a set
 // do not overlap, so To is unique within the set.
 type Row struct {
-	// ID is random, and never used again. A store that does not need it may leave it out, and return 0.
+	// ID is random and never reused. A store that does not need it may omit it and return 0.
 	ID       int64
 	From, To int64 // sequence numbers, inclusive
 	Lane     int64 // a hash of the key, or 0 if the events have none
-	// Rank sorts the rows of a lane, together with To. It is a due time, or 0 if the row has none or the key must stay in
-	// the order of its sequences.
+	// Rank and To sort the rows within a lane. Rank is the due time, or 0 if the row has no due time or its key must
+	// stay in sequence order.
 	Rank    int64
 	Turn    int64 // when the lane may be served, or its position; 0 unless this is the head
-	Due     int64 // in microseconds; 0 is at once
+	Due     int64 // in Unix microseconds; 0 means immediately
 	Attempt int   // how many attempts have failed
 	Reason  string
 }
 
-// The values of a row's fields that have a meaning of their own. They are stored.
+// Field values with a special meaning. They are stored, so they must not change.
 const (
 	laneWithoutKey = 0 // the Lane of all events without a key
 	dueAtOnce      = 0 // the Due of events without a delay
 	noTurn         = 0 // the Turn of a row that is not a head
-	earliestTurn   = 1 // so no head has a lower Turn than this
+	earliestTurn   = 1 // the lowest Turn that a head can have
 )
 
-// laneOf returns the lane of a key's hash. That has 63 bits, so a lane is never negative.
+// laneOf converts a key's hash to a lane ID, which is never negative because the hash has 63 bits.
 func laneOf(key uint64) int64 { return int64(key) }
 
 func keyOf(lane int64) uint64 { return uint64(lane) }
@@ -88,10 +85,11 @@ func (r *Row) len() int64 { return r.To - r.From + 1 }
 
 func (r *Row) isHead() bool { return r.Turn != noTurn }
 
-// isClosed reports whether the lane of a head is blocked, as by a rate limit: its turn is later than both now and the head's due time.
+// isClosed reports whether a lane's turn has been postponed, for example by a rate limit. The row must be the lane's
+// head.
 func (r *Row) isClosed(now int64) bool { return r.Turn > max(r.Due, now) }
 
-// canJoin reports whether the next row of a lane continues this one in the same state. A new field of Row must be compared here.
+// canJoin reports whether next directly follows r and has the same state. If you add a field to Row, compare it here.
 func (r *Row) canJoin(next *Row) bool {
 	return r.To+1 == next.From && r.Rank == next.Rank && r.Due == next.Due && r.Attempt == next.Attempt && r.Reason == next.Reason
 }
@@ -101,7 +99,7 @@ func (r *Row) equalsExceptID(other Row) bool {
 	return *r == other
 }
 
-// These are the three orders of rows, one for each method of Source.
+// The three sort orders, one for each method of Source.
 
 func compareSequences(a, b Row) int { return cmp.Compare(a.To, b.To) }
 

@@ -8,29 +8,27 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file shares a fetch fairly among keys. Only the ledger can lease events, so serveLanes loads parked events back
-// into it, and calls its claim.
+// This file shares a fetch fairly among keys. A fetch has one slot per event, and the due lanes (per-key queues of
+// parked events) share their slots equally, so a key with 100,000 due events gets no more than a key with ten.
 //
-// A fetch of 100 events has 100 places. The lanes whose turn has come share their places equally, so a key with 100,000
-// due events gets no more than a key with ten. A lane's room is how many more events the fetch may lease from it.
+// For example, suppose that three lanes with 500, 500 and 4 due events share 30 slots. The first round offers each lane
+// 10 slots. The third lane leaves 6 unused, so a second round gives the other two 3 more each.
 //
-// For example, 30 places go to three lanes with 500, 500 and 4 due events. The first round gives each lane 10 places.
-// The third lane leaves 6, so a second round gives 3 more to each of the others.
-//
-// Loading is not leasing: the ledger checks each key again, and what it does not lease is parked again. So a mistake in the shares costs
-// fairness, but not the order. TestLanesTakeTurns in package delivery checks them.
+// This file only loads the chosen events into the ledger. The ledger's claim checks each key again, and whatever it
+// doesn't lease is parked again, so a bug here can cost fairness but can't break the order. TestLanesTakeTurns in
+// package delivery checks the shares.
 
-// A dueLane has its turn.
+// A dueLane is a lane whose turn has come.
 type dueLane struct {
 	id        int64
-	room      int64 // how many more events the fetch could lease from it
-	wasClosed bool  // it has just waited for a rate limit, a throttle or a pause
+	room      int64 // how many more events the fetch may lease from this lane
+	wasClosed bool  // the lane has just waited for a rate limit, a throttle or a pause
 }
 
 func (d dueLane) hasNoRoom() bool { return d.room == 0 }
 
-// serveLanes fills up to so many places of the claim from the lanes, which come in the order of their turns. The ledger fills the others.
-// No key gives more than perKey events.
+// serveLanes fills up to the given number of slots from the lanes, which must be sorted by turn, taking at most perKey
+// events per key. It then runs the ledger's claim, which fills the remaining slots.
 func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueLane, places, perKey int64) (ledger.Claimed, error) {
 	hasBusyKey := slices.ContainsFunc(lanes, dueLane.hasNoRoom)
 	lanes = slices.DeleteFunc(lanes, dueLane.hasNoRoom)
@@ -50,13 +48,13 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 	}
 	claimed.KeyWaits = claimed.KeyWaits || hasBusyKey
 	f.markServed(claimed.Spans)
-	f.parkLoaded() // those that the claim has not leased
+	f.parkLoaded() // put back the events that the claim didn't lease
 	return claimed, nil
 }
 
-// loadShares loads events of the lanes in rounds, until the places are filled or no lane has a due event left.
-// Events whose delay is over, such as due retries, get half of their lane's share if they stand behind a backlog, so
-// that it cannot starve them (delayed.go). CoinFlip is 0 or 1, and rounds that half down or up.
+// loadShares loads events from the lanes in rounds, until the slots are full or no lane has due events left. Due
+// retries behind a backlog get half of their lane's share, so that the backlog can't starve them (delayed.go). coinFlip
+// is 0 or 1, and decides whether that half is rounded down or up.
 func (c *change) loadShares(ctx context.Context, lanes []dueLane, places, coinFlip int64) error {
 	var rows []Row
 	for len(lanes) > 0 && places > 0 {
@@ -82,7 +80,7 @@ func (c *change) loadShares(ctx context.Context, lanes []dueLane, places, coinFl
 	return nil
 }
 
-// readForRound reads more rows of the lanes whose first row is unknown, or will be used up by their share.
+// readForRound reads more rows from each lane whose first row is unknown or will be used up in this round.
 func (c *change) readForRound(ctx context.Context, lanes []dueLane, share int64) error {
 	var ids []int64
 	var mostWanted int64
@@ -95,10 +93,10 @@ func (c *change) readForRound(ctx context.Context, lanes []dueLane, share int64)
 		ids = append(ids, d.id)
 		mostWanted = max(mostWanted, wanted)
 	}
-	return c.readLanes(ctx, ids, int(mostWanted)+1) // each event may have a row of its own, and one more row is the lane's next head (first row)
+	return c.readLanes(ctx, ids, int(mostWanted)+1) // at worst one row per event, plus the lane's next head
 }
 
-// markServed lets a lane wait behind the other lanes if the claim has leased one of its events.
+// markServed sends every lane from which the claim leased an event to the back of the queue.
 func (c *change) markServed(leased []ledger.Span) {
 	for _, r := range c.loaded {
 		if r.overlapsSpans(leased) {

@@ -6,24 +6,23 @@ import (
 	"sort"
 )
 
-// This file is a sorted list for Index, the in-memory table of events that wait (index.go). It may have a million rows, and each fetch adds and
-// removes a few. In one slice, each change would move half of them. So the list is cut into chunks, like the leaves of a B-tree, and a change
-// moves only the rows of one chunk.
+// This file is the sorted list behind Index (index.go). The list may hold a million rows, and each fetch adds and
+// removes a few, which in a single slice would move half of them every time. It is therefore split into chunks, like
+// the leaves of a B-tree.
 //
-// The list does not store its order: each call on one list must pass the same function, under which no two rows are equal. No chunk may be
-// empty, because the search compares with the last row of each. The list has no lock: Index guards it.
+// The list doesn't store its order, so every call must pass the same comparison function, under which no two rows may
+// be equal. Chunks must never be empty, because the search examines each chunk's last row. Index provides the locking.
 
-// sortedRows is a list of chunks.
 type sortedRows [][]*Row
 
 type rowOrder func(a, b *Row) int
 
-// maxChunkRows bounds the rows that one change moves. A chunk that reaches it is split in two.
+// maxChunkRows is the size at which a chunk is split in two, which limits how many rows a change moves.
 const maxChunkRows = 512
 
-// findPlace returns the place of a row, or where it belongs. The list must not be empty.
+// findPosition returns where a row is, or where it would be inserted. The list must not be empty.
 func (s sortedRows) findPlace(r *Row, order rowOrder) (chunk, i int, found bool) {
-	lastChunk := len(s) - 1 // it also takes the rows that come after all others, so it need not be compared
+	lastChunk := len(s) - 1 // left out of the search, so that it gets the rows that sort after all others
 	chunk = sort.Search(lastChunk, func(chunk int) bool {
 		rows := s[chunk]
 		return order(rows[len(rows)-1], r) >= 0
@@ -46,7 +45,7 @@ func (s *sortedRows) add(r *Row, order rowOrder) {
 	}
 }
 
-// remove does nothing if the list does not have the row.
+// remove does nothing if the row isn't in the list.
 func (s *sortedRows) remove(r *Row, order rowOrder) {
 	if len(*s) == 0 {
 		return
@@ -61,7 +60,7 @@ func (s *sortedRows) remove(r *Row, order rowOrder) {
 	}
 }
 
-// walkFrom yields the rows in order, from the place of first on.
+// walkFrom yields the rows in order, starting where first would sort.
 func (s sortedRows) walkFrom(first *Row, order rowOrder) iter.Seq[*Row] {
 	return func(yield func(*Row) bool) {
 		if len(s) == 0 {

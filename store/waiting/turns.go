@@ -9,28 +9,26 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file finds the keys that a fetch serves next. A lane that was served gets a new turn behind the others, so lanes
-// are served round-robin.
-//
+// This file finds the lanes (per-key queues of parked events) that a fetch serves next, in round-robin order.
 // findDueLanes answers three questions, and shares.go then serves the lanes:
 //
-//  1. Which lanes have their turn?
-//  2. How many events could each give? A group may have a rule for keys: order per key, or a cap on a key's events in flight. With order, a
-//     lane gives none if its key has an event in flight, or an earlier one in the ledger. With a cap, it gives what the cap leaves.
-//  3. How many of the fetch's places go to lanes? A fetch of 100 events has 100 places. Each new event gets one, up to half. So lanes
-//     get 50 if 500 new events wait, and 90 if 10 do.
+//  1. Which lanes are due?
+//  2. How many events can each lane supply? With order per key, a lane supplies nothing while its key has an event in
+//     flight or an earlier event in the ledger. With a limit per key, it supplies whatever the limit still allows.
+//  3. How many of the fetch's slots go to the lanes? New events get one slot each, up to half of the fetch. In a fetch
+//     of 100, the lanes get 50 slots if there are 500 new events, and 90 if there are 10.
 //
-// Nothing here changes a row, and the claim checks each key again. So a mistake here costs fairness or reads, but not
-// the order. TestLanesTakeTurns and TestTakingFromLanesReadsFewRows in package delivery check fairness and reads.
+// Nothing here changes a row, and the claim checks each key again, so a bug can cost fairness or reads but can't break
+// the order. See TestLanesTakeTurns and TestTakingFromLanesReadsFewRows in package delivery.
 
 const unlimitedRoom = math.MaxInt64
 
-// findDueLanes returns the lanes that have their turn, in that order, and how many places they may fill together.
+// findDueLanes returns the due lanes, sorted by turn, and the total number of slots that they may fill.
 func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []dueLane, places int64, err error) {
 	places = int64(claim.Max) - f.ledger.NewShare(&claim)
 	busy := f.findBusyKeys(claim.Keys)
-	// Each place may go to another lane, and so needs a head. A head may be of no use if its key is busy, or if this fetch has
-	// parked events in its lane. One more head tells when the next lane has its turn.
+	// Each slot may go to a different lane, so we need one head per slot. We read extra heads to make up for busy keys
+	// and for lanes that this fetch has parked events in, plus one to learn when the next lane is due.
 	wantedHeads := int(places) + len(busy) + len(f.lanes) + 1
 	if err := f.readUsefulHeads(ctx, wantedHeads); err != nil {
 		return nil, 0, err
@@ -51,13 +49,12 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 	return lanes, min(places, int64(claim.Max)-readyShare), nil
 }
 
-// mayStoredLaneBeDue is false if the ledger's summary of the rows shows that no lane has its turn.
 func (f *fetch) mayStoredLaneBeDue() bool { return f.hasRows() && f.summary.Due <= f.now }
 
-// readUsefulHeads reads the stored heads with the earliest turns, if the fetch has a use for them. It also reads the heads of
-// f.lanes: the lanes that the fetch has met, which means looked up, for example to park events.
+// readUsefulHeads reads the heads of the lanes that are next in line, if the fetch can use them, and of every lane that
+// the fetch is already tracking.
 func (f *fetch) readUsefulHeads(ctx context.Context, wanted int) error {
-	helpsKeepOrder := f.hasRows() && f.summary.InOrder // with order per key, the heads also tell which events wait behind a row
+	helpsKeepOrder := f.hasRows() && f.summary.InOrder // the heads also show which keys have parked events
 	if f.mayStoredLaneBeDue() || helpsKeepOrder {
 		if err := f.readNextHeads(ctx, f.storage.Memory, wanted); err != nil {
 			return err
@@ -66,7 +63,8 @@ func (f *fetch) readUsefulHeads(ctx context.Context, wanted int) error {
 	return f.readUnknownHeads(ctx)
 }
 
-// listDueHeads returns the heads whose turn has come, in that order. A lane that this fetch has met may have another head than the stored one.
+// listDueHeads returns the heads of the due lanes, sorted by turn. For a tracked lane it uses the working copy, whose
+// head may differ from the stored head.
 func (f *fetch) listDueHeads() (due []Row) {
 	for _, l := range f.lanes {
 		if len(l.rows) == 0 {
@@ -80,7 +78,7 @@ func (f *fetch) listDueHeads() (due []Row) {
 	}
 	if f.nextHeads != nil {
 		for _, head := range slices.Concat(f.nextHeads.rows, f.nextHeads.later) {
-			if head.Turn > f.now { // and so are all later ones
+			if head.Turn > f.now { // the rest are later still
 				break
 			}
 			if f.lanes[head.Lane] == nil {
@@ -94,18 +92,19 @@ func (f *fetch) listDueHeads() (due []Row) {
 	return due
 }
 
-// findReadyShare returns how many places the lanes must leave to events that are ready in the ledger itself, such as replayed ones.
+// findReadyShare returns how many slots the lanes must leave for events that are ready in the ledger itself, such as
+// replayed events.
 func (f *fetch) findReadyShare(ctx context.Context, claim ledger.Claim, heads []Row) (int64, error) {
-	// Due is the end of the delay of a row's own events, whereas Turn belongs to the lane.
 	hasDelayedHead := slices.ContainsFunc(heads, func(head Row) bool { return head.Due != dueAtOnce })
-	if !hasDelayedHead { // only retries come again and again, and so could starve others
+	if !hasDelayedHead { // only retries keep coming back, so only they could starve other events
 		return 0, nil
 	}
 	places := f.ledger.OpenShare(&claim)
 	if places == 0 || claim.Keys == nil {
 		return places, nil
 	}
-	// A ready event that waits behind a row could not use its place, so count again without those. That may need a read.
+	// An event that is waiting behind a parked event couldn't use its slot, so recount without such events. This may
+	// need a read.
 	keys := *claim.Keys
 	if err := f.addWaits(ctx, &keys, &claim); err != nil {
 		return 0, err
@@ -114,29 +113,30 @@ func (f *fetch) findReadyShare(ctx context.Context, claim ledger.Claim, heads []
 	return f.ledger.OpenShare(&claim), nil
 }
 
-// busyKey describes the events of one key that are in the ledger itself.
+// A busyKey describes one key's events in the ledger itself.
 type busyKey struct {
 	inFlight int64
-	// With order per key, these two say whether the key has an event that is not in flight, and which is the first.
+	// The key's first event that isn't in flight, if any. Set only with order per key.
 	hasWaiting   bool
 	firstWaiting int64
 }
 
-// findBusyKeys returns what the ledger has of each key, by lane. Keys is nil if the group has no rule for keys.
+// findBusyKeys summarizes the ledger's events by lane. It returns nil if the group neither orders nor limits its keys,
+// or if no lane can be due.
 func (f *fetch) findBusyKeys(keys *ledger.Keys) map[int64]busyKey {
 	mayServeLanes := f.mayStoredLaneBeDue() || len(f.lanes) > 0
 	if keys == nil || !mayServeLanes {
 		return nil
 	}
 	busy := make(map[int64]busyKey)
-	for run := range f.ledger.All() { // a run is a range of sequences in the same state
+	for run := range f.ledger.All() {
 		inFlight := isInFlight(run, f.now)
-		if !inFlight && !f.summary.InOrder { // without order, an event that waits is in nobody's way
+		if !inFlight && !f.summary.InOrder { // without ordering, a waiting event blocks nothing
 			continue
 		}
 		for sequence := run.From; sequence <= run.To; sequence++ {
 			key, isKnown := keys.Of(sequence)
-			if !isKnown { // the claim stops here, too
+			if !isKnown { // the claim will stop here too
 				break
 			}
 			b := busy[laneOf(key)]
@@ -152,7 +152,7 @@ func (f *fetch) findBusyKeys(keys *ledger.Keys) map[int64]busyKey {
 	return busy
 }
 
-// findRoom returns how many events the claim could lease from the lane of a head.
+// findRoom returns how many events the claim could lease from the given head's lane.
 func (f *fetch) findRoom(head *Row, keys *ledger.Keys, b busyKey) int64 {
 	if keys == nil || head.Lane == laneWithoutKey {
 		return unlimitedRoom
