@@ -121,6 +121,9 @@ func findGroupLosses(before, after *GroupConfig) map[string]string {
 	if isLowerLimit(before.MaxAttempts, after.MaxAttempts) {
 		losses["MaxAttempts"] = "events become dead letters sooner"
 	}
+	if before.StrictOrder && !after.StrictOrder {
+		losses["StrictOrder"] = "later events can overtake a failed one"
+	}
 	if !after.Filter.covers(&before.Filter) {
 		losses["Filter"] = "the group may skip events that the old filter selected"
 	}

@@ -87,7 +87,8 @@
 //
 // Groups are unordered by default. With [OrderingKey], a group handles each key's events one at a time and in
 // order, across all processes, while different keys run in parallel. A failing event blocks the later events with
-// its key until it succeeds or becomes a dead letter.
+// its key until it succeeds or becomes a dead letter. For a read model, also set [GroupConfig].StrictOrder, so that
+// later events never continue without a failed one.
 //
 // Leases are fenced: the store rejects the result of a consumer that has lost its lease.
 //

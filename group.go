@@ -32,6 +32,14 @@ type GroupConfig struct {
 	// must be handled in order. To change it for an existing group, call [Group.SetOrdering]. Default:
 	// [OrderingNone].
 	Ordering Ordering `json:"ordering"`
+	// StrictOrder makes a failed event block its key, or its partition, until the event succeeds or you call
+	// [Group.GiveUp]. Other keys continue. Set it for a read model, which would be wrong if later events overtook a
+	// dead letter. The group retries forever and treats [Reject] like any other error, so only a poison message that
+	// keeps crashing the process still becomes a dead letter by itself.
+	//
+	// StrictOrder requires you to set Ordering to [OrderingKey] or [OrderingPartition], and it sets MaxAttempts to -1.
+	// To turn it off for an existing group, replace it with a positive MaxAttempts. Default: false.
+	StrictOrder bool `json:"strict_order,omitempty"`
 	// MaxPerKey limits how many events with the same key are handled at once across all processes, so that one
 	// customer cannot occupy every handler. It requires [OrderingNone]. Set it to -1 to remove the limit. Default:
 	// no limit.
@@ -90,7 +98,7 @@ type Ordering string
 const (
 	// OrderingKey handles events with the same key one at a time and in stream order, even across processes.
 	// Different keys are handled in parallel, and events without a key are unordered. If an event fails, later
-	// events with its key wait until it succeeds or becomes a dead letter.
+	// events with its key wait until it succeeds or becomes a dead letter; see [GroupConfig].StrictOrder.
 	//
 	// A process that stalls for longer than its lease, or a handler that ignores the cancellation of its context,
 	// may still be working on an event when another process starts the next one. The store rejects the late result,
@@ -247,6 +255,9 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err := cmp.Or(c.checkLimits(), g.checkRates(&c)); err != nil {
 		return err
 	}
+	if c.StrictOrder {
+		c.MaxAttempts = -1 // stores and earlier releases obey only this field
+	}
 	start := c.Start
 	if start != Beginning || !c.Filter.isEmpty() {
 		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
@@ -286,6 +297,10 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	hidesEvents := !result.After.Filter.covers(&c.Filter)
 	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))
+	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // logIgnored covers the other revisions
+		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; "+
+			"upgrade the store, or the process that owns its directory, and restart this one")
+	}
 	// A repeated call sees no change, so an error above must not skip this.
 	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), err)
 }
@@ -335,6 +350,12 @@ func (c *GroupConfig) checkLimits() error {
 	if err := checkOrdering("GroupConfig.Ordering", cmp.Or(c.Ordering, OrderingNone)); err != nil {
 		return err
 	}
+	if c.StrictOrder && cmp.Or(c.Ordering, OrderingNone) == OrderingNone {
+		return invalidf("GroupConfig.StrictOrder", "needs an order to keep; set Ordering to %q or %q", OrderingKey, OrderingPartition)
+	}
+	if c.StrictOrder && c.MaxAttempts > 0 {
+		return invalidf("GroupConfig.MaxAttempts", "is %d, but StrictOrder retries forever; leave out one of the two", c.MaxAttempts)
+	}
 	if err := checkRange("GroupConfig.MaxPerKey", int64(c.MaxPerKey), -1, store.MaxBatch); err != nil {
 		return err
 	}
@@ -368,8 +389,9 @@ func checkOrdering(field string, o Ordering) error {
 // event is dropped. Running consumers apply the new ordering to every event that they fetch after SetOrdering
 // returns, taking into account the events that are still in flight.
 //
-// Switching to [OrderingKey] or [OrderingPartition] clears [GroupConfig].MaxPerKey. If SetOrdering fails, call it
-// again. It returns [ErrUnsupported] if the store does not implement [Reorderer].
+// Switching to [OrderingKey] or [OrderingPartition] clears [GroupConfig].MaxPerKey, and switching to [OrderingNone]
+// clears StrictOrder but leaves MaxAttempts at -1. If SetOrdering fails, call it again. It returns [ErrUnsupported] if
+// the store does not implement [Reorderer].
 func (g *Group) SetOrdering(ctx context.Context, ordering Ordering) error {
 	return g.wrapError("set the ordering of", g.storeOrdering(ctx, ordering))
 }

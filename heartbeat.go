@@ -47,6 +47,9 @@ type ProcessInfo struct {
 	// heartbeats. Only LastSeen and Idle are set, and the entry remains listed for two minutes after the last
 	// report. It can be missing for up to a minute when newer processes are also running.
 	IsEarlierRelease bool `json:"earlier_release,omitempty"`
+	// IgnoresStrictOrder is true if the process sends heartbeats, but runs a version of Rheo that makes a dead letter
+	// of a rejected event even if the group has [GroupConfig].StrictOrder.
+	IgnoresStrictOrder bool `json:"ignores_strict_order,omitempty"`
 }
 
 // Activity summarizes the recent handler calls of one process for a group. It counts individual events, even in a
@@ -173,7 +176,7 @@ func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now tim
 		info.Processes = append(info.Processes, ProcessInfo{
 			Name: p.Name, Version: p.Version, Concurrency: p.Concurrency, FullPool: FullPool(p.FullPool),
 			Build: p.Build, StartedAt: p.StartedAt, Activity: (*Activity)(p.Activity),
-			CallLimit: p.CallLimit, CallInterval: p.CallInterval,
+			CallLimit: p.CallLimit, CallInterval: p.CallInterval, IgnoresStrictOrder: p.IgnoresStrictOrder,
 			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)),
 		})
 	}

@@ -25,3 +25,15 @@ func TestCopyHasRevisions(t *testing.T) {
 		t.Errorf("the group has %+v", got)
 	}
 }
+
+func TestCopyHasStrictOrder(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	from, to := newSource(t, rheo.StreamConfig{}), newWorld()
+	from.appendKeys(ctx, "alice")
+	must(from.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingKey, StrictOrder: true}))
+	must(rheocopy.Copy(ctx, from, to, "s", nil))
+	if got := must(to.stream.Group("g").Info(ctx)).Config; !got.StrictOrder || got.MaxAttempts != -1 {
+		t.Errorf("the group has %+v", got)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 )
 
 // A test could call a handler directly, but it would have to build a delivery and interpret the result as a consumer
@@ -70,7 +71,7 @@ func HandleWith(tb testing.TB, handler rheo.Handler, event rheo.Event, options *
 	var first sync.Once // after Release(0), the event may come again before the consumer has stopped
 	ctx, stop := context.WithCancel(tb.Context())
 	defer stop()
-	recorded := recordResults(handler, readMaxAttempts(tb, group), func(r Result) { result = r; stop() })
+	recorded := recordResults(handler, readConfig(tb, group), func(r Result) { result = r; stop() })
 	requireNoError(tb, rheo.NewConsumer(group, func(ctx context.Context, d *rheo.Delivery) (err error) {
 		first.Do(func() {
 			d.Attempt = max(o.Attempt, 1)
@@ -122,11 +123,11 @@ func newTestGroup(tb testing.TB, client *rheo.Client, events ...rheo.Event) *rhe
 	return group
 }
 
-func readMaxAttempts(tb testing.TB, group *rheo.Group) int {
+func readConfig(tb testing.TB, group *rheo.Group) *rheo.GroupConfig {
 	tb.Helper()
 	info, err := group.Info(tb.Context())
 	requireNoError(tb, err)
-	return info.Config.MaxAttempts
+	return &info.Config
 }
 
 // HandleBatch calls a batch handler once with all the events, and returns what it decided for each. Like [Handle], it
@@ -181,6 +182,9 @@ const maxCalls = 10_000
 // Consume waits while the group is paused. It also waits for retries, which take hours with the default settings,
 // so call it inside [testing/synctest.Test] if the handler may fail. With a real database, give the group a small
 // MaxAttempts instead. The test fails if an event is still unfinished after 10,000 calls.
+//
+// A group with StrictOrder never gives up, so Consume stops waiting for an event once the handler has rejected it or
+// has failed on it 25 times. That event and those behind it stay unfinished, and the next Consume retries them.
 func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 	tb.Helper()
 	appendDue(tb, group.Stream())
@@ -188,7 +192,7 @@ func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 	defer stop()
 	results := make(chan Result)
 	ended := make(chan struct{})
-	consumer := rheo.NewConsumer(group, recordResults(handler, readMaxAttempts(tb, group), func(r Result) {
+	consumer := rheo.NewConsumer(group, recordResults(handler, readConfig(tb, group), func(r Result) {
 		select {
 		case results <- r:
 		case <-ended:
@@ -213,10 +217,11 @@ func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 	}
 }
 
-// collectResults returns when the group has no unfinished events.
+// collectResults returns when the group has no unfinished events, other than those that StrictOrder blocks.
 func collectResults(ctx context.Context, group *rheo.Group, results <-chan Result) ([]Result, error) {
 	var all []Result
 	calls := make(map[[2]int64]int) // by partition and sequence
+	hopeless := make(map[[2]int64]bool)
 	for wait := time.Millisecond; ; wait = min(2*wait, time.Minute) {
 		select {
 		case r := <-results:
@@ -227,11 +232,12 @@ func collectResults(ctx context.Context, group *rheo.Group, results <-chan Resul
 			}
 			place := [2]int64{int64(r.Event.Partition), r.Event.Sequence}
 			calls[place]++
+			hopeless[place] = r.isHopeless(ctx)
 			if calls[place] > maxCalls {
 				return nil, fmt.Errorf("the event %q is not finished after %d calls of the handler; the last result is %q", r.Event.ID, maxCalls, r)
 			}
 		case <-time.After(wait):
-			if info, err := group.Info(ctx); err != nil || info.Unfinished == 0 {
+			if isDone, err := isConsumed(ctx, group, hopeless); err != nil || isDone {
 				return all, err
 			}
 		case <-ctx.Done():
@@ -240,10 +246,34 @@ func collectResults(ctx context.Context, group *rheo.Group, results <-chan Resul
 	}
 }
 
+// isConsumed reports whether every unfinished event is hopeless or is blocked by a hopeless one. The keys of hopeless
+// are a partition and a sequence number.
+func isConsumed(ctx context.Context, group *rheo.Group, hopeless map[[2]int64]bool) (bool, error) {
+	info, err := group.Info(ctx)
+	if err != nil || !info.Config.StrictOrder {
+		return info.Unfinished == 0, err
+	}
+	blocked := make([]int64, len(info.Partitions))
+	isKeyBlocked := make(map[string]bool)
+	for e, err := range group.Pending(ctx) {
+		if err != nil {
+			return false, err
+		}
+		if hopeless[[2]int64{int64(e.Partition), e.Sequence}] || isKeyBlocked[e.Key] {
+			blocked[e.Partition]++
+			isKeyBlocked[e.Key] = e.Key != ""
+		}
+	}
+	return !slices.ContainsFunc(info.Partitions, func(p rheo.PartitionInfo) bool {
+		isBlocked := info.Config.Ordering == rheo.OrderingPartition && blocked[p.Partition] > 0
+		return !isBlocked && p.Unfinished > blocked[p.Partition]
+	}), nil
+}
+
 var errExited = errors.New("the handler has ended its goroutine; in a handler, call t.Error instead of t.Fatal")
 
 // recordResults returns a handler that passes each result to record, however the call ends.
-func recordResults(handler rheo.Handler, maxAttempts int, record func(Result)) rheo.Handler {
+func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(Result)) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
 		err := errExited
 		defer func() {
@@ -253,7 +283,10 @@ func recordResults(handler rheo.Handler, maxAttempts int, record func(Result)) r
 			}
 			result := newResult(ctx, d, err)
 			result.Panicked = v != nil
-			result.IsLastAttempt = maxAttempts > 0 && d.Attempt >= maxAttempts
+			result.IsLastAttempt = config.MaxAttempts > 0 && d.Attempt >= config.MaxAttempts
+			if config.StrictOrder && result.Outcome == store.Reject && result.Interruption != GivenUp {
+				result.Outcome = store.Retry
+			}
 			record(result)
 			if v != nil {
 				panic(v) // the consumer logs the stack

@@ -15,7 +15,7 @@ type Result struct {
 	// Event is the event that the handler received, with its ID and sequence number.
 	Event rheo.Event
 	// Outcome is "acknowledge", "retry", "reject" or "release". If the last attempt fails, it is "retry", although the event becomes a
-	// dead letter.
+	// dead letter. In a group with StrictOrder, the outcome of [rheo.Reject] is also "retry".
 	Outcome store.Outcome
 	// Delay is the duration that the handler passed to [rheo.RetryAfter], [rheo.Release], [rheo.Throttle] or
 	// [rheo.ThrottleGroup].
@@ -108,6 +108,13 @@ func (r Result) describeOutcome() string {
 		text += ": " + r.Err.Error()
 	}
 	return text
+}
+
+// isHopeless reports whether a group without StrictOrder would have made the event a dead letter by default.
+func (r Result) isHopeless(ctx context.Context) bool {
+	const defaultMaxAttempts = 25
+	asked := newResult(context.WithoutCancel(ctx), &rheo.Delivery{}, r.Err).Outcome
+	return r.Outcome == store.Retry && (asked == store.Reject || r.Attempt >= defaultMaxAttempts)
 }
 
 // newResult returns what a consumer makes of the error of a handler that had this context.

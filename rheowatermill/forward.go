@@ -33,7 +33,7 @@ type ForwardConfig struct {
 // To publish messages in order, create the group with [rheo.OrderingKey] or [rheo.OrderingPartition]. If the broker
 // is down long enough for events to run out of attempts, they become dead letters. The group then continues with
 // later events, so a dead letter that you redrive is published out of order. To prevent that, set
-// [rheo.GroupConfig].MaxAttempts to -1.
+// [rheo.GroupConfig].StrictOrder.
 func Forward(publisher message.Publisher, topic string, config *ForwardConfig) rheo.Handler {
 	var c ForwardConfig
 	if config != nil {

@@ -22,6 +22,8 @@ type Process struct {
 	Work
 	StartedAt, SeenAt time.Time
 	Activity          *activity.Report // nil if unknown
+
+	IgnoresStrictOrder bool
 }
 
 // Group is what the records say about one group.
@@ -82,7 +84,7 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 }
 
 func (r *record) describeProcess(digest string, work Work, savedAt time.Time) Process {
-	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt}
+	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt, IgnoresStrictOrder: !r.KnowsStrictOrder}
 	if r.Uptime == 0 {
 		return p
 	}

@@ -45,6 +45,8 @@ type record struct {
 	Build string `json:"build,omitempty"`
 	// Uptime is the client's age in milliseconds, and is at least 1. Releases that do not report Activity omit it.
 	Uptime int64 `json:"uptime,omitempty"`
+	// KnowsStrictOrder is always true. Releases that ignore GroupConfig.StrictOrder omit it.
+	KnowsStrictOrder bool `json:"strict,omitempty"`
 	// Activity describes the busy groups, keyed by digest. The other groups are idle, unless IsPartial is true, which
 	// means that some busy groups did not fit.
 	Activity  map[string]activity.Stored `json:"activity,omitempty"`

@@ -115,7 +115,7 @@ func (w *Writer) newRecord(now time.Time) *record {
 	keepAlive := max(w.keptAliveAt.Sub(now), -store.HeartbeatRetention)
 	r := &record{
 		Name: w.name, Version: readVersion(), KeepAlive: keepAlive.Milliseconds(),
-		Build: w.Build, Uptime: max(1, now.Sub(w.startedAt).Milliseconds()),
+		Build: w.Build, Uptime: max(1, now.Sub(w.startedAt).Milliseconds()), KnowsStrictOrder: true,
 	}
 	for u, list := range digests {
 		slices.Sort(list)

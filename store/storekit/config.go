@@ -95,6 +95,10 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	merged.Rate = mergeRate(merged.Rate, wanted.Rate)
 	merged.RatePerKey = mergeRate(merged.RatePerKey, wanted.RatePerKey)
 	merged.MaxAttempts = cmp.Or(wanted.MaxAttempts, merged.MaxAttempts)
+	// A limit on attempts, or the lack of an ordering, turns StrictOrder off. Neither can be an error here, because an
+	// earlier release may have stored one beside the field that it does not know.
+	canBeStrict := merged.MaxAttempts < 0 && merged.Ordering != rheo.OrderingNone
+	merged.StrictOrder = canBeStrict && (merged.StrictOrder || wanted.StrictOrder)
 	merged.MinRetryDelay = cmp.Or(wanted.MinRetryDelay, merged.MinRetryDelay)
 	merged.MaxRetryDelay = max(cmp.Or(wanted.MaxRetryDelay, merged.MaxRetryDelay), merged.MinRetryDelay)
 	if existing == nil || isOtherFilter(&existing.Filter, &wanted.Filter) {
@@ -120,6 +124,8 @@ func WithOrdering(c rheo.GroupConfig, ordering rheo.Ordering) rheo.GroupConfig {
 	c.Ordering = ordering
 	if ordering != rheo.OrderingNone {
 		c.MaxPerKey = 0
+	} else {
+		c.StrictOrder = false
 	}
 	return c
 }

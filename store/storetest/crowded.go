@@ -43,6 +43,8 @@ var neverCrowded = []string{
 	"transactions - events of a transaction are in the index by key",
 	"transactions - an append comes after the transactions that have committed",
 	"transactions - a committed event keeps its ID",
+	"transactions - with StrictOrder a failure in a transaction blocks its key",
+	"transactions - with StrictOrder a failure in a transaction blocks its partition",
 	"transactions - a backlog of transactions comes in order",
 	"transactions - a refused append does not spoil the transaction",
 	"transactions - a transaction works only with its own kind of store",

@@ -18,6 +18,7 @@ func reorderingCases() []testCase {
 		{name: "a partition goes on when its ordering is removed", run: reorderingFreesPartition},
 		{name: "events that wait behind a key follow a new ordering", run: reorderingFreesKeys},
 		{name: "an ordering replaces the limit per key and keeps the other settings", run: reorderingKeepsSettings},
+		{name: "StrictOrder ends with the ordering", run: strictOrderFollowsOrdering},
 	})
 }
 

@@ -25,6 +25,7 @@ func settingsCases() []testCase {
 		{name: "the store applies a wider filter at an equal revision, unless an operator has set one", needs: []ability{recordsChanges}, run: widerFilterApplies},
 		{name: "the highest revision wins if processes start together", run: highestRevisionWins},
 		{name: "the store keeps the settings of a later release", needs: []ability{recordsChanges}, run: unknownSettingsStay},
+		{name: "the store turns StrictOrder off if an earlier release limits the attempts", needs: []ability{recordsChanges}, run: strictOrderYieldsToEarlierRelease},
 		{name: "the store keeps the last change", needs: []ability{recordsChanges}, run: lastChangeIsKept},
 		{name: "the store tells one process of each change", needs: []ability{recordsChanges}, run: eachChangeIsLoggedOnce},
 		{name: "the store says whether consumers run", needs: []ability{recordsChanges}, run: consumersAreKnown},

@@ -198,6 +198,7 @@ func allGroups() []group {
 		{"ordering", append(orderingCases(), lastEventCases()...)},
 		{"keys", keyCases()},
 		{"reordering", reorderingCases()},
+		{"strict", strictCases()},
 		{"fairness", fairnessCases()},
 		{"waiting", waitingCases()},
 		{"held", heldCases()},
@@ -225,7 +226,7 @@ func allGroups() []group {
 		{"due", dueCases()},
 		{"durability", append(durabilityCases(), durableScheduleCase(), durableWaitingCase())},
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
-		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases(), giveUpTxCases(), groupWaitTxCases())},
+		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases(), giveUpTxCases(), groupWaitTxCases(), strictTxCases())},
 	}
 	return append(groups, group{"crowded", crowdedCases(groups)})
 }

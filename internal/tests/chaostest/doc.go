@@ -24,6 +24,7 @@
 // cancelled and appended. It has no plan, and ignores the seed.
 //
 // In a third campaign, handlers write their effects in transactions, while a third of the events wait. Each event must have exactly one effect.
+// One group has StrictOrder and rejects some events for a while, and no event may overtake another of its key.
 // Redis and files use an inbox in SQLite.
 //
 // A fourth campaign has rates, a throttle, a paused key, an endless retry, work in steps, waits and retention on together. The stream must come

@@ -18,8 +18,9 @@ import (
 
 // In this campaign, each handler writes an effect in a transaction, while its process may be killed or frozen at any moment. A third of
 // the events fail until all others have their effect, so many wait in rows all the time. In the end, each event must have exactly one
-// effect in each group. In the group with OrderingKey, the effects of a key must be in order. On the SQL stores,
-// each transaction also publishes a receipt, and a server crashes halfway through.
+// effect in each group. The group with OrderingKey has StrictOrder and rejects a tenth of its events three times, and the effects
+// of a key must be in order all the same. On the SQL stores, each transaction also publishes a receipt, and a server crashes
+// halfway through.
 
 const putOffType = "put off" // the type of the events that wait
 
@@ -87,6 +88,7 @@ func (c *campaign) prepareEffects(t *testing.T, client *rheo.Client) {
 	noError(t, err)
 	for name, ordering := range effectGroups {
 		config := rheo.GroupConfig{Ordering: ordering, MaxAttempts: -1, MinRetryDelay: 10 * time.Millisecond, MaxRetryDelay: time.Second}
+		config.StrictOrder = ordering == rheo.OrderingKey
 		noError(t, errorOf(stream.EnsureGroup(ctx, name, &config)))
 	}
 	events := make([]rheo.Event, c.Events)
@@ -143,6 +145,9 @@ func (a *assignment) decideEffect(d *rheo.Delivery) (effect, error) {
 		return effect{}, rheo.RetryAfter(rand.N(500*time.Millisecond), errors.New("bad luck"))
 	}
 	number, err := strconv.Atoi(d.ID)
+	if d.Group == billing && number%10 == 4 && d.Attempt <= 3 { // later events of its customer follow it directly
+		return effect{}, rheo.Reject(errors.New("no such price"))
+	}
 	return effect{Group: d.Group, Event: number, At: time.Now().UnixMicro()}, err
 }
 

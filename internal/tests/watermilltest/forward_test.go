@@ -20,7 +20,7 @@ import (
 )
 
 func relay(ctx context.Context, orders *rheo.Stream, publisher message.Publisher) error {
-	group, err := orders.EnsureGroup(ctx, "relay", &rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: -1})
+	group, err := orders.EnsureGroup(ctx, "relay", &rheo.GroupConfig{Ordering: rheo.OrderingKey, StrictOrder: true})
 	if err != nil {
 		return err
 	}
