@@ -78,7 +78,8 @@ var actions = map[string]action{
 	},
 	giveUp: {
 		Name: giveUp, Verb: "Give up on", Past: "given up", Thing: "event", IsFinal: true,
-		Explain:  "They become dead letters of %s and are not retried until you redrive them. Other groups are not affected.",
+		Explain: "They become dead letters of %s and are not retried until you redrive them. " +
+			"If the group is ordered, later events continue without them. Other groups are not affected.",
 		concerns: (*Dashboard).retries,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
 			return g.GiveUp(ctx, asPendingEvents(failures)...)

@@ -18,6 +18,7 @@ type confirmPage struct {
 	Back        string
 	Dismiss     string // the text of the link back, if "Cancel" would mislead
 	TryOne      string // the URL that redrives only the first event
+	Order       *orderWarning
 }
 
 // loadConfirm returns the question before an action.
@@ -52,6 +53,12 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	page := &confirmPage{
 		Title: what + "?", Text: fmt.Sprintf(a.Explain, s.Group), Button: what, URL: a.Name + "?" + s.query().Encode(), IsFinal: a.IsFinal,
 		Command: v.actionCommand(a.Name, s, chosen), Back: s.returnURL(a),
+	}
+	if a.Name == redrive {
+		page.Order = v.warnOfOrder(ctx, s.groupID)
+	}
+	if page.Order != nil {
+		page.Button += " out of order"
 	}
 	if a.Name == redrive && len(chosen) > 1 && len(s.Events) == 0 {
 		page.TryOne = redrive + "?" + s.only(chosen[0].place).query().Encode()

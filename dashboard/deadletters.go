@@ -19,6 +19,7 @@ import (
 type deadLettersPage struct {
 	Title, Text string
 	Warning     string
+	Orders      []*orderWarning // one for each ordered group
 	Form        letterForm
 	Reasons     []reasonView
 	MoreReasons int64
@@ -107,6 +108,12 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 		all = append(all, g.failures...)
 		total += g.total
 		page.Warning += g.warning()
+		if len(g.failures) == 0 {
+			continue
+		}
+		if order := v.warnOfOrder(ctx, g.groupID); order != nil {
+			page.Orders = append(page.Orders, order)
+		}
 	}
 	if page.Warning != "" {
 		page.Title = countOf(total, "dead letter")
@@ -124,6 +131,9 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	page.Text = "Events that a group has given up on. Fix the cause, try one, then redrive the rest."
 	if v.User == "" {
 		page.Text = "Events that a group has given up on. Fix the cause, then copy a command to deliver them again."
+	}
+	if len(page.Orders) > 0 {
+		page.Text = "Events that a group has given up on. Fix the cause before you deliver them again."
 	}
 	reasons, page.MoreReasons = limitReasons(reasons)
 	page.Reasons = v.showDeadLetters(reasons)
@@ -162,7 +172,9 @@ func (v *view) offerRepairs(s selection, letters []failure) []offer {
 			offers[i].Why = verb + " all with this reason"
 		}
 	}
-	if v.User == "" || len(letters) == 1 {
+	// "Try one first" acts at once, so in an ordered group it is offered only beside the warning in the confirmation.
+	g := v.Progress.findStream(s.Stream).findGroup(s.Group)
+	if v.User == "" || len(letters) == 1 || g == nil || isOrdered(&g.Config) {
 		return offers
 	}
 	return append([]offer{{

@@ -144,6 +144,9 @@ func describeSettings(g *rheo.GroupInfo) string {
 	if c.Ordering == rheo.OrderingKey {
 		text += " Events with the same key are handled in order."
 	}
+	if c.StrictOrder {
+		text += " With StrictOrder, a failed or rejected event blocks its " + string(c.Ordering) + " until it succeeds or you give it up."
+	}
 	if c.MaxPerKey > 0 {
 		text += " Each key has at most " + countOf(c.MaxPerKey, "event") + " in flight."
 	}

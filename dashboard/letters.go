@@ -22,6 +22,7 @@ type lettersPage struct {
 	groupID
 	Title   string
 	Warning string
+	Order   *orderWarning
 	Form    letterForm
 	Others  []link // the other groups in which the search has found dead letters
 	Actions []offer
@@ -79,6 +80,7 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 	s.IsAll = s.isEmpty()
 	s.Search = s.Search.withFixedTimes()
 	page.Actions = v.offerRepairs(s, letters)
+	page.Order = v.warnOfOrder(ctx, page.groupID)
 	return page, nil
 }
 

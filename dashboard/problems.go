@@ -29,7 +29,7 @@ func (p *problem) Sign() string {
 	switch p.Cause {
 	case diagnosis.DeadLetters:
 		return "dead"
-	case diagnosis.Retrying, diagnosis.SomeFailing, diagnosis.AllFailing, diagnosis.ProcessFailing:
+	case diagnosis.Retrying, diagnosis.KeyBlocked, diagnosis.SomeFailing, diagnosis.AllFailing, diagnosis.ProcessFailing:
 		return "retry"
 	case diagnosis.Paused, diagnosis.KeyPaused, diagnosis.Throttled, diagnosis.RateLimited, diagnosis.ConcurrencyLimited:
 		return "paused"
@@ -79,7 +79,7 @@ func (v *view) illustrate(problems []problem) {
 		switch p.Cause {
 		case diagnosis.Paused:
 			p.Resume = v.offerPause(&p.state.Group)
-		case diagnosis.Retrying:
+		case diagnosis.Retrying, diagnosis.KeyBlocked:
 			p.Strip = v.drawFailingPartition(p.state)
 		case diagnosis.DeadLetters:
 			p.Bars = drawDeadLetters(p.state.DeadLetters)

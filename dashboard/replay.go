@@ -38,9 +38,12 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 		page.Search.Since = "1h"
 	}
 	page.Command = v.Command("replay", []string{id.Stream, id.Group}, page.Search.flags()...)
-	// The group gets the events that were counted, and not those that come until the person has decided.
+	// The group gets the events that were counted, and not those that arrive while the person decides. An ordered group
+	// needs the newer events too, or the replayed ones would overwrite them.
 	fixed := page.Search.withFixedTimes()
-	fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))
+	if !isOrdered(&g.Config) {
+		fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))
+	}
 	filter, err := v.parseReplay(&fixed)
 	if err != nil {
 		return nil, err

@@ -150,18 +150,19 @@ const (
 	ProcessFailing     Cause = "process_failing"     // calls fail in some processes, and succeed in the others
 	Released           Cause = "released"            // handlers keep releasing the same events
 	ConcurrencyLimited Cause = "concurrency_limited" // events are held back by MaxConcurrent
-	LimitIgnored       Cause = "limit_ignored"       // a process runs a version of Rheo that ignores MaxConcurrent
+	LimitIgnored       Cause = "limit_ignored"       // a process runs a version of Rheo that ignores MaxConcurrent or StrictOrder
 	ScheduleLate       Cause = "schedule_late"       // scheduled events are overdue although consumers are running
 	NoProgress         Cause = "no_progress"         // work is not getting done, and no other cause explains it
 	StoreSlow          Cause = "store_slow"          // events are waiting while handlers are idle, and store calls are slow
 	Incomplete         Cause = "incomplete"          // the store did not return all details of the group
+	KeyBlocked         Cause = "key_blocked"         // failing events block their keys or partitions under StrictOrder
 )
 
 var (
 	severities = []Severity{Critical, Warning, Info}
 	causes     = []Cause{
 		BeyondEnd, NoConsumer, AllFailing, Blocked, NotFetching, Paused, HandlersStuck, ProcessFailing, PoolFull,
-		SomeFailing, Retrying, Released, ScheduleLate, NoProgress, StoreSlow, RateLimited, ConcurrencyLimited, Throttled, OldEvent,
+		SomeFailing, KeyBlocked, Retrying, Released, ScheduleLate, NoProgress, StoreSlow, RateLimited, ConcurrencyLimited, Throttled, OldEvent,
 		FallingBehind, LimitIgnored, KeyPaused, Backlog, DeadLetters, Incomplete, Missed,
 	}
 )
@@ -221,6 +222,7 @@ func Diagnose(s *State) Report {
 	d.explainVerdict()
 	d.noteMissingEvidence()
 	d.checkOldProcesses()
+	d.checkStrictOrder()
 	d.checkDeadLetters()
 	d.checkMissed()
 	d.checkMissing(isUnknown)

@@ -15,6 +15,10 @@ import (
 
 const retryAdvice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
 
+// blockedAdvice replaces retryAdvice under StrictOrder, where nothing but an operator ends an event's retries.
+const blockedAdvice = `If an event can never succeed, skip it with "rheo give-up --id". Otherwise, fix the cause, and the ` +
+	"consumers will continue in order by themselves. To skip the remaining backoff:"
+
 // doOthersGoOn reports whether calls have just succeeded, and no circuit breaker has opened since.
 func (d *diagnosis) doOthersGoOn() bool {
 	if holds := d.listHolds(); len(holds) > 0 && d.lastProgress.Sub(reasons.MergeHolds(holds).Since()) < time.Second && d.hasEvidence {
@@ -105,17 +109,19 @@ func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
 	})
 }
 
-// checkRetries finds the failing events that no other finding has named.
+// checkRetries finds the failing events that no other finding has named. Under StrictOrder it also reports those of an
+// open circuit breaker, because its finding takes the place of the one about dead letters.
 func (d *diagnosis) checkRetries() {
+	omitsHeld := d.hasFinding(SomeFailing) && !d.g.Config.StrictOrder
 	failing := d.listFailing()
 	if len(failing) == 0 && !d.hasFinding(NoConsumer) && (d.verdict == Critical || d.keepsFailing()) {
 		failing = d.listFailed()
 	}
-	if d.hasFinding(SomeFailing) {
+	if omitsHeld {
 		failing = slices.DeleteFunc(failing, d.isHeld)
 	}
 	count := int64(len(failing))
-	if !d.hasFinding(SomeFailing) && (d.MorePending && count > 0 || d.countsShowRetries()) {
+	if !omitsHeld && (d.MorePending && count > 0 || d.countsShowRetries()) {
 		count = max(count, d.failed)
 	}
 	if count <= 0 || d.hasFinding(AllFailing) {
@@ -125,11 +131,15 @@ func (d *diagnosis) checkRetries() {
 		Cause: Retrying, Severity: Info, Summary: "keeps failing on " + wording.Count(count, "event"),
 		Advice: retryAdvice, Command: d.command("retry-now"),
 	}
+	if d.g.Config.StrictOrder {
+		f.Cause = KeyBlocked
+		f.Advice = blockedAdvice
+	}
 	if d.keepsFailing() || slices.ContainsFunc(failing, func(e *rheo.PendingEvent) bool { return e.Until.Sub(d.Now) >= normalAge }) {
 		f.Severity = Warning
 	}
 	f.Detail, f.Error = d.describeFailing(failing)
-	if behind := d.describeBehindRetries(); behind != "" && !d.hasFinding(SomeFailing) {
+	if behind := d.describeBehindRetries(); behind != "" && !omitsHeld {
 		f.Summary = "is stuck behind " + wording.Count(count, "event")
 		f.Detail = joinSentences(behind, f.Detail)
 	}
@@ -205,6 +215,14 @@ func describeReasons(errors []string) (intro, most string) {
 	return fmt.Sprintf("There are %d different errors. The most common one affects %s:", len(counts), wording.Count(counts[most], "event")), most
 }
 
+// reorderAdvice introduces "rheo dead-letters", which reads every dead letter and so knows where to start redelivering.
+const reorderAdvice = "A redrive would break this group's order, because later events do not wait for dead letters. " +
+	"To see them, and how to redeliver them in order:"
+
+func (d *diagnosis) isOrdered() bool {
+	return d.g.Config.Ordering == rheo.OrderingKey || d.g.Config.Ordering == rheo.OrderingPartition
+}
+
 func (d *diagnosis) checkDeadLetters() {
 	if d.g.DeadLetters == 0 {
 		return
@@ -213,6 +231,9 @@ func (d *diagnosis) checkDeadLetters() {
 	f := Finding{
 		Cause: DeadLetters, Severity: Info, Summary: "has " + wording.Count(total, "dead letter"),
 		Advice: "Fix the cause, then redrive or discard them. To see them:", Command: d.command("dead-letters"),
+	}
+	if d.isOrdered() {
+		f.Advice = "Fix the cause first. " + reorderAdvice
 	}
 	switch {
 	case len(d.DeadLetters) > 0:

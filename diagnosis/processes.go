@@ -80,6 +80,19 @@ func (d *diagnosis) checkOldProcesses() {
 	})
 }
 
+// checkStrictOrder finds the processes that would let a key continue past a rejected event.
+func (d *diagnosis) checkStrictOrder() {
+	old := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.IgnoresStrictOrder || p.IsEarlierRelease })
+	if !d.g.Config.StrictOrder || len(old) == 0 {
+		return
+	}
+	d.add(Finding{
+		Cause: LimitIgnored, Severity: Warning, Summary: "may let later events overtake a rejected one",
+		Detail: "The release of Rheo in " + d.nameProcesses(old...) + " ignores StrictOrder, so Reject still makes a dead letter there.",
+		Advice: "Upgrade or stop these processes.",
+	})
+}
+
 const restartAdvice = "If the handler should not take this long, restart its process and give its calls a timeout. To see all calls:"
 
 // checkCalls finds calls that take far longer than is usual in this group.

@@ -112,6 +112,9 @@ func (d *diagnosis) checkSpeed() {
 	if !d.hasBacklog() && !d.isRising && d.describeSlowHolds() == "" {
 		return
 	}
+	if !d.hasBacklog() && d.hasFinding(KeyBlocked) { // what grows is waiting for its key, and not for a handler
+		return
+	}
 	f := Finding{
 		Cause: Backlog, Severity: Info, Summary: "has a backlog",
 		Detail: joinSentences(d.describeWaiting(), d.describeLoad(), d.describeSlowHolds()),

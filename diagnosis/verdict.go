@@ -61,7 +61,11 @@ func (d *diagnosis) hasFewFailing() bool {
 		return !d.isDrainLate() && d.countLeftByDrain() <= fewEvents
 	}
 	isTried := d.failed+d.g.PutOff > 0 || d.g.InFlight == d.work.due || d.calls.CountResults() > 0 || d.waitsAgain()
-	return d.hasConsumer() && isTried && d.work.due <= fewEvents && d.work.late < overdueAge
+	due := d.work.due
+	if d.g.Config.StrictOrder && d.g.Config.Ordering == rheo.OrderingKey { // a blocked key counts once, however many events wait
+		due -= max(0, d.work.counts[afterFailure]-d.failed)
+	}
+	return d.hasConsumer() && isTried && due <= fewEvents && d.work.late < overdueAge
 }
 
 // keepsFailing reports whether some events have failed for longer than those of a healthy group do.

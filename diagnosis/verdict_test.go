@@ -31,6 +31,8 @@ type watchedStore struct {
 	hasKey atomic.Bool
 	isCut  atomic.Bool // the next fetch fails
 
+	ignoresStrictOrder atomic.Bool
+
 	fetchTime time.Duration
 	fullSince time.Time
 }
@@ -62,6 +64,9 @@ func (w *watchedStore) SaveHeartbeat(ctx context.Context, id int64, value string
 	w.hasKey.CompareAndSwap(false, strings.Contains(value, "acme"))
 	if w.isOld {
 		value = strings.NewReplacer(`"uptime"`, `"unknown"`, `"build"`, `"other"`).Replace(value)
+	}
+	if w.ignoresStrictOrder.Load() {
+		value = strings.Replace(value, `"strict"`, `"unknown"`, 1)
 	}
 	return w.Store.SaveHeartbeat(ctx, id, value)
 }

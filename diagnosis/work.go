@@ -279,9 +279,8 @@ func (d *diagnosis) guessBehind() waitKind {
 	if d.Pending == nil {
 		kind = d.guessKeyWait()
 	}
-	isOrdered := d.g.Config.Ordering == rheo.OrderingKey || d.g.Config.Ordering == rheo.OrderingPartition
 	switch {
-	case kind != forHandler || !isOrdered:
+	case kind != forHandler || !d.isOrdered():
 		return kind
 	case d.g.PutOff > 0:
 		return d.classifyDelay(d.age)

@@ -29,7 +29,7 @@ groups:
           description: "Events are being retried or dead-lettered, often because of an outage or a bad deploy. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoEventsRetrying
         expr: |
-          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"retrying|some_failing", rheo_severity="critical"})
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"retrying|some_failing|key_blocked", rheo_severity="critical"})
             and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause!="no_consumer", rheo_severity="critical"} offset 1m
         keep_firing_for: 3m
         labels: {severity: critical}
@@ -144,6 +144,13 @@ groups:
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has old unfinished events ({{ $labels.rheo_cause }})"
           description: "This is often a single event that keeps failing. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+      - alert: RheoKeyBlocked
+        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause="key_blocked", rheo_severity="warning"}[2m]))
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has keys that are blocked by failing events"
+          description: "With StrictOrder, they wait until you fix the cause or give the events up. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoDeadLetters
         expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause="dead_letters", rheo_severity="warning"}[2m]))
         labels: {severity: warning}

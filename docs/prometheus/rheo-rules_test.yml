@@ -57,6 +57,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="RheoEverythingHeld", rheo_group="billing"}', value: 1}
           - {labels: '{alertname="RheoRateTooLow", rheo_group="mailer"}', value: 1}
+  - name: a blocked key fires after three minutes, and a single reading does not
+    interval: 1m
+    input_series:
+      - {series: 'rheo_group_unfinished{rheo_stream="orders", rheo_group="list"}', values: 99x10}
+      - series: 'rheo_group_finding{rheo_stream="orders", rheo_group="list", rheo_cause="key_blocked", rheo_severity="warning"}'
+        values: _ 1x9
+      - series: 'rheo_group_finding{rheo_stream="orders", rheo_group="search", rheo_cause="key_blocked", rheo_severity="warning"}'
+        values: _ 1 stale
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="RheoKeyBlocked", rheo_group="list"}', value: 1}]
   - name: either metric shows a failing store, and a scrape that runs out of time does not
     interval: 1m
     input_series:

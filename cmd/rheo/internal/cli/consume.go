@@ -31,7 +31,8 @@ standard input, and the other fields are in these environment variables:
   RHEO_TYPE  RHEO_TIMESTAMP  RHEO_METADATA (JSON)  RHEO_ATTEMPT  RHEO_LAST_ERROR
 The exit code of the command decides what happens next:
   0      the event is finished
-  65     the event is rejected: it becomes a dead letter at once
+  65     the event is rejected: it becomes a dead letter at once, or is retried
+         if the group has --strict-order
   other  the event is retried later, according to the group's retry policy
 
 With --batch-size, the command gets up to N events at once: standard input has

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,10 @@ them. Skipping the others costs next to nothing. "rheo query --help" explains
 conditions.
 
 If a handler fails, the event is redelivered after the retry delay, which
-doubles each time. After --max-attempts it becomes a dead letter.
+doubles each time. After --max-attempts it becomes a dead letter, and in an
+ordered group the later events continue without it. With --strict-order, they
+wait until it succeeds or you run "rheo give-up --id", even if it was rejected.
+To turn --strict-order off again, set --max-attempts to a number.
 
 --rate and --rate-per-key count retries, too. Under a rate or --max-concurrent,
 keys take turns. A change takes effect within seconds, and "none" removes a
@@ -84,6 +88,13 @@ func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *st
 	)
 	addChoice(cmd, ordering, "ordering", []string{string(rheo.OrderingKey), string(rheo.OrderingPartition), string(rheo.OrderingNone)},
 		"handle the events of each key or each partition in order, one at a time (default none)")
+	cmd.Flags().BoolVar(&config.StrictOrder, "strict-order", false, "retry a failed event forever, so that it blocks its key or partition")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("strict-order") && !config.StrictOrder {
+			return usagef("to turn --strict-order off, set a limit instead, such as --max-attempts 25")
+		}
+		return nil
+	}
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxPerKey, 1, mostAtOnce}, func() { config.MaxPerKey = -1 }}, "max-per-key",
 		"handle at most this many events per key at the same time, in any order (default no limit)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxConcurrent, 1, mostAtOnce}, func() { config.MaxConcurrent = -1 }}, "max-concurrent",
@@ -105,10 +116,20 @@ func (a *app) ensureGroup(ctx context.Context, stream *rheo.Stream, name string,
 		return err
 	}
 	existed := err == nil
+	ordering := cmp.Or(config.Ordering, before.Config.Ordering, rheo.OrderingNone)
+	if config.StrictOrder && ordering == rheo.OrderingNone {
+		return usagef("--strict-order needs --ordering key or --ordering partition")
+	}
+	if config.StrictOrder && config.MaxAttempts > 0 {
+		return usagef("--strict-order retries forever, so leave out --max-attempts")
+	}
 	if existed && config.Ordering != "" {
 		if err := changeOrdering(ctx, stream, &before, config); err != nil {
 			return err
 		}
+	}
+	if config.StrictOrder {
+		config.Ordering = ordering
 	}
 	group, err := stream.EnsureGroup(ctx, name, config)
 	if errors.Is(err, rheo.ErrConflict) {
@@ -231,6 +252,11 @@ func (a *app) describeGroup(g *diagnosedGroup) error {
 		formatDuration(g.Config.MinRetryDelay), formatDuration(g.Config.MaxRetryDelay), g.Config.Ordering,
 	); err != nil {
 		return err
+	}
+	if g.Config.StrictOrder {
+		if err := a.printText("strict order: a failed or rejected event blocks its %s", g.Config.Ordering); err != nil {
+			return err
+		}
 	}
 	if err := a.printRates(&g.Config); err != nil {
 		return err

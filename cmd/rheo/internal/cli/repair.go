@@ -22,6 +22,8 @@ type repair struct {
 	thing string // "dead letter" or "event"
 	// warning says what the command destroys, with places for the events and the group. It is empty if that is nothing.
 	warning string
+	// breaksOrder is true for a redrive. In an ordered group it then warns, and asks unless a script is running it.
+	breaksOrder bool
 	// result says what the command has done, with places for the events, the stream and the group.
 	result string
 	field  string // has the number of changed events in the JSON output
@@ -54,6 +56,11 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 					return err
 				}
 			}
+			if r.breaksOrder && len(events) > 0 {
+				if err := a.confirmDisorder(ctx, group, len(events), confirmed); err != nil {
+					return err
+				}
+			}
 			n, err := a.changeInSteps(ctx, name, int64(len(events)), func(ctx context.Context) (int64, error) {
 				return r.change(ctx, c, group, events)
 			})
@@ -66,7 +73,7 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 			return a.printResult(map[string]any{"stream": args[0], "group": args[1], r.field: n}, r.result, countOf(n, r.thing), args[0], args[1])
 		})
 	})
-	if r.warning != "" {
+	if r.warning != "" || r.breaksOrder {
 		addConfirm(cmd, &confirmed)
 	}
 	return a.refuseEmptyFlags(cmd)
@@ -125,12 +132,16 @@ const redriveHelp = `Redelivers dead letters to the group, starting with attempt
 flags, it selects all of the group's dead letters. To preview the selection,
 use the same flags with "rheo dead-letters".
 
+In an ordered group, a redrive breaks the order, because later events have not
+waited for the dead letters. The command then shows how to redeliver them in
+order. On a terminal it also asks before it acts; in a script it does not.
+
 ` + filterHelp
 
 func (a *app) newRedriveCommand() *cobra.Command {
 	var filter deadLetterFilter
 	cmd := a.newRepairCommand("redrive", "Redeliver dead letters to the group", &repair{
-		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven",
+		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven", breaksOrder: true,
 		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Redrive(ctx, lettersOf(events)...)
