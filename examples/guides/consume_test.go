@@ -69,6 +69,20 @@ func TestOrderOfKey(t *testing.T) {
 	})
 }
 
+func TestStrictOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, orders := t.Context(), newOrders(t, -1, 2)
+		index, err := orders.EnsureGroup(ctx, "index", &rheo.GroupConfig{
+			Ordering:    rheo.OrderingKey,
+			StrictOrder: true,
+		})
+		must(t, err)
+		expect(t, rheotest.Consume(t, index, rheo.HandleJSON(billOrder)), "[retry: the total is negative]")
+		fixed := func(context.Context, *rheo.Delivery) error { return nil }
+		expect(t, rheotest.Consume(t, index, fixed), "[acknowledge acknowledge]")
+	})
+}
+
 func TestConcurrencyAndTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		billing := newGroup(t, newOrders(t, make([]int, 50)...), "billing")

@@ -66,14 +66,15 @@ func waitForRebuild(ctx context.Context, listV2 *rheo.Group) error {
 	}
 	info, err := listV2.Info(ctx)
 	if err == nil && info.DeadLetters > 0 {
-		return fmt.Errorf("the new table lacks %d events; fix the handler, and redrive them", info.DeadLetters)
+		return fmt.Errorf("the new table lacks %d events; see rheo dead-letters", info.DeadLetters)
 	}
 	return err
 }
 
 func seedList(ctx context.Context, db *sql.DB, orders *rheo.Stream) error {
 	// From now on, the stream keeps its events for this group.
-	if _, err := orders.EnsureGroup(ctx, "list-v2", &rheo.GroupConfig{Ordering: rheo.OrderingKey}); err != nil {
+	config := &rheo.GroupConfig{Ordering: rheo.OrderingKey, StrictOrder: true}
+	if _, err := orders.EnsureGroup(ctx, "list-v2", config); err != nil {
 		return err
 	}
 	_, err := db.ExecContext(ctx, "INSERT INTO order_list_v2 (id, cents) SELECT id, 100 * total FROM order_list")
@@ -101,7 +102,7 @@ func newListShop(t *testing.T) *listShop {
 	must(t, err)
 	ctx, orders := t.Context(), client.Stream("orders")
 
-	list, err := orders.EnsureGroup(ctx, "list", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	list, err := orders.EnsureGroup(ctx, "list", &rheo.GroupConfig{Ordering: rheo.OrderingKey, StrictOrder: true})
 	must(t, err)
 	txs := rheo.NewTransactor(db, db.BeginTx, nil)
 	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, listOrder)))
@@ -165,7 +166,7 @@ func TestRebuild(t *testing.T) {
 func TestRebuildWithADeadLetter(t *testing.T) {
 	list := newGroup(t, newOrders(t, 12, -1), "list-v2")
 	rheotest.Consume(t, list, rheo.Route(Placed.Handle(billOrder)))
-	expect(t, waitForRebuild(t.Context(), list), "the new table lacks 1 events; fix the handler, and redrive them")
+	expect(t, waitForRebuild(t.Context(), list), "the new table lacks 1 events; see rheo dead-letters")
 }
 
 func TestRebuildAfterRetention(t *testing.T) {

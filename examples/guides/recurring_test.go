@@ -196,7 +196,7 @@ func TestPaymentTimeoutWithAConsumerThatIsBehind(t *testing.T) {
 		Filter:      rheo.FilterFor(handlers...),
 		Revision:    1, // raise it when you add or remove a handler
 		Ordering:    rheo.OrderingKey,
-		MaxAttempts: -1, // so that a deadline never overtakes a payment whose handler fails
+		StrictOrder: true, // so that a deadline never overtakes a payment whose handler fails
 	})
 	must(t, err)
 	handler := rheo.Route(handlers...)

@@ -41,9 +41,10 @@ func (s *shop) addLists(ctx context.Context) error {
 			Decided.Handle(rheo.InTx(s.txs, list.setState)),
 		}
 		group, err := s.orders.EnsureGroup(ctx, "list-"+version, &rheo.GroupConfig{
-			Filter:   rheo.FilterFor(handlers...),
-			Ordering: rheo.OrderingKey,
-			Revision: 1,
+			Filter:      rheo.FilterFor(handlers...),
+			Ordering:    rheo.OrderingKey,
+			StrictOrder: true, // or an order's state would be lost if its first event became a dead letter
+			Revision:    2,
 		})
 		if err != nil {
 			return err

@@ -52,8 +52,8 @@ func (s *shop) addCheckout(ctx context.Context) (err error) {
 	s.checkout, err = s.orders.EnsureGroup(ctx, "checkout", &rheo.GroupConfig{
 		Filter:      rheo.FilterFor(handlers...),
 		Ordering:    rheo.OrderingKey,
-		MaxAttempts: -1, // so that a deadline never passes a payment whose handler fails
-		Revision:    1,
+		StrictOrder: true, // so that a deadline never overtakes a payment whose handler fails
+		Revision:    2,
 	})
 	if err != nil {
 		return err
