@@ -328,7 +328,7 @@ func parseNumber(about string, n json.Number) (any, error) {
 }
 
 // jsonNumber returns n as a value of a [store.Predicate].
-func jsonNumber(n int) json.Number { return json.Number(strconv.Itoa(n)) }
+func jsonNumber[N int | int64](n N) json.Number { return json.Number(strconv.FormatInt(int64(n), 10)) }
 
 // covers reports whether f surely selects all events that other selects.
 func (f *Filter) covers(other *Filter) bool {

@@ -284,7 +284,7 @@ func (r *repetition) checkLogged(
 				Stream: r.stream.name,
 				Where: []store.Predicate{
 					{Field: "partition", Op: "=", Values: []any{jsonNumber(r.partition)}},
-					{Field: "sequence", Op: "=", Values: []any{jsonNumber(int(l.sequence))}},
+					{Field: "sequence", Op: "=", Values: []any{jsonNumber(l.sequence)}},
 				},
 				Limit: 1,
 			})

@@ -64,7 +64,7 @@ func (s *Stream) queryFirst(ctx context.Context, info *StreamInfo, until []int64
 func selectEvents(partition int, last int64, times marks.Times) []store.Predicate {
 	where := []store.Predicate{
 		{Field: "partition", Op: "=", Values: []any{jsonNumber(partition)}},
-		{Field: "sequence", Op: "<=", Values: []any{jsonNumber(int(last))}},
+		{Field: "sequence", Op: "<=", Values: []any{jsonNumber(last)}},
 	}
 	if times.Oldest != marks.AllTimes.Oldest {
 		where = append(where, store.Predicate{Field: "timestamp", Op: ">=", Values: []any{time.UnixMicro(times.Oldest).UTC()}})

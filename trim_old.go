@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sort"
 	"time"
 )
 
@@ -112,12 +111,19 @@ func (i *StreamInfo) limitPartitions() int64 {
 	if i.Config.MaxEvents <= 0 || i.Events <= i.Config.MaxEvents {
 		return largest
 	}
-	tooMany := sort.Search(int(largest), func(limit int) bool {
+	// This binary search cannot use sort.Search, because a partition's size may not fit into an int.
+	fits, tooMany := int64(0), largest
+	for tooMany-fits > 1 {
+		limit := fits + (tooMany-fits)/2
 		total := int64(0)
 		for p := range i.Last {
-			total += min(i.countIn(p), int64(limit))
+			total += min(i.countIn(p), limit)
 		}
-		return total > i.Config.MaxEvents
-	})
-	return int64(tooMany) - 1
+		if total > i.Config.MaxEvents {
+			tooMany = limit
+		} else {
+			fits = limit
+		}
+	}
+	return fits
 }

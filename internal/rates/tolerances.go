@@ -1,6 +1,7 @@
 package rates
 
 import (
+	"math"
 	"time"
 
 	"github.com/rheo-go/rheo/store"
@@ -61,7 +62,8 @@ func (r Rule) Lateness() time.Duration {
 }
 
 func countBurst(rate store.Rate) int {
-	return int(divideUp(int64(rate.Events)*burstTime.Microseconds(), rate.Per.Microseconds()))
+	burst := divideUp(int64(rate.Events)*burstTime.Microseconds(), rate.Per.Microseconds())
+	return int(min(burst, math.MaxInt))
 }
 
 // findCost returns the time that the events use up, rounded up so that the rate is never exceeded.

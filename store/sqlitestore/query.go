@@ -185,10 +185,10 @@ func (s *source) limitPartitions(plan *storekit.QueryPlan) {
 		s.condition.add("log IN ("+listPlaceholders(len(logs))+")", logs...)
 	}
 	if plan.After > 0 {
-		s.condition.add("place & ? > ?", maxSequence, plan.After)
+		s.condition.add("place & ? > ?", int64(maxSequence), plan.After)
 	}
 	if plan.Until < math.MaxInt64 {
-		s.condition.add("place & ? <= ?", maxSequence, plan.Until)
+		s.condition.add("place & ? <= ?", int64(maxSequence), plan.Until)
 	}
 }
 

@@ -112,7 +112,10 @@ func groupHasFilter(s *subject) {
 	s.createStream(1)
 	filter := rheo.Filter{
 		Keys: []string{"alice"}, Types: []string{"a", "b"}, Since: time.Date(2026, 1, 31, 12, 0, 0, 123_456_000, time.UTC),
-		Where: []rheo.Condition{{Field: "payload.total", Op: ">", Value: 12_345_678_901_234_567}, {Field: "metadata.x", Op: "exists"}},
+		Where: []rheo.Condition{
+			{Field: "payload.total", Op: ">", Value: int64(12_345_678_901_234_567)},
+			{Field: "metadata.x", Op: "exists"},
+		},
 	}
 	s.createGroup("g", rheo.GroupConfig{Filter: filter})
 	s.createGroup("g", rheo.GroupConfig{}) // keeps it

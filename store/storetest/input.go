@@ -111,7 +111,7 @@ func invalidEvent(s *subject) {
 		"the year 10000": {Timestamp: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, "the year 0": {Timestamp: time.Date(0, 12, 31, 0, 0, 0, 0, time.UTC)},
 		"the year -5000": {Timestamp: time.Date(-5000, 1, 1, 0, 0, 0, 0, time.UTC)}, "the far future": {Timestamp: time.Unix(1<<60, 0)},
 	})
-	for _, p := range []int{-1, 2, 1 << 40} {
+	for _, p := range []int{-1, 2, min(1<<40, math.MaxInt)} {
 		inputs = append(inputs, invalidInput{fmt.Sprint("partition ", p), "partition", func(ctx context.Context) error {
 			_, err := s.stream.AppendTo(ctx, p, newEvent("e"))
 			return err

@@ -222,7 +222,7 @@ func difficultNamesWork(s *subject) {
 func invalidOptions(s *subject) {
 	for what, o := range map[string]*rheo.Options{
 		"a process name with a NUL": {ProcessName: "a\x00"}, "a process name that is too long": {ProcessName: strings.Repeat("x", 256)},
-		"a negative payload": {MaxPayload: -1}, "a payload limit that is too large": {MaxPayload: 1 << 40},
+		"a negative payload": {MaxPayload: -1}, "a payload limit that is too large": {MaxPayload: 1<<30 + 1},
 	} {
 		_, err := rheo.New(s.store, o).Streams(s.Context())
 		s.checkInvalid(what, err, "Options.")
