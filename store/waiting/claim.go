@@ -53,7 +53,7 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	before := l.Rows()
 	f := newFetch(l, s, claim.Now)
 	if !claim.Ordered {
-		hasOrderPerKey := claim.Keys != nil && claim.Keys.Limit == 0 // a positive Limit caps a key's leases without ordering them
+		hasOrderPerKey := claim.Keys != nil && claim.Keys.Limit == 0
 		f.setOrderPerKey(hasOrderPerKey)
 	}
 	switch {

@@ -25,7 +25,8 @@ func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64
 	opensAll := len(ids) == 0
 	var heads []Row
 	if opensAll {
-		heads, err = source.Heads(ctx, c.summary.Set, max(from, now+1), pageRows) // a closed lane's turn is in the future
+		// A closed lane's turn is always in the future.
+		heads, err = source.Heads(ctx, c.summary.Set, max(from, now+1), pageRows)
 	} else {
 		heads, err = source.Lanes(ctx, c.summary.Set, ids, 1)
 	}
