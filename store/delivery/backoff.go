@@ -7,28 +7,29 @@ import (
 	"time"
 )
 
-// This file spaces out the tries of a call whose compare-and-swap fails because other processes are faster. It matters on a store without locks.
-// It uses exponential backoff with full jitter, so that the same processes do not meet again.
-//
-// The numbers change only speed. TestSimulatedFleet/backoff needs the rule: without it, twenty processes make twice as many round trips.
+// On a store without locks, a call that keeps losing its compare-and-swap retries with exponential backoff and full
+// jitter, so that the same processes don't collide again. These numbers affect only speed. Without the backoff, the
+// twenty processes in TestSimulatedFleet/backoff make twice as many round trips.
 const (
 	firstBackoff = time.Millisecond
 	maxDoublings = 6 // up to 64ms
 
-	// The ceiling of a wait is ceilingInTries times the duration of the last try, within these bounds. A try can take many round trips.
+	// A wait is capped at ceilingInTries times the duration of the last try, which may have taken many round trips.
+	// That cap is itself clamped to these bounds.
 	ceilingInTries = 4
 	lowestCeiling  = 250 * time.Millisecond
 	highestCeiling = 2 * time.Second
 )
 
-// backoff belongs to one call. The zero value is ready.
+// A backoff tracks the retries of one call. The zero value is ready to use.
 type backoff struct {
-	isUrgent  bool // the call never waits, and so gets ahead of calls that back off
+	isUrgent  bool // retry without waiting, to overtake the calls that back off
 	conflicts int
-	tryBegan  time.Time // set from the second try on
+	tryBegan  time.Time // zero during the first try
 }
 
-// waitAfterConflict returns when the next try may begin. The first conflict may be chance, so the second try follows at once.
+// waitAfterConflict blocks until the next try may start. A single conflict may be bad luck, so the first retry is
+// immediate.
 func (b *backoff) waitAfterConflict(ctx context.Context) error {
 	b.conflicts++
 	if b.conflicts > 1 && !b.isUrgent {
@@ -44,10 +45,10 @@ func (b *backoff) waitAfterConflict(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// longestWait returns the upper bound of the wait after two or more conflicts.
+// longestWait returns the upper bound for the wait, given at least two conflicts.
 func longestWait(conflicts int, lastTry time.Duration) time.Duration {
 	exponential := firstBackoff << min(conflicts-2, maxDoublings)
-	forSlowTries := lastTry * time.Duration(conflicts) / 2 // milliseconds are too short to separate tries across a network
+	forSlowTries := lastTry * time.Duration(conflicts) / 2 // a few milliseconds can't separate tries across a network
 	ceiling := min(max(ceilingInTries*lastTry, lowestCeiling), highestCeiling)
 	return min(max(exponential, forSlowTries), ceiling)
 }

@@ -11,69 +11,69 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file is the second half of a fetch. The first half (claim.go) has made a claim in each partition: it has leased
-// spans of sequences in the ledger, without the events themselves. This half reads the leased events, and decides what
-// becomes of each.
+// This file is the second half of a fetch. The first half (claim.go) leased ranges of sequence numbers in each
+// partition's ledger. This half reads the events themselves, and decides what to do with each:
 //
-//	the event                               becomes
-//	is there                                a delivery
-//	was erased                              acknowledged, without a handler
-//	exceeds the fetch's limit in bytes      released, with the later ones of its partition
-//	has another key than the claim assumed  released, with all others of its partition
-//	turns out to wait behind its key        released
-//	is not returned by the read             see missing.go
+//	the event                               is
+//	was read successfully                   delivered
+//	was erased                              acknowledged without a handler
+//	exceeds the fetch's byte limit          released, along with its partition's later events
+//	has a different key than was assumed    released, along with all of its partition's events
+//	turns out to have a busy key            released
+//	is missing from the reply               resolved in missing.go
 //
-// A change must keep two rules. Only an event that was read and checked becomes a delivery. And no event overtakes an earlier one that it
-// must follow. TestFaultAtEachCall checks both.
-// The limit in bytes has twins in pgstore's fetched.sql and in redisstore's fetch scripts.
+// Only events that have been read and checked may be delivered, and no event may overtake an earlier event that it has
+// to follow. TestFaultAtEachCall checks both rules. pgstore's fetched.sql and redisstore's fetch scripts duplicate the
+// byte limit.
 
-// batch has the events that one step of a fetch leases.
+// A batch holds the events that one step of a fetch has leased.
 type batch struct {
 	plan     *storekit.Fetch
 	claims   []*claim
 	reader   Reader
-	maxBytes int // 0 means any number
+	maxBytes int // 0 means no limit
 
-	received  readSize // by the last read
-	lastClaim *claim   // of the event that was received last; the next one is probably there, too
+	received  readSize // the size of the most recent read
+	lastClaim *claim   // the claim for the last event received, and probably for the next
 }
 
-// claimDeliveries is the part of a batch in one claim.
+// claimDeliveries is the part of a batch that belongs to one partition.
 type claimDeliveries struct {
-	deliveries []*rheo.Delivery // nil until deliveriesOf makes them
-	nextToRead int              // the index of the delivery whose event probably comes next
+	deliveries []*rheo.Delivery // created lazily by deliveriesOf
+	nextToRead int              // the index at which we expect the next event
 }
 
 type readSize struct{ events, bytes int }
 
-// isRead reports whether receiveEvent has put the event into its delivery.
+// isRead reports whether receiveEvent has filled in the delivery's event.
 func isRead(d *rheo.Delivery) bool { return d.Sequence != 0 }
 
 func isErased(d *rheo.Delivery) bool { return isRead(d) && d.Payload == nil }
 
 func (b *batch) isFull(bytes int) bool { return b.maxBytes > 0 && bytes >= b.maxBytes }
 
-// endStep drops the claims that the step has not written, and takes over its reader.
+// endStep drops the claims that the step failed to write, and adopts the step's reader.
 func (b *batch) endStep(s *step) {
 	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
 	b.reader = s.reader
 }
 
-// finishBatch reads and checks the leased events. It returns those that handlers may have, and ends the leases of the others.
+// finishBatch reads and checks the leased events. It returns those that can be delivered, and settles the rest.
 func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, error) {
-	slices.SortFunc(b.claims, func(x, y *claim) int { return x.Partition - y.Partition }) // the order in which their events are read
-	cameWithWrite := b.received.events > 0                                                // the store may return them with the write of the leases
+	// Events are read in partition order.
+	slices.SortFunc(b.claims, func(x, y *claim) int { return x.Partition - y.Partition })
+	cameWithWrite := b.received.events > 0 // the store may have returned the events while writing the leases
 	if !cameWithWrite {
 		if err := b.reader.Read(ctx, b.newRequest()); err != nil {
 			return nil, err
 		}
 	}
-	f.sizes.Note(b.received.events, b.received.bytes) // later fetches lease only as many events of this size as fit into MaxBytes
+	f.sizes.Note(b.received.events, b.received.bytes) // helps later fetches to stay within MaxBytes
 	if err := f.resolveUnread(ctx, b); err != nil {
 		return nil, err
 	}
 	for _, c := range b.claims {
-		if err := c.checkKeys(ctx, b.reader); err != nil { // the read has usually done that
+		if err := c.checkKeys(ctx, b.reader); err != nil { // usually a no-op, since the read has checked them
 			return nil, err
 		}
 	}
@@ -81,7 +81,7 @@ func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, er
 	if len(others) == 0 {
 		return deliveries, nil
 	}
-	f.withWork = nil // these events, or the next ones of their keys, become due
+	f.withWork = nil // settling may make events due, so we no longer know what is left
 	_, err := f.settleUnreturned(ctx, others)
 	if err != nil && len(deliveries) == 0 {
 		return nil, err
@@ -92,12 +92,13 @@ func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, er
 	return deliveries, nil
 }
 
-// chooseDeliveries returns the deliveries that handlers may have now, and how to settle the others. It counts skipped events in the report.
+// chooseDeliveries splits the batch into deliveries for the handlers and settlements for the other events. It counts
+// skipped events in the report.
 func (f *fetch) chooseDeliveries(b *batch) (deliveries []*rheo.Delivery, others []store.Settlement) {
 	bytes := 0
-	deliveries = b.deliveriesOf(b.claims[0])[:0] // reuses the array: the loop overwrites only elements that it has passed
+	deliveries = b.deliveriesOf(b.claims[0])[:0] // filter in place; writes never overtake reads
 	for _, c := range b.claims {
-		releasesRemaining := !f.confirmKeys(c) // the claim may have used cached keys, and a failover can replace events
+		releasesRemaining := !f.confirmKeys(c) // a failover may have invalidated the cached keys
 		for _, d := range b.deliveriesOf(c) {
 			releasesRemaining = releasesRemaining || !isRead(d) || b.isFull(bytes)
 			switch {
@@ -119,14 +120,15 @@ func (f *fetch) chooseDeliveries(b *batch) (deliveries []*rheo.Delivery, others 
 	return deliveries, others
 }
 
-// admitKey returns false if the event must wait for others of its key (order per key, or MaxPerKey). That happens only with LateKeys, which saves a
-// round trip by leasing events before their keys are known. It counts the event for its key, so call it once for each, in order.
+// admitKey reports whether an event's key is free. It can be false only with LateKeys, which saves a round trip by
+// leasing events before their keys are known. Each call counts the event against its key, so call it exactly once per
+// event, in order.
 func (c *claim) admitKey(d *rheo.Delivery) bool {
 	late := c.claimed.LateKeys
 	return late == nil || late.MayKeep(d.Sequence, storekit.HashKey(d.Key))
 }
 
-// newRequest returns a request for the leased events, and for those that check reused keys (lookahead.go).
+// newRequest builds a read for the leased events, plus any events needed to verify reused keys (lookahead.go).
 func (b *batch) newRequest() ReadRequest {
 	var ranges []Range
 	for _, c := range b.claims {
@@ -144,10 +146,11 @@ func (b *batch) newRequest() ReadRequest {
 	return ReadRequest{Ranges: ranges, MaxBytes: b.maxBytes, Receive: b.receiveEvent}
 }
 
-// receiveEvent puts an event into its delivery, and reports whether there is room for more. It ignores an event that the batch has not leased.
+// receiveEvent stores an event in its delivery, and reports whether the batch has room for more. It ignores events that
+// the batch didn't lease.
 func (b *batch) receiveEvent(e *rheo.Event) bool {
 	d := b.findDelivery(e.Partition, e.Sequence)
-	if b.lastClaim != nil { // findDelivery has set it to the claim of the event's partition
+	if b.lastClaim != nil { // findDelivery has set lastClaim for e's partition
 		b.lastClaim.checkKeysWith(e)
 	}
 	if d == nil {
@@ -159,7 +162,7 @@ func (b *batch) receiveEvent(e *rheo.Event) bool {
 	return !b.isFull(b.received.bytes)
 }
 
-// findDelivery returns the delivery for an event, or nil. It needs no search while the events come in order.
+// findDelivery returns the delivery for an event, or nil. It avoids searching as long as events arrive in order.
 func (b *batch) findDelivery(partition int, sequence int64) *rheo.Delivery {
 	if b.lastClaim == nil || b.lastClaim.Partition != partition {
 		b.lastClaim = b.findClaim(partition)
@@ -183,12 +186,12 @@ func (b *batch) findDelivery(partition int, sequence int64) *rheo.Delivery {
 	return deliveries[i]
 }
 
-// dropDeliveries removes the deliveries of a claim whose leases were ended.
+// dropDeliveries removes a claim's deliveries in the given ranges, whose leases have been ended.
 func (b *batch) dropDeliveries(c *claim, ended []store.Range) {
 	c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storekit.InRanges(ended, d.Lease.Sequence) })
 }
 
-// readRanges reads events that an earlier read has not returned. It stops early at the limit in bytes.
+// readRanges rereads events that an earlier read didn't return, stopping early at the byte limit.
 func (b *batch) readRanges(ctx context.Context, reader Reader, unread []Range) (stoppedEarly bool, err error) {
 	b.received = readSize{bytes: b.countLeadingBytes()}
 	request := ReadRequest{Ranges: unread, MaxBytes: max(b.maxBytes-b.received.bytes, 0), Receive: b.receiveEvent}
@@ -198,7 +201,7 @@ func (b *batch) readRanges(ctx context.Context, reader Reader, unread []Range) (
 	return b.isFull(b.received.bytes), nil
 }
 
-// countLeadingBytes returns the size of the events before the first unread one.
+// countLeadingBytes returns the total size of the events before the first unread event.
 func (b *batch) countLeadingBytes() (bytes int) {
 	for _, c := range b.claims {
 		for _, d := range b.deliveriesOf(c) {
@@ -211,7 +214,6 @@ func (b *batch) countLeadingBytes() (bytes int) {
 	return bytes
 }
 
-// findClaim returns the claim in a partition, or nil.
 func (b *batch) findClaim(partition int) *claim {
 	for _, c := range b.claims {
 		if c.Partition == partition {
@@ -221,7 +223,7 @@ func (b *batch) findClaim(partition int) *claim {
 	return nil
 }
 
-// deliveriesOf returns a delivery for each event that the claim has leased. The first call makes them, with empty events.
+// deliveriesOf returns one delivery per event that the claim leased. The first call creates them, with empty events.
 func (b *batch) deliveriesOf(c *claim) []*rheo.Delivery {
 	if c.deliveries != nil {
 		return c.deliveries

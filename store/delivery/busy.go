@@ -11,41 +11,42 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A call can be slow because the store is down, or because other processes keep getting the ledger first. The store is
-// merely busy if it shows this process a write of another one during the call. That has two effects:
+// A call can be slow because the store is down, or because other processes keep winning the ledger. If we see another
+// process's write during the call, the store is merely busy, which has two consequences:
 //
-//   - If the call runs out of time, its error has errkind.ErrBusy, so that the consumer reports no outage.
-//   - The renewals of other processes are probably just as slow. So fetches leave expired leases a grace period, in
-//     which their owners can still renew or settle them.
+//   - If the call times out, its error wraps errkind.ErrBusy, so that the consumer doesn't report an outage.
+//   - Other processes' renewals are probably just as slow, so fetches give expired leases a grace period in which their
+//     owners can still renew or settle them.
 //
-// TestOverloadOnlySlowsDown needs both. TestHangingStoreIsNotBusy and TestGracePeriodEnds check their limits.
+// TestOverloadOnlySlowsDown depends on both. TestHangingStoreIsNotBusy and TestGracePeriodEnds check their limits.
 const (
 	slowCall = time.Second
-	// A slow call begins a grace period of graceFactor times its duration, for each process that it has competed with.
+	// A slow call starts a grace period of graceFactor times its duration per competing process.
 	graceFactor     = 2
 	gracePartitions = 4
 	maxGrace        = 2 * time.Minute
 )
 
-// contention tracks the competition of other processes for the ledgers of a group.
+// contention tracks how much other processes are competing for a group's ledgers.
 type contention struct {
-	foreignWrites atomic.Int64 // how often it has noticed a write of another process
+	foreignWrites atomic.Int64 // how many writes by other processes we have noticed
 	grace         gracePeriod
 }
 
-// knownVersions has the versions of a ledger that are no news to this process.
+// knownVersions holds the ledger versions that this process has already seen or sent. Any other version comes from
+// another process.
 type knownVersions struct {
 	seen atomic.Int64
-	sent atomic.Int64 // by its last write, which may be stored even after an error
+	sent atomic.Int64 // by our last write, which may have been stored even if it returned an error
 }
 
-// noteSent must precede each write of this process, or the write may count as that of another one.
+// noteSent must be called before every write, or we might mistake our own write for another process's.
 func (k *knownVersions) noteSent(version int64) { k.sent.Store(version) }
 
-// noteWritten follows a write that the store has accepted.
+// noteWritten is called after the store has accepted a write.
 func (k *knownVersions) noteWritten(version int64) { k.seen.Store(version) }
 
-// noteVersions counts the ledgers that another process has written since this one has last seen them.
+// noteVersions adds to foreignWrites for each ledger that another process has written since we last saw it.
 func (g *Group) noteVersions(rows []Row) {
 	if g.swapper == nil {
 		return
@@ -60,9 +61,9 @@ func (g *Group) noteVersions(rows []Row) {
 	}
 }
 
-// watchLedgers reads the ledgers regularly while a call is slow, because a call that waits for a lock sees nothing.
-// It reads every partition, since the call's own can stand still while the process that has locked them is queueing for
-// another partition.
+// watchLedgers polls the ledgers during a slow call, because a call that is waiting for a lock can't see other
+// processes' writes. It reads every partition, since the call's own partitions may stay unchanged while their lock
+// holder is queueing for a different partition.
 func (g *Group) watchLedgers(ctx context.Context) (stop func()) {
 	if g.swapper == nil || g.locker == nil {
 		return func() {}
@@ -95,7 +96,7 @@ func (g *Group) watchLedgers(ctx context.Context) (stop func()) {
 	}
 }
 
-// callStart is the state of a group when a call begins.
+// callStart records when a call started, and how many foreign writes we had seen by then.
 type callStart struct {
 	at            time.Time
 	foreignWrites int64
@@ -103,23 +104,25 @@ type callStart struct {
 
 func (m *memory) beginCall() callStart { return callStart{time.Now(), m.foreignWrites.Load()} }
 
-// noteWait begins a grace period if the call is slow because the store is busy.
+// noteWait reports whether other processes have written since the call started. If they have and the call is slow, it
+// starts a grace period.
 func (m *memory) noteWait(start callStart) (isBusy bool) {
 	if m.foreignWrites.Load() == start.foreignWrites {
 		return false
 	}
 	took := time.Since(start.at)
 	if took >= slowCall {
-		// A fetch counts the processes of only some partitions, but a renewal competes in all that have its leases.
+		// The count of other processes covers only some partitions, but a renewal competes in every partition where it
+		// has leases.
 		others := max(m.others.Load(), 1) * int64(min(len(m.partitions), gracePartitions))
 		m.grace.extend(m.options.Clock.Now(), min(graceFactor*time.Duration(others)*took, maxGrace))
 	}
 	return true
 }
 
-// endCall returns the error of a call, with errkind.ErrBusy if that applies.
+// endCall returns a call's error, wrapped in errkind.ErrBusy if the call timed out while the store was busy.
 func (m *memory) endCall(ctx context.Context, start callStart, err error) error {
-	const early = 300 * time.Millisecond // a driver or server that knows the deadline gives up just before it
+	const early = 300 * time.Millisecond // drivers and servers give up just before a deadline
 	isBusy := m.noteWait(start)
 	if !isBusy || !errkind.IsTemporary(err) {
 		return err
@@ -131,7 +134,7 @@ func (m *memory) endCall(ctx context.Context, start callStart, err error) error 
 	return fmt.Errorf("%w: %w", errkind.ErrBusy, err)
 }
 
-// gracePeriod says for how long after their expiry leases still count. It shrinks by a second with each second.
+// A gracePeriod is how long expired leases are still respected. It shrinks in real time, reaching zero at zeroAt.
 type gracePeriod struct {
 	mu     sync.Mutex
 	zeroAt time.Time
@@ -151,8 +154,9 @@ func (g *gracePeriod) lengthAt(now time.Time) time.Duration {
 	return max(g.zeroAt.Sub(now), 0)
 }
 
-// chooseClaimTime returns the time by which a step judges what is due. That is the present, or else the last moment at
-// which all leases in their grace period were valid. Retries that have become due since then wait, too.
+// chooseClaimTime returns the time that a step uses to decide what is due. Normally that is now. If expired leases are
+// in their grace period, it is the last moment at which they were all valid, so retries that have become due since then
+// have to wait too.
 func (f *fetch) chooseClaimTime(s *step) time.Time {
 	at := s.now
 	for _, c := range s.ledgers {

@@ -9,34 +9,34 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file caches ledgers. Most of the time, the same process changes a ledger twice in a row. So it keeps the ledger,
-// and its next call needs only one round trip, a swap: "write this, if the row still has version 4711". If another
-// process was faster, the write is refused, and the call reads the ledger. A call uses the cache in this order:
+// This file caches ledgers. The process that last changed a ledger is usually also the next to change it, and with a
+// cached copy it needs only one round trip, a compare-and-swap: "write this if the row still has version 4711". If
+// another process got there first, the write is refused and the call reads the ledger. A call uses the cache as
+// follows:
 //
-//  1. Lock each swapLock, so that the calls of this process do not fail each other's swaps.
-//  2. takeCached or mergeCached. They remove the ledger from the cache, because the call changes it in place.
-//  3. cacheLedgers, after the store has answered. After an error, the ledger stays out.
-//  4. Unlock them.
+//  1. Lock each swapLock, so that this process's calls don't make each other's swaps fail.
+//  2. Call takeCached or mergeCached, which remove the ledger from the cache because the call modifies it in place.
+//  3. Call cacheLedgers once the store has replied. After an error, leave the ledger out of the cache.
+//  4. Unlock.
 //
-// A change must keep this: a cached ledger is exactly what the store has or had under its version. Then a stale or lost entry only costs
-// round trips, which TestSimulatedFleet counts. A step that has read its ledgers may take only step 3: skipping the
-// lock also costs only round trips.
+// A cached ledger must always be exactly what the store has, or once had, under that version. A stale or lost entry
+// then costs only round trips, which TestSimulatedFleet counts. For the same reason, a step that has read its ledgers
+// from the store may perform step 3 alone, without the lock.
 
-// ledgerCache is the cache of one partition.
 type ledgerCache struct {
 	swapLock storekit.Mutex
 	cached   atomic.Pointer[cachedRow] // the ledger as this process last saw it, or nil
 	isQueued atomic.Bool               // the partition is in the evictionQueue
 }
 
-// cachedRow is a row with a decoded ledger.
+// A cachedRow is a Row whose ledger has been decoded.
 type cachedRow struct {
 	Row
-	isLarge bool // it costs much to send the ledger
+	isLarge bool // the ledger is expensive to transfer
 }
 
-// A ledger is large from this many runs (ranges of unfinished events) on. A poll then names the cached version, so that the store need not send
-// the ledger. TestSimulatedFleet/large_ledgers_are_not_sent_again needs it.
+// A ledger with at least this many runs counts as large. Polls tell the store which large versions are cached, so that
+// it needn't send them again; see TestSimulatedFleet/large_ledgers_are_not_sent_again.
 const largeLedgerRuns = 64
 
 func newCachedRow(c *Change) *cachedRow {
@@ -51,28 +51,28 @@ func (r *cachedRow) newChange() *Change {
 	return &Change{Row: r.Row, NewVersion: storekit.RandomVersion()}
 }
 
-// takeCached removes the partition's ledger from the cache, and returns it, or nil.
+// takeCached removes the partition's ledger from the cache and returns it, or nil if nothing is cached.
 func (c *ledgerCache) takeCached() *cachedRow { return c.cached.Swap(nil) }
 
-// mergeCached returns the rows of a read, with the cached ledger where that is the same or newer. It leaves out the rows for which neither
-// has a ledger, and returns their partitions.
+// mergeCached combines the rows of a read with the cache, preferring the cached ledger if it is the same or newer. If
+// neither has a partition's ledger, that partition is returned in omitted.
 func (m *memory) mergeCached(rows []Row, readBegan tick) (merged []Row, omitted []int) {
 	merged = make([]Row, 0, len(rows))
 	for _, r := range rows {
 		cached := m.partitions[r.Partition].takeCached()
 		switch {
-		case cached != nil && cached.Version == r.Version: // the same, and decoded already
+		case cached != nil && cached.Version == r.Version: // the same ledger, already decoded
 			r.Ledger = cached.Ledger
 			r.writtenAt = cached.writtenAt
-			if r.Own == nil { // the storage may derive it from a ledger that it has omitted
+			if r.Own == nil { // the storage may be unable to derive Own if it omitted the ledger
 				r.Own = cached.Own
 			}
-		case cached != nil && cached.writtenAt > readBegan: // another call of this process has overtaken the read
+		case cached != nil && cached.writtenAt > readBegan: // this process wrote it after the read started
 			r.Ledger = cached.Ledger
 			r.Version = cached.Version
 			r.Own = cached.Own
 			r.writtenAt = cached.writtenAt
-		case r.IsOmitted: // the store has not sent the ledger
+		case r.IsOmitted:
 			omitted = append(omitted, r.Partition)
 			continue
 		}
@@ -81,14 +81,14 @@ func (m *memory) mergeCached(rows []Row, readBegan tick) (merged []Row, omitted 
 	return merged, omitted
 }
 
-// cacheLedgers keeps those ledgers of a call that are as the store has them.
+// cacheLedgers caches each ledger that is known to match what the store has.
 func (g *Group) cacheLedgers(ledgers []*Change) {
-	if g.swapper == nil { // only a swap can tell whether a cached ledger is still current
+	if g.swapper == nil { // only a compare-and-swap can validate a cached ledger
 		return
 	}
 	for _, c := range ledgers {
 		p := &g.partitions[c.Partition]
-		// Passed is a sequence that the call has assumed the log to reach. So Last, the end of the log, may be a guess that only a write confirms.
+		// If Passed is set, c.Last may be a guess about the end of the log, which only a successful write confirms.
 		mayHaveGuessedEnd := c.Passed > 0
 		switch {
 		case c.Written:
@@ -97,16 +97,16 @@ func (g *Group) cacheLedgers(ledgers []*Change) {
 			cached.writtenAt = g.nextTick()
 			p.cached.Store(cached)
 			p.versions.noteWritten(c.NewVersion)
-		case c.isChanged || mayHaveGuessedEnd: // not written, so it may differ from what the store has
+		case c.isChanged || mayHaveGuessedEnd: // not written, so it may differ from the store
 			continue
-		default: // only read
-			p.cached.CompareAndSwap(nil, newCachedRow(c)) // another call may have written a later version
+		default: // unchanged since it was read
+			p.cached.CompareAndSwap(nil, newCachedRow(c)) // don't overwrite a newer version from another call
 		}
 		g.eviction.add(p)
 	}
 }
 
-// largeVersions returns the versions of the cached ledgers that cost much to send.
+// largeVersions returns the versions of the cached ledgers that are expensive to transfer.
 func (m *memory) largeVersions() (versions []int64) {
 	for i := range m.partitions {
 		if cached := m.partitions[i].cached.Load(); cached != nil && cached.isLarge {
@@ -116,7 +116,8 @@ func (m *memory) largeVersions() (versions []int64) {
 	return versions
 }
 
-// lockPartitions waits until no other call of this process swaps the ledgers of the partitions. They must be ascending, or two calls can deadlock.
+// lockPartitions locks the partitions against swaps by this process's other calls. The partitions must be ascending to
+// avoid deadlock.
 func (m *memory) lockPartitions(ctx context.Context, partitions []int) error {
 	for i, p := range partitions {
 		if err := m.partitions[p].swapLock.Lock(ctx); err != nil {
@@ -133,13 +134,13 @@ func (m *memory) unlockPartitions(partitions []int) {
 	}
 }
 
-// evictionQueue limits how many ledgers a store caches. If there are too many, it drops the ledger that was cached first.
+// An evictionQueue limits how many ledgers a store caches, evicting them in FIFO order.
 type evictionQueue struct {
 	mu         sync.Mutex
-	partitions []weak.Pointer[partition] // weak, so that it does not keep the groups that were deleted
+	partitions []weak.Pointer[partition] // weak, so that deleted groups can be garbage collected
 }
 
-// maxCached bounds the memory of a process that has used very many groups.
+// maxCached limits the memory of a process that uses a very large number of groups.
 const maxCached = 4096
 
 func (q *evictionQueue) add(p *partition) {

@@ -14,48 +14,51 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file is the middle of a fetch: it decides which events to lease. Each strategy of fetch.go gets some ledgers,
-// and then runs a step:
+// This file decides which events a fetch leases. Each strategy in fetch.go obtains some ledgers and then runs a step:
 //
-//  1. claimEvents changes the ledgers in memory, one claim after the other, until the fetch has enough.
-//  2. The store writes them, or only some: another process may have changed partition 3 meanwhile, but not 2.
-//  3. keepWritten adds the claims that were written to the fetch's result, and drops the others.
+//  1. claimEvents changes the ledgers in memory, one partition at a time, until the fetch has enough events.
+//  2. The store writes the ledgers, though possibly not all of them, since another process may have changed some in the
+//     meantime.
+//  3. keepWritten adds the claims that were written to the fetch's result, and drops the rest.
 //
-// So claimEvents must not touch the fetch's report, and may run again. TestFaultAtEachCall checks that.
+// Because its work may be discarded and repeated, claimEvents must not touch the fetch's report. TestFaultAtEachCall
+// checks this.
 
-// attempt is what claimEvents has planned. It counts only for the ledgers that are written.
+// An attempt is the tentative result of claimEvents. It takes effect only for the ledgers that get written.
 type attempt struct {
-	batch *batch // nil if the group is paused, or expired is not empty
-	// expired has the partitions with expired leases that this step may not take, ascending. A user's transaction may have acknowledged
-	// such an event in a note (a row outside the ledger), so fetch_fresh.go runs another step that reads the notes first.
+	batch *batch // nil if the group is paused or expired is non-empty
+	// expired lists, in ascending order, the partitions with expired leases that this step may not take over. A user's
+	// transaction may have acknowledged those events in notes (notes.go), so fetch_fresh.go runs another step that
+	// reads the notes first.
 	expired []int
-	// isIncomplete says that a claim lacked the filter's matches or a key, because another call was faster. So there may be more to fetch.
+	// isIncomplete is true if a claim lacked filter matches or a key because another call got there first, in which
+	// case there may be more to fetch.
 	isIncomplete bool
 	sharing      sharing
 }
 
-// claim is the part of a fetch in one partition.
+// A claim is the part of a fetch that concerns one partition.
 type claim struct {
-	*Change // the ledger, and what the store must write with it
+	*Change
 
-	// What the claim works with.
-	log          storekit.PartitionLog // what it knows of the log: its bounds, the filter's matches and the keys
-	rows         waiting.Source        // nil unless it needs events that wait outside the ledger
+	// Inputs.
+	log          storekit.PartitionLog // the log's bounds, filter matches and keys
+	rows         waiting.Source        // nil unless the claim needs events that are parked outside the ledger
 	cursorBefore int64
 	claimKeys
 	keyCheck
 
-	// What it has done. After the write, other calls may change the ledger, so these fields have all that is needed of it.
+	// Results. Other calls may change the ledger once it is written, so copy anything that you need later to here.
 	claimed     ledger.Claimed
 	cursorAfter int64
-	isExhausted bool // no event is new or due any more
+	isExhausted bool // no new or due events are left
 
-	claimDeliveries // filled when the batch reads the events
+	claimDeliveries // filled in when the batch reads the events
 }
 
-// plannedLeases has the leases of a fetch's last step.
+// plannedLeases remembers the leases of a fetch's most recent step.
 type plannedLeases struct {
-	planned atomic.Pointer[batch] // after an error, the storage may still run the step that sets it
+	planned atomic.Pointer[batch] // atomic, because the storage may still run the step after returning an error
 }
 
 // listPlannedLeases returns the leases that a failed fetch may have written.
@@ -72,31 +75,33 @@ func (p *plannedLeases) listPlannedLeases(context.Context) (leases []store.Lease
 	return leases, nil
 }
 
-// claimBySwap runs a step that writes with compare-and-swap. It also returns attempt.expired.
+// claimBySwap runs a step that writes with compare-and-swap. It also returns the partitions whose expired leases need
+// another step.
 func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired []int, err error) {
 	a, err := f.claimEvents(ctx, s)
 	if err != nil {
 		return found{}, nil, err
 	}
-	expectedConflictsBefore := f.expectsConflicts() // if so, the step has read ahead in the log (lookahead.go)
-	f.reportSharing(a.sharing)                      // updates expectsConflicts, even if the swap runs out of time
+	expectedConflictsBefore := f.expectsConflicts() // if true, the step has read ahead in the log (lookahead.go)
+	f.reportSharing(a.sharing)                      // updates expectsConflicts, even if the swap times out
 	hasReadLog := f.hasFilter(s.config) || s.config.settings.NeedsKeys()
 	if hasReadLog && expectedConflictsBefore && f.expectsConflicts() {
-		// The ledgers are too old by now. So nothing is sent, and the changes count as conflicts for the next step.
+		// Reading the log took so long that the swap would almost certainly fail. Don't send it, and treat the changes
+		// as conflicts so that the next step retries them.
 		f.finishWrite(s)
 		f.cacheLedgers(s.ledgers)
 	} else if err := f.swapLedgers(ctx, s); err != nil {
 		if a.batch != nil {
-			f.sizes.Note(a.batch.received.events, a.batch.received.bytes) // their size may be the reason
+			f.sizes.Note(a.batch.received.events, a.batch.received.bytes) // large events may have caused the error
 		}
 		return found{}, nil, err
 	}
 	return f.keepWritten(s, a), a.expired, nil
 }
 
-// claimEvents claims events on the ledgers of a step, in their order.
+// claimEvents leases events in the step's ledgers, in memory, until the fetch has enough.
 func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
-	if s.config.pause.IsActive(s.now) { // as in pgstore's lease_events.sql and redisstore's fetch.lua
+	if s.config.pause.IsActive(s.now) { // pgstore's lease_events.sql and redisstore's fetch.lua do the same
 		return attempt{}, nil
 	}
 	r := f.request
@@ -104,13 +109,13 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	claimTime := f.chooseClaimTime(s)
 	r.LeaseDuration += s.now.Sub(claimTime)
 	plan := storekit.NewFetch(r, s.config.settings, claimTime)
-	storehook.TagClaim(plan, f.tag) // sets bits of the fencing token, which a ledger also calls "claim"
+	storehook.TagClaim(plan, f.tag) // marks the fencing token as this process's
 	claims, lacksMatches := f.newClaims(s, plan)
 	a := attempt{expired: f.findExpired(s, claimTime), isIncomplete: lacksMatches}
-	if len(a.expired) > 0 { // their events come before all others
+	if len(a.expired) > 0 { // expired leases must be redelivered first
 		return a, nil
 	}
-	if err := f.prepareRows(s, plan, claims); err != nil { // before assignKeys, because it decides how many keys to read
+	if err := f.prepareRows(s, plan, claims); err != nil { // first, because it decides how many keys to read
 		return attempt{}, err
 	}
 	if plan.NeedsKeys() {
@@ -118,7 +123,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 			return attempt{}, err
 		}
 	}
-	f.markClaim(s, plan) // decides one more bit of the fencing token, which must not change afterwards
+	f.markClaim(s, plan) // the last change to the fencing token
 	a.batch = &batch{plan: plan, maxBytes: r.MaxBytes}
 	for i := 0; i < len(claims) && !plan.Done(); i++ {
 		c := &claims[i]
@@ -131,17 +136,15 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 		}
 	}
 	a.sharing = f.describeSharing(plan, claims)
-	s.write.Config = s.config.encoded // the claims rely on its pause, filter and ordering
-	s.write.FlushLater = true         // if a crash undoes a lease, the event is only delivered again
+	s.write.Config = s.config.encoded // the claims depend on the config's pause, filter and ordering
+	s.write.FlushLater = true         // losing a lease in a crash only causes a redelivery
 	s.write.Leased = a.batch.newRequest()
 	f.planned.Store(a.batch)
 	return a, nil
 }
 
-// newClaims returns a claim for each ledger. LacksMatches is true if one of them has new events that were not compared with the filter.
-// A fetch that wants a suspect takes no new events, so it needs no matches.
-// With LateKeys, a claim leases new events before it knows their keys, which saves a round trip; batch.go then releases those whose key is busy.
-// leasesBeforeKeys allows that if the store has asked for it, and the group is not shared.
+// newClaims returns one claim per ledger. lacksMatches is true if some partition has new events that haven't been
+// checked against the filter. A fetch for a possible poison message takes no new events, so it needs no matches.
 func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksMatches bool) {
 	claims = make([]claim, len(s.ledgers))
 	for i, c := range s.ledgers {
@@ -157,8 +160,8 @@ func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksM
 	return claims, lacksMatches
 }
 
-// prepareRows gives each claim that needs waiting rows a reader for them. A failed fetch must leave all its ledgers unchanged. So if one claim
-// needs rows, all claims get copies of their ledgers.
+// prepareRows sets up a reader for each claim that needs waiting rows. Reading rows can fail partway, and a failed
+// fetch must leave all of its ledgers unchanged, so if any claim needs rows, every claim works on a copy of its ledger.
 func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err error) {
 	needsCopies := false
 	for i := range claims {
@@ -171,9 +174,10 @@ func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err 
 			return err
 		}
 		needsCopies = needsCopies || c.rows != nil
-		// In a flood, one hot key fills the log, so most new events must wait. To find other keys, the claim then reads the keys of Skim more events.
-		// It must not lease events before their keys are known (LateKeys). TestFewFetchesGetPastAFlood needs that.
-		flood := &f.partitions[c.Partition].rows // a waiting.Memory: it knows from earlier fetches whether there is a flood
+		// When one hot key floods the log, most new events have to wait. The claim then reads the keys of Skim extra
+		// events to find other keys, and must not lease events before it knows their keys; see
+		// TestFewFetchesGetPastAFlood.
+		flood := &f.partitions[c.Partition].rows // remembers whether earlier fetches saw a flood
 		c.log.Skim += flood.Skim(c.Ledger)
 		c.log.LateKeys = c.log.LateKeys && flood.AllowsLateKeys(c.Ledger)
 	}
@@ -185,8 +189,9 @@ func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err 
 	return nil
 }
 
-// findExpired returns attempt.expired. TookLeases is set when the step begins, from Query.TakesLeases. Such a step has read the notes, so it may
-// take expired leases. Only a Swapper (a store with compare-and-swap) keeps notes, so on other stores each step may take them.
+// findExpired returns the partitions with expired leases that this step may not take over. A step may take them over if
+// it has read the acknowledgements from users' transactions (notes.go), which TookLeases indicates, or if the store
+// isn't a Swapper and so has no notes.
 func (f *fetch) findExpired(s *step, now time.Time) (partitions []int) {
 	mayTakeExpired := f.swapper == nil || s.write.TookLeases
 	if mayTakeExpired {
@@ -201,7 +206,7 @@ func (f *fetch) findExpired(s *step, now time.Time) (partitions []int) {
 	return partitions
 }
 
-// applyPlan leases events in the ledger of c, in memory, and notes in c what it has done.
+// applyPlan leases events in c's ledger, in memory, and records the results in c.
 func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c *claim) error {
 	switch {
 	case c.rows != nil:
@@ -213,25 +218,26 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 	default:
 		c.claimed = plan.Apply(c.Ledger, c.log)
 	}
-	if len(c.claimed.Spans) == 0 { // nothing depends on its keys
+	if len(c.claimed.Spans) == 0 { // nothing was leased, so the keys needn't be verified
 		c.endKeyCheck()
 	}
 	plan.Took(c.Partition, c.claimed)
 	c.cursorAfter = c.Ledger.Cursor()
 	c.isExhausted = c.cursorAfter >= f.matches.findEnd(&c.Row) && c.Ledger.Due() > s.now.UnixMicro()
-	c.Rejected = c.claimed.Dead // the new dead letters
+	c.Rejected = c.claimed.Dead
 	c.isChanged = c.isChanged || c.claimed.Changed()
-	if c.claimed.Unselected > 0 { // the cursor has passed filtered-out events, which nobody reads, so the store must check that the log has them
+	if c.claimed.Unselected > 0 { // we never read filtered-out events, so the store must check that they exist
 		c.Passed = c.cursorAfter
 	}
 	return nil
 }
 
-// claimWithRows leases events of one partition, from its ledger and its waiting rows. It sets c.claimed and c.Waiting.
+// claimWithRows leases one partition's events from both its ledger and its waiting rows, and sets c.claimed and
+// c.Waiting.
 func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit.Fetch, c *claim) (err error) {
 	log := c.log
 	if c.keys != nil {
-		log.Keys = c.keys.copyKeys() // a copy, so that the cache of event keys is not locked during a round trip
+		log.Keys = c.keys.copyKeys() // so that the key cache isn't locked during a round trip
 	}
 	before := c.Ledger
 	if c.hasUncheckedKeys() {
@@ -244,7 +250,7 @@ func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit
 	if err := c.checkKeys(ctx, reader); err != nil {
 		return err
 	}
-	if c.hasUncheckedKeys() { // they are wrong, so the next pass reads them again
+	if c.hasUncheckedKeys() { // the reused keys were wrong, so undo the claim and let the next pass reread them
 		c.Ledger = before
 		c.Waiting = nil
 		c.claimed = ledger.Claimed{KeyUnknown: true}
@@ -252,21 +258,22 @@ func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit
 	return nil
 }
 
-// isStuckAtUnknownKey reports whether the claim has stopped at an event whose key it lacks, perhaps without any progress.
-// The fetch then makes another pass, unless it has leased or skipped events. Otherwise it would return nothing although events are ready.
+// isStuckAtUnknownKey reports whether the claim stopped at an unknown key, possibly without making progress. Unless it
+// has leased or skipped other events, the fetch must then make another pass, or it would return nothing even though
+// events are ready.
 func (c *claim) isStuckAtUnknownKey() bool {
-	mayLackProgress := !c.claimed.Changed() || c.claimed.ChangedRows // Changed is also true if it has only rewritten the rows of waiting events
+	mayLackProgress := !c.claimed.Changed() || c.claimed.ChangedRows // Changed includes merely rewriting rows
 	return c.claimed.KeyUnknown && mayLackProgress
 }
 
-// keepWritten adds the claims that the store has written to the fetch's report, and returns what they have found.
+// keepWritten adds the claims that the store has written to the fetch's report, and returns their result.
 func (f *fetch) keepWritten(s *step, a attempt) found {
 	result := found{isIncomplete: a.isIncomplete}
 	b := a.batch
 	if b == nil {
 		return result
 	}
-	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // an event waits for its busy key; also counts for unchanged ledgers
+	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // applies to unwritten ledgers too
 	b.endStep(s)
 	f.noteExhausted(b.claims)
 	for _, c := range b.claims {

@@ -11,15 +11,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file decodes the configuration of a group: its ordering, filter, limits and pause. The store sends it as JSON in the Snapshot (the result of
-// a read) if the Query asks for it. It is decoded again only if the text changes.
+// This file decodes and caches a group's configuration, which the store sends as JSON when a Query asks for it.
 //
-// An operator can change the configuration at any time, so the remembered one may be stale. A call that relies on it must either read it
-// (Query.WithConfig), or let the store check it with the write (Write.Config). TestSettleFollowsMaxAttempts tries that.
+// An operator can change the configuration at any time, so the cached copy may be stale. A call that depends on it must
+// either reread it (Query.WithConfig) or have the store check it during the write (Write.Config); see
+// TestSettleFollowsMaxAttempts.
 
-// config is a decoded configuration. A new configuration gets a new value, so calls share it without a lock.
+// A config is a decoded group configuration. It is immutable, so calls can share it without a lock.
 type config struct {
-	encoded  string // as the store has it; empty until the first one was read
+	encoded  string // the stored JSON; empty until the first read
 	pause    storekit.Pause
 	ordering rheo.Ordering
 	settings storekit.Group
@@ -27,7 +27,7 @@ type config struct {
 	limits   store.Limits
 }
 
-// configCache has the configuration of a group as this process has read it last.
+// configCache holds the configuration that this process read most recently.
 type configCache struct {
 	config atomic.Pointer[config] // never nil after NewGroup
 }
@@ -36,12 +36,13 @@ type configCache struct {
 func EncodeConfig(c rheo.GroupConfig, pause storekit.Pause) string {
 	encoded, err := json.Marshal(storekit.StoredGroup{GroupConfig: c, Pause: pause})
 	if err != nil {
-		panic(err) // Rheo has checked the values
+		panic(err) // can't happen, because Rheo has validated the values
 	}
 	return string(encoded)
 }
 
-// useConfig returns the configuration that a snapshot has, and remembers it. If the snapshot has none, it returns the last one.
+// useConfig decodes and caches a snapshot's configuration. If encoded is empty or unchanged, it returns the cached
+// configuration.
 func (m *memory) useConfig(encoded string) (*config, error) {
 	if known := m.config.Load(); encoded == "" || encoded == known.encoded {
 		return known, nil
@@ -62,7 +63,7 @@ func (m *memory) useConfig(encoded string) (*config, error) {
 	return c, nil
 }
 
-// writesDependOnConfig reports whether even an acknowledgement must read the configuration. That is so with OrderingPartition (settings.Ordered).
-// A write may then also store until when a lease or a retry blocks the partition (Ledger.Held), so that fetches skip it. If an operator has
-// changed the ordering meanwhile, that time would delay events that need not wait any more.
+// writesDependOnConfig reports whether even an acknowledgement has to read the configuration, which is the case with
+// OrderingPartition. A write may then also store how long the partition is blocked (Ledger.Held), so that fetches skip
+// it. If an operator had changed the ordering in the meantime, that time would needlessly delay events.
 func (m *memory) writesDependOnConfig() bool { return m.config.Load().settings.Ordered }

@@ -7,9 +7,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Earlier versions of [Engine] let the database lease new events itself, by changing an encoded ledger. These names
-// stay only so that stores that offer this still compile. The engine treats such a store as a plain [Swapper]: it
-// changes the ledger in Go, and can write it with a compare-and-swap.
+// Earlier versions of [Engine] let the database lease new events by modifying an encoded ledger itself. These names
+// remain only so that stores with that feature still compile. The engine treats such a store as a plain [Swapper].
 
 // Leaser is a [Swapper] whose database can add leases to an encoded ledger.
 //

@@ -56,18 +56,17 @@
 // events, it returns its report instead of failing so that the finding is not lost.
 package delivery
 
-// PostgreSQL duplicates the rules of delivery in SQL, and Redis in Lua, so change all three together.
-// docs/design/rules.md lists the files for each rule.
+// PostgreSQL duplicates the delivery rules in SQL, and Redis in Lua, so change all three together. docs/design/rules.md
+// lists the files for each rule.
 //
-// Further terms in the source:
+// More terms used in the source:
 //
-//   - A step's edit fills in the options of its Write, and a Change for each ledger. Only a ledger that is marked
-//     as changed is written.
-//   - A poll reads, without locks, which partitions have work.
-//   - A claim is the part of a fetch that leases events in one partition. A batch contains the claims of one step.
-//   - A skipped event is finished or set aside without a handler, and counted in the fetch's report. That is
-//     progress, so it ends the fetch.
-//   - The waiting rows of one key are a lane.
-//   - A pass is one attempt of a fetch over its partitions, in one or more steps.
-//   - A tick is a time on a logical clock that orders a process's reads and writes of one group.
-//   - A group is shared if other processes held leases at this process's last fetch.
+//   - An edit is the function that modifies a step's ledgers. Only the ledgers that it marks as changed are written.
+//   - A poll is a lock-free read that finds the partitions with work.
+//   - A claim is the part of a fetch that leases events in one partition. A batch contains one step's claims.
+//   - A skipped event is finished or set aside without reaching a handler, and counted in the fetch's report. Skipping
+//     counts as progress, so it ends the fetch.
+//   - A lane is the queue of one key's waiting rows.
+//   - A pass is one sweep of a fetch over its partitions, in one or more steps.
+//   - A tick is a time on the logical clock that orders a process's reads and writes of one group.
+//   - A group is shared if other processes held leases at the time of this process's last fetch.

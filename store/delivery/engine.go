@@ -10,12 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has what all calls share: the Engine that a store embeds, and for each consumer group a Group. A Group has
-// the store's Storage, which reads and writes the ledgers, and the process's caches (memory). Each call looks up the
-// group with withGroup, and then works as fetch.go, settle.go or repair.go describes.
+// This file holds the state that all calls share: the Engine that a store embeds, and one Group per consumer group,
+// which combines the store's Storage with this process's caches (memory).
 //
-// Stores of other modules use the exported names, so add to them and change none. Other processes change the same ledgers, so
-// correctness must not depend on a new field of memory: it may be stale or lost.
+// Stores in other modules use the exported names, so you may add to them but not change them. Since other processes
+// change the same ledgers, anything in memory may be stale or lost, and correctness must never depend on it.
 
 // Finder looks up one of a store's groups. It may use a cache unless fresh is true.
 type Finder func(ctx context.Context, stream, name string, fresh bool) (*Group, error)
@@ -24,13 +23,14 @@ type Finder func(ctx context.Context, stream, name string, fresh bool) (*Group, 
 // store. It is safe for concurrent use.
 type Engine struct {
 	find     Finder
-	eviction evictionQueue // limits how many ledgers all groups cache together
+	eviction evictionQueue // limits the cached ledgers across all groups
 }
 
 // New returns an engine for the groups that find returns.
 func New(find Finder) *Engine { return &Engine{find: find} }
 
-// withGroup calls use with a group. If the cached group was deleted, the name may mean another one by now.
+// withGroup looks up a group and calls use. If the cached group has been deleted, it retries once with a fresh lookup,
+// because the name may now belong to a new group.
 func withGroup[T any](ctx context.Context, e *Engine, stream, name string, use func(*Group) (T, error)) (result T, err error) {
 	g, err := e.find(ctx, stream, name, false)
 	if err != nil {
@@ -38,7 +38,7 @@ func withGroup[T any](ctx context.Context, e *Engine, stream, name string, use f
 	}
 	start := g.beginCall()
 	result, err = use(g)
-	// After ErrAmbiguous, a part of the call may be stored. A second try would hide that from the caller.
+	// After ErrAmbiguous, part of the call may have been stored, and retrying would hide that from the caller.
 	mayTryAgain := errors.Is(err, rheo.ErrNotFound) && !errors.Is(err, rheo.ErrAmbiguous)
 	if !mayTryAgain {
 		return result, g.endCall(ctx, start, err)
@@ -50,7 +50,7 @@ func withGroup[T any](ctx context.Context, e *Engine, stream, name string, use f
 	return use(g)
 }
 
-// changeGroup is withGroup for a call without a result.
+// changeGroup is like withGroup, for calls that return only an error.
 func (e *Engine) changeGroup(ctx context.Context, stream, group string, use func(*Group) error) error {
 	_, err := withGroup(ctx, e, stream, group, func(g *Group) (struct{}, error) { return struct{}{}, use(g) })
 	return err
@@ -62,9 +62,10 @@ type Options struct {
 	ID         string // as reported in [rheo.GroupInfo]
 	Partitions int
 	Config     string // the group's configuration: a [storekit.StoredGroup] as JSON
-	// LateKeys saves a round trip for each fetch of a group with [rheo.OrderingKey] or MaxPerKey. Without it, a fetch first reads the keys
-	// of the new events, and then leases those whose key is free. With it, the fetch leases them at once, learns their keys "late", when it reads
-	// the events, and releases those whose key is busy. The order of events is the same. Set it if your database is across a network.
+	// LateKeys saves a round trip per fetch for groups with [rheo.OrderingKey] or MaxPerKey. Normally a fetch reads the
+	// keys of new events first, and then leases those whose key is free. With LateKeys, it leases the events
+	// immediately, learns their keys when it reads them, and releases those whose key is busy. The delivery order is
+	// the same either way. Set it if your database is across a network.
 	LateKeys bool
 	// Appended is the last sequence number that this process appended to each partition, or nil. It saves a fetch
 	// from reading the end of the log. Set it only if your [Swapper] checks [Change].Passed, and so rejects a write
@@ -79,19 +80,19 @@ type Options struct {
 type Group struct {
 	*memory
 	storage Storage
-	locker  Locker  // storage, if it can lock ledgers; otherwise nil
-	swapper Swapper // storage, if it can compare-and-swap them; otherwise nil
+	locker  Locker  // nil unless storage can lock ledgers
+	swapper Swapper // nil unless storage supports compare-and-swap
 }
 
-// memory has what a process remembers of a group.
+// memory is everything that this process caches about a group.
 type memory struct {
-	// These never change.
+	// Immutable.
 	options       Options
-	eviction      *evictionQueue // of the engine
+	eviction      *evictionQueue // shared by the whole engine
 	allPartitions []int          // 0, 1, 2, …
 	partitions    []partition
 
-	// Each part is safe for concurrent use. Add a field to the part whose file changes it.
+	// Each part is safe for concurrent use. Add new fields to the part that is declared in the file that changes them.
 	configCache
 	logicalClock
 	fetchHistory
@@ -99,11 +100,11 @@ type memory struct {
 	contention
 }
 
-// partition has what a process remembers of a group in one partition.
+// partition is what this process caches about one partition of a group.
 type partition struct {
 	ledgerCache
 	partitionKeys
-	rows     waiting.Memory // of the events that wait outside the ledger
+	rows     waiting.Memory
 	end      logEnd
 	versions knownVersions
 }
@@ -120,11 +121,11 @@ func (e *Engine) NewGroup(s Storage, o Options) *Group {
 		m.partitions[p].swapLock = storekit.NewMutex()
 	}
 	m.config.Store(new(config))
-	_, _ = m.useConfig(o.Config) // the first step that reads the configuration returns the error
+	_, _ = m.useConfig(o.Config) // the first step that reads the configuration will report any error
 	return (&Group{memory: m}).With(s)
 }
 
-// With returns the same group on another storage, for example in a transaction.
+// With returns the same group backed by a different storage, for example a transaction.
 func (g *Group) With(s Storage) *Group {
 	other := &Group{memory: g.memory, storage: s}
 	other.locker, _ = s.(Locker)
@@ -132,8 +133,8 @@ func (g *Group) With(s Storage) *Group {
 	return other
 }
 
-// checkPartitions returns an error if the stream lacks one of the partitions, which are ascending. Then the caller means an earlier stream
-// with the same name.
+// checkPartitions returns an error if any of the ascending partitions doesn't exist, which means that the caller is
+// referring to an earlier stream with the same name.
 func (m *memory) checkPartitions(partitions []int) error {
 	if n := len(partitions); n > 0 && partitions[n-1] >= len(m.partitions) {
 		return storekit.ErrNoStream

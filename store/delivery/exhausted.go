@@ -1,13 +1,14 @@
 package delivery
 
-// A consumer repeats a fetch at once unless the report says LeavesNothing. On a live stream, a group with a filter would
-// then never rest, because each fetch finds another event to skip. This file finds out whether a fetch has exhausted its
-// partitions. A wrong "no" costs one fetch, while a wrong "yes" leaves events until the next poll.
+// A consumer fetches again immediately unless the report says LeavesNothing. Without that flag, a filtered group on a
+// busy stream would never rest, because each fetch would find one more event to skip. This file works out whether a
+// fetch has exhausted its partitions. When in doubt, say no: that costs one extra fetch, whereas a wrong yes delays
+// events until the next poll.
 
-// partitionsWithWork has the partitions in which another fetch may find something. It is nil if they are not known.
+// partitionsWithWork is the set of partitions in which another fetch might find something, or nil if we don't know.
 type partitionsWithWork map[int]bool
 
-// listWork returns the partitions of a poll, unless the store has left some out.
+// listWork returns the partitions that a poll found work in, or nil if the store cut its reply short.
 func listWork(p *poll) partitionsWithWork {
 	if p.More && len(p.Rows) < len(p.query.Partitions) {
 		return nil
@@ -19,8 +20,8 @@ func listWork(p *poll) partitionsWithWork {
 	return withWork
 }
 
-// noteFreshRead takes a step that has looked for work in these partitions. If they are all that the fetch wants, the step
-// tells as much as a poll.
+// noteFreshRead sets withWork from a step's read, provided that the read covered all of the fetch's partitions and so
+// is as good as a poll.
 func (f *fetch) noteFreshRead(s *step, partitions []int) {
 	hasLeftOut := s.hasMore && len(s.ledgers) < len(partitions)
 	if len(partitions) < f.partitionCount || hasLeftOut {
@@ -32,7 +33,7 @@ func (f *fetch) noteFreshRead(s *step, partitions []int) {
 	}
 }
 
-// noteExhausted takes the claims that a step has written.
+// noteExhausted removes the partitions that the written claims have exhausted from withWork.
 func (f *fetch) noteExhausted(written []*claim) {
 	for _, c := range written {
 		if c.isExhausted {

@@ -13,48 +13,48 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A fetch gets ledgers, leases events in them (claim.go), and then reads these events (batch.go). All processes compete
-// for the ledgers. A fetch can lock them or swap them, and it can poll before that.
+// A fetch obtains ledgers, leases events in them (claim.go), and then reads those events (batch.go). Since all
+// processes compete for the ledgers, the fetch has to either lock them or write them with compare-and-swap, and it may
+// poll first. This file chooses among these strategies: chooseStrategy decides how a pass over the partitions starts,
+// and runPass dispatches to it.
 //
-// This file chooses between these ways. chooseStrategy decides how a pass begins, and runPass says which function
-// carries that out. After a poll, claimRows swaps if the storage can, and falls back on claimFresh.
-//
-// A strategy changes how ledgers are read and written, never which events may be leased. So a wrong choice costs only time. To add a
-// strategy, add a case to both functions, and a case to TestSimulatedFleet that is a tenth slower without it.
+// A strategy affects only how ledgers are read and written, never which events may be leased, so a poor choice costs
+// only time. To add a strategy, add a case to both functions, and a TestSimulatedFleet case that is 10% slower without
+// it.
 
-// strategy is a way to get ledgers and write them. Those that swap need a [Swapper].
+// A strategy is a way to obtain and write ledgers. The swapping strategies need a [Swapper].
 type strategy int
 
 const (
-	// swapCached swaps the ledgers that the process has cached, without a read. It gives up if they have too few events.
+	// swapCached swaps cached ledgers without reading them first, and gives up if they have too few events.
 	swapCached strategy = iota
-	// pollAndSwap reads the ledgers that have work, and swaps them. It locks those that another process has changed meanwhile.
+	// pollAndSwap reads and swaps the ledgers that have work, falling back to locks after a conflict.
 	pollAndSwap
-	// pollAndLock reads which partitions have work, and locks their ledgers.
+	// pollAndLock finds the partitions that have work, and then locks their ledgers.
 	pollAndLock
-	// lockAtOnce locks the ledgers that have work, without a read before.
+	// lockAtOnce locks the ledgers that have work without polling first.
 	lockAtOnce
 )
 
-// fetchHistory carries state from one fetch of a group in this process to the next.
+// fetchHistory carries state between this process's fetches for a group.
 type fetchHistory struct {
-	fetchCount atomic.Uint64               // chooses the partition with which a fetch begins
-	isIdle     atomic.Bool                 // the last fetch has found nothing
-	onlySkips  atomic.Bool                 // the last fetch that has made progress has leased nothing
+	fetchCount atomic.Uint64               // rotates the partition that a fetch starts with
+	isIdle     atomic.Bool                 // the last fetch found nothing
+	onlySkips  atomic.Bool                 // the last fetch that made progress only skipped events
 	lastPoll   storekit.LastLook           // limits how long fetches rely on cached ledgers without a poll
-	sizes      storekit.EventSizes         // the mean size of events, to turn a limit in bytes into a number of events
-	unreturned storeparts.UnreturnedLeases // no consumer has got them, so the next fetch ends them
+	sizes      storekit.EventSizes         // the mean event size, for converting MaxBytes to a count
+	unreturned storeparts.UnreturnedLeases // leases that reached no consumer; the next fetch ends them
 }
 
-// fetch is the state of one call of Fetch.
+// A fetch holds the state of one call to Fetch.
 type fetch struct {
 	*Group
 	request  store.FetchRequest
-	report   *store.FetchReport // each step adds what it has written
+	report   *store.FetchReport // each step adds what it wrote
 	start    int                // the partition to try first
-	matches  filterMatches      // if the group has a filter
+	matches  filterMatches      // empty unless the group has a filter
 	began    callStart
-	passes   int // how many have ended without a result
+	passes   int // how many passes have ended without a result
 	left     eventsLeft
 	keysRead keptKeys
 	withWork partitionsWithWork
@@ -63,18 +63,18 @@ type fetch struct {
 	partitionCount int // how many partitions the request allows
 }
 
-// found is the result of a pass over the partitions, or of a part of it.
+// found is the result of all or part of a pass over the partitions.
 type found struct {
 	batch      *batch // the events that were leased, or nil
 	hasSkipped bool
-	// isIncomplete says that there may be events although the pass has found none, so another pass must follow.
+	// isIncomplete is true if the pass may have overlooked events, so that another pass is needed.
 	isIncomplete bool
 }
 
-// hasProgress reports whether the group has advanced. That ends the fetch.
+// hasProgress reports whether any events were leased or skipped, which ends the fetch.
 func (r found) hasProgress() bool { return r.batch != nil || r.hasSkipped }
 
-// then returns the result of two parts of a pass, of which the first has made no progress.
+// then combines r, which made no progress, with the result of the next part of the pass.
 func (r found) then(next found) found {
 	next.isIncomplete = next.isIncomplete || r.isIncomplete
 	return next
@@ -104,12 +104,13 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		}
 		return deliveries, err
 	})
-	// Suspects, dead letters and skipped events are stored already, so no later fetch would report them. A caller that
-	// repeats a failed fetch, such as a wrapper of the store, would lose the report.
+	// Hidden suspects, dead letters and skipped events have already been stored, so no later fetch would report them.
+	// We return any error inside the report, because a caller that retries failed fetches, such as a store wrapper,
+	// would discard the report.
 	hasStoredFindings := report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0
 	if hasStoredFindings {
 		report.Err = err
-		return deliveries, report, nil // if an error lasts, the next fetch returns it
+		return deliveries, report, nil // if the error persists, the next fetch returns it
 	}
 	return deliveries, report, err
 }
@@ -121,16 +122,16 @@ func (f *fetch) fetchDeliveries(ctx context.Context) ([]*rheo.Delivery, error) {
 		return nil, err
 	}
 	deliveries, err := f.finishBatch(ctx, leased)
-	return deliveries, markAmbiguous(err, true) // the leases are written, even if the call fails now
+	return deliveries, markAmbiguous(err, true) // the leases are stored even if the call fails now
 }
 
-// settleUnreturned ends leases that no consumer has got.
+// settleUnreturned ends leases that never reached a consumer.
 func (g *Group) settleUnreturned(ctx context.Context, settlements []store.Settlement) ([]error, error) {
 	return g.settleLeases(ctx, store.SettleRequest{Settlements: settlements}, flushLater)
 }
 
-// leaseEvents passes over the partitions until it has made progress, or knows that there is nothing. It returns nil if it has leased no event.
-// Each fetch begins with another partition, so that a busy partition cannot starve the others.
+// leaseEvents makes passes over the partitions until it makes progress or knows that there is no work. It returns nil
+// if it leased nothing. Each fetch starts at a different partition, so that a busy partition can't starve the others.
 func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 	partitions := f.allPartitions
 	if len(f.request.Partitions) > 0 {
@@ -157,27 +158,28 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 	return nil, ctx.Err()
 }
 
-// chooseStrategy returns the strategy for the next pass. Each case that is only there for speed names the test or benchmark that needs it.
+// chooseStrategy returns the strategy for the next pass. Each optimization names the test or benchmark that justifies
+// it.
 func (f *fetch) chooseStrategy() strategy {
 	onlyLocks := f.swapper == nil
-	hasFilter := f.hasFilter(f.config.Load()) // it needs a poll, after which events are compared while no ledger is locked
-	isIdle := f.isIdle.Load()                 // the last fetch has found nothing
+	hasFilter := f.hasFilter(f.config.Load()) // filters are matched after a poll, while no ledger is locked
+	isIdle := f.isIdle.Load()
 	mayUseCache := f.passes == 0 && !hasFilter && !f.wantsSuspect() && !f.expectsConflicts()
 	switch {
 	case onlyLocks && (hasFilter || isIdle):
-		return pollAndLock // a poll that finds nothing takes no lock: TestIdleGroupTakesNoLock
+		return pollAndLock // an empty poll takes no lock; see TestIdleGroupTakesNoLock
 	case onlyLocks:
-		return lockAtOnce // it saves a read: BenchmarkMemory/cycle
+		return lockAtOnce // saves a read; see BenchmarkMemory/cycle
 	case mayUseCache && f.lastPoll.MaySkip(f.options.Clock.Now()):
-		// It saves the poll: TestSimulatedFleet/cached_ledgers. The cache does not show what other processes have changed, so MaySkip
-		// counts its calls, and forces a poll after 8 fetches or 50ms.
+		// This saves the poll (TestSimulatedFleet/cached_ledgers). Because the cache doesn't show other processes'
+		// changes, MaySkip forces a poll after 8 fetches or 50ms.
 		return swapCached
 	default:
 		return pollAndSwap
 	}
 }
 
-// runPass carries out a strategy once. It ends with the first step (one read-modify-write of ledgers) that makes progress.
+// runPass sweeps the partitions once with the given strategy, stopping as soon as it makes progress.
 func (f *fetch) runPass(ctx context.Context, s strategy, partitions []int) (found, error) {
 	switch s {
 	case swapCached:
@@ -185,18 +187,18 @@ func (f *fetch) runPass(ctx context.Context, s strategy, partitions []int) (foun
 	case pollAndSwap, pollAndLock:
 		return f.claimPolled(ctx, partitions)
 	default: // lockAtOnce
-		return f.claimFresh(ctx, partitions, reportExpired) // expired leases are first only listed, and taken in a second step
+		return f.claimFresh(ctx, partitions, reportExpired)
 	}
 }
 
-// wantsSuspect reports whether the fetch asks for one suspect, and for no new events.
+// wantsSuspect reports whether the fetch is for a single possible poison message, and so ignores new events.
 func (f *fetch) wantsSuspect() bool { return f.request.Alone }
 
 func (f *fetch) newQuery(partitions []int) *Query {
 	due := &Due{Start: f.start, Max: f.request.Max, HasFilter: f.hasFilter(f.config.Load())}
 	due.expectsToSkip = due.HasFilter && f.onlySkips.Load()
 	if f.wantsSuspect() {
-		due.Ahead = ledger.SuspectDelay // an earlier fetch has delayed the suspect by so much, to hide it from other processes
+		due.Ahead = ledger.SuspectDelay // an earlier fetch hid the suspect by delaying it this long
 	}
 	return &Query{Partitions: partitions, Due: due, WithConfig: true, WithBounds: true}
 }

@@ -2,24 +2,24 @@ package delivery
 
 import "context"
 
-// This file is the way to fetch that always works; the faster ones fall back on it. Each step reads ledgers as the
-// store has them now, leases events in them, and writes them. It locks them if the store has locks. Otherwise it writes
-// with compare-and-swap, and tries again after a conflict with another process.
+// This file is the way to fetch that always works, and that the faster strategies fall back on. Each step reads the
+// current ledgers from the store, leases events in them, and writes them back. It uses locks if the store has them, and
+// otherwise retries a compare-and-swap until it succeeds.
 //
-// An event whose lease has expired takes two steps. Its handler may have acknowledged it in a transaction, with a note that is not yet in the
-// ledger (notes.go). To look for notes costs time, so the first step only reports the partition, and the second reads its notes and takes the event.
-//
-// A change must keep that: without the notes, an event would be handled again after its transaction has committed.
+// Taking over an expired lease requires two steps, because the handler may have acknowledged the event in a
+// transaction, leaving a note that isn't in the ledger yet (notes.go). Reading notes is expensive, so the first step
+// only reports the partition, and the second reads its notes and takes the event. Without the notes, an event could be
+// redelivered after its transaction had committed.
 
-// expiredLeases says what a step does if it meets expired leases.
+// expiredLeases says what a step does when it finds expired leases.
 type expiredLeases int
 
 const (
-	reportExpired expiredLeases = iota // it claims nothing, and lists their partitions in attempt.expired
-	takeExpired                        // it has read the notes, and claims their events
+	reportExpired expiredLeases = iota // claim nothing, and list the partitions in attempt.expired
+	takeExpired                        // read the notes, and then take over the leases
 )
 
-// claimFresh runs steps until one makes progress (it leases or skips events), all partitions were tried, or the group is paused.
+// claimFresh runs steps until it has leased or skipped events, has tried every partition, or finds the group paused.
 func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expiredLeases) (result found, err error) {
 	var retries backoff
 	for len(partitions) > 0 {
@@ -30,9 +30,9 @@ func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expi
 		}
 		f.reportSharing(a.sharing)
 		f.noteFreshRead(s, partitions)
-		result = result.then(f.keepWritten(s, a)) // only the leases that the store has written count
+		result = result.then(f.keepWritten(s, a))
 		for _, c := range s.ledgers {
-			f.reportIfShorter(&c.Row, began) // a log can lose its last events in a failover
+			f.reportIfShorter(&c.Row, began)
 		}
 		switch {
 		case result.hasProgress():
@@ -49,7 +49,7 @@ func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expi
 				return result, err
 			}
 			partitions = without(partitions, s.withoutConflict())
-		case s.hasMore: // the store has returned only some of the partitions
+		case s.hasMore: // the store returned only some of the partitions
 			partitions = without(partitions, s.withoutConflict())
 		default:
 			return result, nil
@@ -61,7 +61,7 @@ func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expi
 func (f *fetch) runFreshStep(ctx context.Context, partitions []int, onExpired expiredLeases) (*step, attempt, error) {
 	q := f.newQuery(partitions)
 	if onExpired == takeExpired {
-		q.TakesLeases = true // a transaction that has not yet committed its note must check its lease again
+		q.TakesLeases = true // forces uncommitted transactions to recheck their leases
 		q.Notes = allOf(partitions)
 	}
 	var a attempt
@@ -70,7 +70,7 @@ func (f *fetch) runFreshStep(ctx context.Context, partitions []int, onExpired ex
 		return err
 	})
 	if err != nil {
-		return nil, attempt{}, err // not a: after an error, the storage may still run the function that sets it
+		return nil, attempt{}, err // don't read a, because the storage may still be running the callback
 	}
 	return s, a, nil
 }

@@ -5,22 +5,18 @@ import (
 	"slices"
 )
 
-// This file is the usual way to fetch; fetch.go decides when to use it. A poll reads the rows that have work. Then
-// steps lease events in a few of these rows at a time, until one makes progress: it leases or skips an event. A step
-// runs in one of two ways:
+// This file is the usual way to fetch. A poll reads the ledgers that have work, and steps then try a few of them at a
+// time until one step leases or skips an event. A step runs in one of two ways:
 //
-//	swapRows    changes the polled ledgers, and writes them with a compare-and-swap on their version; it locks only within this process
-//	claimFresh  reads the ledgers again, under locks in the database (fetch_fresh.go)
+//	swapRows    changes the polled ledgers and writes them with compare-and-swap, taking no database locks
+//	claimFresh  rereads the ledgers, under database locks if there are any (fetch_fresh.go)
 //
-// A partition whose swap has failed gets claimFresh, too.
+// claimFresh also takes over when a swap fails or a partition has expired leases.
 //
-// An expired lease takes two steps, because its event may have been acknowledged in a transaction. The first only reports the partition
-// (reportExpired). The second checks for that acknowledgement, and then takes the event (takeExpired).
-//
-// A change must keep this: unless the result has progress or is incomplete (asks for another pass), each polled partition was tried.
-// Otherwise a consumer sleeps although events are due. TestFetchTriesAgainAfterAConflict checks that.
+// Unless the result shows progress or is marked incomplete, every polled partition must have been tried. Otherwise a
+// consumer would go to sleep while events are due, which TestFetchTriesAgainAfterAConflict checks.
 
-// poll is the answer to a query for the partitions that have work. Its rows are in the order in which the fetch tries them.
+// A poll holds the partitions that have work, with its rows in the order in which the fetch tries them.
 type poll struct {
 	Snapshot
 	query  *Query
@@ -28,7 +24,7 @@ type poll struct {
 	began  tick
 }
 
-// claimPolled asks which partitions have something to fetch, and claims events in them.
+// claimPolled polls for the partitions that have work, and leases events in them.
 func (f *fetch) claimPolled(ctx context.Context, partitions []int) (result found, err error) {
 	for len(partitions) > 0 {
 		p, err := f.pollPartitions(ctx, partitions)
@@ -37,15 +33,15 @@ func (f *fetch) claimPolled(ctx context.Context, partitions []int) (result found
 		}
 		f.lastPoll.Set(f.options.Clock.Now())
 		for i := range p.Rows {
-			f.reportIfShorter(&p.Rows[i], p.began) // tells the consumer if the partition has lost events at its end
+			f.reportIfShorter(&p.Rows[i], p.began)
 		}
 		f.notePolled(p.Rows)
-		if !result.isIncomplete { // otherwise the partitions of an earlier poll still have work
+		if !result.isIncomplete { // otherwise an earlier poll's partitions may still have work
 			f.withWork = listWork(&p)
 		}
 		next, err := f.claimRows(ctx, &p)
 		result = result.then(next)
-		if err != nil || result.hasProgress() || !p.More { // More: partitions that the poll has left out may have work, too
+		if err != nil || result.hasProgress() || !p.More {
 			return result, err
 		}
 		partitions = without(partitions, partitionsOf(p.Rows))
@@ -56,7 +52,7 @@ func (f *fetch) claimPolled(ctx context.Context, partitions []int) (result found
 func (f *fetch) pollPartitions(ctx context.Context, partitions []int) (p poll, err error) {
 	p = poll{query: f.newQuery(partitions), began: f.nextTick()}
 	if !f.expectsConflicts() {
-		p.query.Due.Cached = f.largeVersions() // the storage need not send these large ledgers, because the cache has them
+		p.query.Due.Cached = f.largeVersions() // tell the storage not to resend these ledgers
 	}
 	p.Snapshot, err = f.storage.Load(ctx, p.query)
 	if err != nil {
@@ -68,7 +64,7 @@ func (f *fetch) pollPartitions(ctx context.Context, partitions []int) (p poll, e
 	return p, err
 }
 
-// claimRows runs steps on the rows of a poll, until one makes progress.
+// claimRows runs steps on a poll's rows until a step makes progress.
 func (f *fetch) claimRows(ctx context.Context, p *poll) (result found, err error) {
 	for remaining := p.Rows; len(remaining) > 0; {
 		rows := firstRowsWith(remaining, p.query.Due.stepSize())
@@ -95,7 +91,7 @@ func (f *fetch) claimRows(ctx context.Context, p *poll) (result found, err error
 	return result, nil
 }
 
-// firstRowsWith returns the first rows that probably have so many events together, but at most MaxDue.
+// firstRowsWith returns just enough leading rows to probably supply the given number of events, up to MaxDue rows.
 func firstRowsWith(rows []Row, events int) []Row {
 	rows = rows[:min(len(rows), MaxDue)]
 	likely := int64(0)
@@ -108,7 +104,8 @@ func firstRowsWith(rows []Row, events int) []Row {
 	return rows
 }
 
-// swapRows claims events in some rows of a poll. It also returns the partitions for which that has failed, so that they must be read again.
+// swapRows leases events in some of a poll's rows with compare-and-swap. It returns the partitions for which that
+// failed, which the caller must reread.
 func (f *fetch) swapRows(ctx context.Context, p *poll, rows []Row) (result found, failed []int, err error) {
 	partitions := partitionsOf(rows)
 	if err := f.lockPartitions(ctx, partitions); err != nil {
@@ -123,7 +120,7 @@ func (f *fetch) swapRows(ctx context.Context, p *poll, rows []Row) (result found
 	switch {
 	case err != nil:
 		return found{}, nil, err
-	case len(expired) > 0: // these events come first, so the step has claimed nothing in any partition
+	case len(expired) > 0: // expired leases come first, so the step claimed nothing in any partition
 		next, err := f.claimFresh(ctx, expired, takeExpired)
 		return result.then(next), without(partitions, expired), err
 	default:
@@ -131,8 +128,8 @@ func (f *fetch) swapRows(ctx context.Context, p *poll, rows []Row) (result found
 	}
 }
 
-// newPolledStep returns a step on some rows of a poll. The poll omits large ledgers that this process has cached. If the cache has lost one
-// since, the step leaves out its partition, and returns it in omitted.
+// newPolledStep builds a step from some of a poll's rows. A poll omits large ledgers that we have cached, so if such a
+// ledger has since left the cache, its partition is returned in omitted instead.
 func (f *fetch) newPolledStep(ctx context.Context, p *poll, rows []Row) (s *step, omitted []int, err error) {
 	snapshot := Snapshot{Now: p.Now, Reader: p.Reader}
 	snapshot.Rows, omitted = f.mergeCached(rows, p.began)
@@ -144,7 +141,7 @@ func (f *fetch) newPolledStep(ctx context.Context, p *poll, rows []Row) (s *step
 	if err != nil {
 		return nil, nil, err
 	}
-	if now.After(s.now) { // the time since the poll must not shorten the leases
+	if now.After(s.now) { // don't let the time since the poll shorten the leases
 		s.now = now
 	}
 	return s, omitted, nil

@@ -7,29 +7,30 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file finds the new events (those after a group's cursor) that match the group's filter. A fetch moves the cursor past the others without reading them.
+// This file finds the new events that match a group's filter, so that a fetch can skip the others without reading them.
 //
-// A fetch first polls: it reads a Row with the cursor and the bounds of each partition. Matching is slow, so it calls matchFilter next, before it locks
-// anything. When it leases events, the cursor, the filter or the log may have changed. So it asks filterMatches.find whether the matches
-// still apply, and polls again if they do not.
+// Matching is slow, so the fetch calls matchFilter right after polling, before it locks anything. By the time it leases
+// events, the cursor, the filter or the log may have changed. It therefore asks filterMatches.find whether the matches
+// still apply, and polls again if they don't.
 //
-// A match that is used wrongly skips events for good, so find must keep all its checks. TestMatchesAreRenewedIfTheCursorGoesBack and
-// TestFaultAtEachCall try them.
-// Twins: pgstore's read_page.sql and lease_live.sql, and redisstore's fetch_selected.lua.
+// Using stale matches would skip events permanently, so don't remove any check from find; see
+// TestMatchesAreRenewedIfTheCursorGoesBack and TestFaultAtEachCall. pgstore's read_page.sql and lease_live.sql and
+// redisstore's fetch_selected.lua duplicate this logic.
 
-// filterMatches has the matches that one fetch has found.
+// filterMatches holds the matching events that one fetch has found.
 type filterMatches struct {
-	config      string // the encoded configuration whose filter they match
+	config      string // the encoded configuration whose filter was used
 	byPartition map[int]*ledger.Selection
-	ends        map[int]int64 // the last sequence of each partition, as the poll has found it
+	ends        map[int]int64 // each partition's last sequence at the time of the poll
 }
 
 func (f *fetch) hasFilter(c *config) bool { return len(storekit.FilterOf(f.request, c.where)) > 0 }
 
-// matchFilter compares the new events of the polled partitions with the filter, if the group has one, and adds the result to f.matches. If the cursor
-// is 40 and the partition has 61 to 90, it compares 61 to 90. That selection has After 60, and Through at most 90.
+// matchFilter checks the polled partitions' new events against the group's filter, if any, and adds the results to
+// f.matches. If the cursor is 40 and the partition contains 61 to 90, the resulting selection has After 60 and Through
+// at most 90.
 func (f *fetch) matchFilter(ctx context.Context, config *config, rows []Row) error {
-	if !f.hasFilter(config) || f.wantsSuspect() { // a fetch for a suspect leases no new events
+	if !f.hasFilter(config) || f.wantsSuspect() { // a fetch for a possible poison message takes no new events
 		return nil
 	}
 	var ranges []Range
@@ -60,22 +61,24 @@ func (f *fetch) matchFilter(ctx context.Context, config *config, rows []Row) err
 	return nil
 }
 
-// find returns the matches for the new events of a partition, with newAfter < sequence <= last. It returns nil if it has none that apply.
+// find returns the matches for a partition's new events (newAfter < sequence <= last), or nil if there are no matches
+// that still apply.
 func (m *filterMatches) find(config *config, partition int, newAfter, last int64) *ledger.Selection {
 	s := m.byPartition[partition]
 	if s == nil || m.config != config.encoded {
 		return nil
 	}
 	coversFirst := s.After <= newAfter && newAfter < s.Through
-	isWithinLog := s.Through <= last // otherwise the database has lost events since
+	isWithinLog := s.Through <= last // false if the database has lost events since the poll
 	if !coversFirst || !isWithinLog {
 		return nil
 	}
 	return s
 }
 
-// findEnd returns the last sequence that the fetch must reach in a partition. Events that have arrived since the poll have their own
-// notification. If the fetch polled again for them, processes that skip the same events would chase each other along a live stream.
+// findEnd returns the last sequence that the fetch has to reach in a partition. Events that arrived after the poll will
+// trigger their own notification. If we polled again for them, processes that skip the same events would chase each
+// other along a busy stream.
 func (m *filterMatches) findEnd(r *Row) int64 {
 	polled, ok := m.ends[r.Partition]
 	if !ok {

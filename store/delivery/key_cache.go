@@ -10,27 +10,28 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file caches the keys of a group's unfinished events in one partition. With OrderingKey or MaxPerKey, each fetch
-// needs them all. But the ledger has only sequences, and to read 5,000 keys from the log each time would be slow.
-// keys.go fills the cache.
+// This file caches the keys of a group's unfinished events in one partition. With OrderingKey or MaxPerKey, every fetch
+// needs all of those keys, but the ledger stores only sequences, and rereading 5,000 keys from the log each time would
+// be slow. keys.go fills the cache.
 //
-// A cached key can be wrong: after a failover, sequence 900 may belong to another event. That breaks the order of events, so the cache keeps two
-// proofs that it is right, and a change must keep both up to date:
+// After a failover, sequence 900 may belong to a different event, and using its old key would break the order. The
+// cache therefore keeps two ways to validate itself, both of which you must keep up to date:
 //
-//   - The ledger's version. Versions are random, so if the ledger still has it, the database has lost nothing.
-//   - The newest event whose key it has. A log loses events only at its end, so if that event is still the same, all others are, too.
+//   - The ledger's version. Versions are random, so if the ledger still has this version, the database has lost
+//     nothing.
+//   - The newest cached event. A log loses events only at its end, so if that event is unchanged, so are all earlier
+//     ones.
 //
-// Only the methods here use the mutex, and none of them waits for the store.
+// The mutex is used only in this file, and is never held during a call to the store.
 
-// keyCache has the keys of the unfinished events in one partition.
 type keyCache struct {
 	mu      sync.Mutex
 	known   storekit.KeyMemory
-	version int64 // of the ledger for which the keys are right
+	version int64 // the ledger version for which the keys are known to be right
 	newest  eventIdentity
 }
 
-// eventIdentity tells an event from another one that has got its sequence after a failover.
+// An eventIdentity distinguishes an event from a different event that got the same sequence after a failover.
 type eventIdentity struct {
 	sequence  int64
 	id        string
@@ -52,15 +53,17 @@ func newerOf(a, b eventIdentity) eventIdentity {
 type trust int
 
 const (
-	useNever      trust = iota // read all keys again
-	useAfterCheck              // read the newest event, and use the cache if that is still the same
+	useNever      trust = iota // reread all keys
+	useAfterCheck              // use the cache if its newest event is unchanged in the log
 	useAtOnce
 )
 
-// From this many keys on, a check is worth more than to read them all again. TestManyKeysAreReadOnce needs it.
+// With at least this many cached keys, validating the cache is cheaper than rereading them; see
+// TestManyKeysAreReadOnce.
 const keysWorthACheck = 500
 
-// trustFor returns how far the cache is right for a ledger with this version, and the event to check.
+// trustFor returns how far the cache can be trusted for a ledger with the given version, and which event to validate it
+// with.
 func (k *keyCache) trustFor(version int64, isShared bool) (trust, eventIdentity) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -68,15 +71,16 @@ func (k *keyCache) trustFor(version int64, isShared bool) (trust, eventIdentity)
 	switch {
 	case storeHasVersions && k.version == version:
 		return useAtOnce, k.newest
-	case k.known.Len() >= keysWorthACheck, isShared && k.newest.sequence > 0: // a shared fetch reads some keys anyway
+	// A shared group has to read some keys anyway, so validating the cache costs no extra round trip.
+	case k.known.Len() >= keysWorthACheck, isShared && k.newest.sequence > 0:
 		return useAfterCheck, k.newest
 	default:
 		return useNever, k.newest
 	}
 }
 
-// followVersion notes that this process replaces a ledger. It is safe to call before the write: if that fails, no ledger
-// will have the new version, and the next fetch checks the keys.
+// followVersion keeps the cache valid when this process replaces the ledger. It is safe to call before the write,
+// because if the write fails, no ledger has the new version and the next fetch validates the keys.
 func (k *keyCache) followVersion(before, after int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -85,14 +89,14 @@ func (k *keyCache) followVersion(before, after int64) {
 	}
 }
 
-// findMissing returns the events whose keys a fetch needs and the cache lacks. It also forgets finished events.
+// findMissing returns the events whose keys the fetch needs but the cache lacks. It also evicts finished events.
 func (k *keyCache) findMissing(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) []store.Range {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return plan.Missing(&k.known, l, log)
 }
 
-// add adds keys that were read while the ledger had this version.
+// add caches keys that were read while the ledger had the given version.
 func (k *keyCache) add(read []rangeKeys, version int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -103,12 +107,12 @@ func (k *keyCache) add(read []rangeKeys, version int64) {
 	k.version = version
 }
 
-// confirm adds the keys of events that a fetch has read. It returns false if the cache has another key for one of them.
+// confirm caches the keys of events that a fetch has read. It returns false if any of them differs from the cached key.
 func (k *keyCache) confirm(deliveries []*rheo.Delivery) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, d := range deliveries {
-		if !isRead(d) || isErased(d) { // the event was not loaded, or its content was erased: there is no key to compare
+		if !isRead(d) || isErased(d) { // no key to compare
 			continue
 		}
 		if !k.known.Confirm(d.Sequence, d.Key) {
@@ -119,7 +123,7 @@ func (k *keyCache) confirm(deliveries []*rheo.Delivery) bool {
 	return true
 }
 
-// applyPlan leases events in a ledger, with the cached keys.
+// applyPlan leases events in a ledger, using the cached keys.
 func (k *keyCache) applyPlan(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) ledger.Claimed {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -127,30 +131,32 @@ func (k *keyCache) applyPlan(plan *storekit.Fetch, l *ledger.Ledger, log storeki
 	return plan.Apply(l, log)
 }
 
-// copyKeys returns the keys for a caller that waits for the store while it uses them.
+// copyKeys returns a copy of the keys, which the caller can use during a round trip without holding the mutex.
 func (k *keyCache) copyKeys() *storekit.KeyMemory {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.known.Clone()
 }
 
-// clone returns a copy that no other fetch changes, so lookahead.go reads it without the mutex. The copy has no
-// version: its only proof is newest, which lookahead.go checks.
+// clone returns a private copy, which lookahead.go may read without the mutex. The copy has no version, so lookahead.go
+// must validate it by its newest event.
 func (k *keyCache) clone() *keyCache {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return &keyCache{known: *k.known.Clone(), newest: k.newest}
 }
 
-// covers reports whether the cache has the keys of all open events, and of the next new one if a claim can take any.
-// A wrong yes costs another pass, because a claim stops at an unknown key.
+// covers reports whether the cache has the keys of all open events, and of the next new event if a claim could take
+// any. A false positive only costs another pass, because a claim stops at an unknown key.
 func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if l.Cursor() < k.newest.sequence && l.Rows().Count == 0 { // without rows, other fetches open only new events
+	// Without waiting rows, other fetches can only have opened new events.
+	if l.Cursor() < k.newest.sequence && l.Rows().Count == 0 {
 		return true
 	}
-	// Missing first deletes the keys of new events from the copy. So it also lists new events whose keys the cache has.
+	// Missing starts by deleting the keys of new events from the copy, so its result includes new events whose keys we
+	// do have.
 	missing := plan.Missing(k.known.Clone(), l, log)
 	if len(missing) == 0 {
 		return true

@@ -9,26 +9,24 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file gets the event keys that a fetch needs if the group orders the events of each key (OrderingKey) or caps those in flight (MaxPerKey).
-// A key is busy if that rule allows no further lease, and otherwise free.
-//
-// A claim must know the key of each unfinished event. The ledger has no keys. So the process caches them
-// (key_cache.go), and reads those that it lacks from the log. For new events there are two ways:
+// This file supplies event keys for groups with OrderingKey or MaxPerKey. A claim needs the key of every unfinished
+// event, but the ledger stores no keys, so the process caches them (key_cache.go) and reads any missing keys from the
+// log. New events can be handled in two ways:
 //
 //	keys first    read their keys, lease those whose key is free, read the events
 //	lease first   lease them, read the events, release those whose key turns out to be busy (Options.LateKeys)
 //
-// After a failover of the database, a sequence may belong to another event, and its cached key would break the order. So a change must keep each check:
-// learnKeys checks the cache before the claim, and confirmKeys compares it with the leased events afterwards. TestManyKeysAreCheckedAfterAFailover and
-// TestKeysChangeDuringAFetch try them. Keys that are reused from an earlier step (f.keysRead) skip learnKeys.
-// lookahead.go keeps them, and has a third check for them.
+// After a database failover, a sequence may belong to a different event, and its cached key would break the order. Two
+// checks prevent that: learnKeys validates the cache before the claim, and confirmKeys compares it with the leased
+// events afterwards. See TestManyKeysAreCheckedAfterAFailover and TestKeysChangeDuringAFetch. Keys that are reused from
+// an earlier step bypass learnKeys, so lookahead.go validates them separately.
 
-// partitionKeys has the key cache that the fetches of a process share in one partition.
+// partitionKeys holds the key cache that a process's fetches share for one partition.
 type partitionKeys struct {
-	keys atomic.Pointer[keyCache] // or nil
+	keys atomic.Pointer[keyCache] // may be nil
 }
 
-// followWrite keeps the key cache valid across a write of this process.
+// followWrite keeps the key cache valid when this process writes the ledger.
 func (p *partitionKeys) followWrite(c *Change) {
 	keys := p.keys.Load()
 	if keys != nil {
@@ -36,12 +34,11 @@ func (p *partitionKeys) followWrite(c *Change) {
 	}
 }
 
-// claimKeys has the keys on which a claim relies.
 type claimKeys struct {
 	keys *keyCache // nil unless the group needs keys
 }
 
-// assignKeys gives each claim its keys: those of an earlier step if they suffice, and otherwise current ones.
+// assignKeys gives each claim its keys, reusing those from an earlier step if they cover every claim.
 func (f *fetch) assignKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
 	if !f.keysRead.coversClaims(plan, claims) {
 		return f.learnKeys(ctx, reader, plan, claims)
@@ -53,12 +50,14 @@ func (f *fetch) assignKeys(ctx context.Context, reader Reader, plan *storekit.Fe
 	return nil
 }
 
-// leasesBeforeKeys reports whether the fetch takes the way "lease first". It saves a round trip
-// (TestSimulatedFleet/late_keys), unless the fetch must read the keys of other processes' leases anyway.
+// leasesBeforeKeys reports whether the fetch leases new events before reading their keys. That saves a round trip
+// (TestSimulatedFleet/late_keys), except in a shared group, where we have to read the keys of other processes' leases
+// anyway.
 func (f *fetch) leasesBeforeKeys() bool { return f.options.LateKeys && !f.isShared() }
 
-// learnKeys gives each claim a cache with all keys that it needs. It reads for all partitions at once, because other processes may wait for
-// the fetch's locks. The same read checks the caches that may be wrong. If one is, learnKeys drops it and begins again.
+// learnKeys gives each claim a cache that has all the keys it needs. It uses a single read for all partitions, because
+// other processes may be waiting for the fetch's locks. The same read validates any doubtful caches; if a cache fails,
+// learnKeys drops it and starts over.
 func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
 	toCheck := f.assignKeyCaches(claims)
 	ranges := listKeysToRead(plan, claims, toCheck)
@@ -89,8 +88,8 @@ func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fet
 	return nil
 }
 
-// assignKeyCaches gives each claim the cache of its partition, or an empty one. For each cache that needs a check, it returns the event that
-// the log must still have, by partition.
+// assignKeyCaches gives each claim its partition's key cache, or an empty cache if that can't be trusted. For each
+// partition whose cache needs validating, it returns the event that the log must still contain.
 func (f *fetch) assignKeyCaches(claims []claim) (toCheck map[int]eventIdentity) {
 	toCheck = make(map[int]eventIdentity)
 	for i := range claims {
@@ -100,7 +99,7 @@ func (f *fetch) assignKeyCaches(claims []claim) (toCheck map[int]eventIdentity) 
 		use := useNever
 		var newest eventIdentity
 		if c.keys != nil {
-			use, newest = c.keys.trustFor(c.Version, f.isShared()) // the ledger's version tells whether another process has written it since
+			use, newest = c.keys.trustFor(c.Version, f.isShared())
 		}
 		switch use {
 		case useNever:
@@ -114,10 +113,10 @@ func (f *fetch) assignKeyCaches(claims []claim) (toCheck map[int]eventIdentity) 
 	return toCheck
 }
 
-// dropKeyCache forgets the cache of a claim, unless another fetch has replaced it already.
+// dropKeyCache discards a claim's key cache, unless another fetch has already replaced it.
 func (f *fetch) dropKeyCache(c *claim) { f.partitions[c.Partition].keys.CompareAndSwap(c.keys, nil) }
 
-// listKeysToRead returns the events whose keys the caches lack, and the events to check.
+// listKeysToRead returns the events whose keys aren't cached, plus the events in toCheck.
 func listKeysToRead(plan *storekit.Fetch, claims []claim, toCheck map[int]eventIdentity) []Range {
 	var missing []Range
 	for i := range claims {
@@ -137,22 +136,22 @@ func listKeysToRead(plan *storekit.Fetch, claims []claim, toCheck map[int]eventI
 	return ranges
 }
 
-// rangeKeys has the result of a read of one range.
+// rangeKeys holds the keys that were read for one range.
 type rangeKeys struct {
 	Range
-	keys             []string // one for each sequence; empty if the event has none, or is gone
+	keys             []string // one per sequence; empty if the event has no key or is gone
 	newest           eventIdentity
 	hasExpectedEvent bool
 }
 
-// readKeys reads the keys of the ranges, and looks for the expected event of each partition.
+// readKeys reads the keys in the ranges, and checks whether each partition contains its expected event.
 func readKeys(ctx context.Context, reader Reader, ranges []Range, expected map[int]eventIdentity) ([]rangeKeys, error) {
 	read := make([]rangeKeys, len(ranges))
 	for i, r := range ranges {
 		read[i] = rangeKeys{Range: r, keys: make([]string, r.To-r.From+1)}
 	}
 	err := readAll(ctx, reader, ReadRequest{Ranges: ranges, KeysOnly: true, Receive: func(e *rheo.Event) bool {
-		i, _ := findRange(ranges, e.Partition, e.Sequence) // readAll passes on no other events
+		i, _ := findRange(ranges, e.Partition, e.Sequence) // readAll only passes on events in the ranges
 		r := &read[i]
 		identity := identityOf(e)
 		r.keys[e.Sequence-r.From] = e.Key
@@ -163,7 +162,7 @@ func readKeys(ctx context.Context, reader Reader, ranges []Range, expected map[i
 	return read, err
 }
 
-// keysIn returns the part of a read in one partition.
+// keysIn returns the ranges of a read that belong to one partition.
 func keysIn(read []rangeKeys, partition int) []rangeKeys {
 	byPartition := func(r rangeKeys, partition int) int { return r.Partition - partition }
 	first, _ := slices.BinarySearchFunc(read, partition, byPartition)
@@ -171,9 +170,10 @@ func keysIn(read []rangeKeys, partition int) []rangeKeys {
 	return read[first:end]
 }
 
-// confirmKeys caches the keys of the events that a claim has leased and read. It returns false if the claim has counted on another key for one of them.
+// confirmKeys caches the keys of the events that a claim has leased and read. It returns false if the claim may have
+// assumed a wrong key.
 func (f *fetch) confirmKeys(c *claim) bool {
-	// With a Swapper (a store with compare-and-swap), the keys may have been read without a lock, so a failover can have replaced the events since.
+	// Unless all keys were read under the ledger's lock, a failover may have replaced their events since.
 	readAllUnderLock := f.swapper == nil && !f.options.LateKeys
 	if c.keys == nil || readAllUnderLock {
 		return true

@@ -7,29 +7,30 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A fetch that loses the race for a ledger tries again a few events later. If it read the log again then, it would keep
-// the lock twice as long, or lose the next swap, too. So in a shared group, its first step reads the filter's matches
-// and the keys of more events than it wants, and its later steps reuse them (TestFetchReadsTheLogOnce).
+// A fetch that loses the race for a ledger retries a few events further on. Reading the log again at that point would
+// double the time that it holds the lock, or make it lose the next swap too. In a shared group, the first step
+// therefore reads filter matches and keys for more events than it needs, and later steps reuse them
+// (TestFetchReadsTheLogOnce).
 //
 // Reused keys are older than the ledger, so a failover may have replaced their events. A log loses events only at its
-// end. So the fetch checks that the newest of them is still the same, before anything depends on the keys:
+// end, so it is enough to check that the newest of those events is unchanged before anything depends on the keys:
 //
-//	the claim             the check
-//	writes waiting rows   is a read before the write, because a row stays in the queue of its key for good
-//	only leases events    is a part of the read of these events. If it fails, the fetch releases them
+//   - If the claim writes waiting rows, we check with a separate read before the write, because a row stays in its
+//     key's queue permanently.
+//   - If the claim only leases events, we check while reading those events, and release them if the check fails.
 //
-// TestReusedKeysAreCheckedAfterAFailover tries both.
+// TestReusedKeysAreCheckedAfterAFailover covers both cases.
 
-// keptKeys has the keys that the earlier steps of a pass have read, by partition. Each pass begins without any.
+// reusableKeys holds the keys that earlier steps have read, by partition. It is cleared before each pass.
 type keptKeys map[int]*keyCache
 
-// keyCheck is the check that a claim with reused keys has yet to pass.
+// A keyCheck is the validation that a claim's reused keys still have to pass.
 type keyCheck struct {
-	unchecked eventIdentity // the event that the log must still have; zero if no check is open
+	unchecked eventIdentity // the event that the log must still contain; zero if no check is pending
 }
 
-// countAhead returns how many new events the fetch looks at beyond those that it wants: what six other fetches may take
-// meanwhile. It doubles with each pass, so that a slow process does not lose forever.
+// countAhead returns how many extra new events the fetch examines: about as many as six other fetches might take in the
+// meantime. The number doubles with each pass, so that a slow process doesn't lose the race forever.
 func (f *fetch) countAhead() int {
 	const (
 		least = 100
@@ -41,14 +42,13 @@ func (f *fetch) countAhead() int {
 	return min(max(6*f.request.Max, least), most) << min(f.passes, 4)
 }
 
-// keepKeys remembers the keys of a claim for the later steps of the fetch.
+// saveKeysForReuse saves a claim's keys for the fetch's later steps.
 func (f *fetch) keepKeys(c *claim) {
 	if f.swapper != nil && !c.log.LateKeys && f.isShared() {
 		f.keysRead[c.Partition] = c.keys.clone()
 	}
 }
 
-// coversClaims reports whether the keys suffice for all claims.
 func (k keptKeys) coversClaims(plan *storekit.Fetch, claims []claim) bool {
 	for i := range claims {
 		c := &claims[i]
@@ -60,22 +60,22 @@ func (k keptKeys) coversClaims(plan *storekit.Fetch, claims []claim) bool {
 	return true
 }
 
-// reuseFor returns the keys for a claim that they cover, and begins its check.
+// reuseFor returns the saved keys for a claim, and marks them as unchecked.
 func (k keptKeys) reuseFor(c *claim) *keyCache {
 	kept := k[c.Partition]
 	c.unchecked = kept.newest
 	return kept
 }
 
-// hasUncheckedKeys reports whether the claim relies on reused keys that have not passed their check.
+// hasUncheckedKeys reports whether the claim relies on reused keys that haven't been validated.
 func (c *claim) hasUncheckedKeys() bool { return c.unchecked.sequence > 0 }
 
 func (c *claim) rangeToCheck() Range {
 	return Range{c.Partition, c.unchecked.sequence, c.unchecked.sequence}
 }
 
-// checkKeys reads the event that shows whether the reused keys are right, unless that is known already. Wrong keys are
-// no error: hasUncheckedKeys stays true.
+// checkKeys validates the claim's reused keys, if necessary, by rereading their newest event. A mismatch isn't an
+// error; it leaves hasUncheckedKeys true.
 func (c *claim) checkKeys(ctx context.Context, reader Reader) error {
 	if !c.hasUncheckedKeys() {
 		return nil
@@ -87,7 +87,7 @@ func (c *claim) checkKeys(ctx context.Context, reader Reader) error {
 	return err
 }
 
-// checkKeysWith is checkKeys for an event of the claim's partition that was read anyway.
+// checkKeysWith is like checkKeys, but uses an event from the claim's partition that we have already read.
 func (c *claim) checkKeysWith(e *rheo.Event) {
 	if c.unchecked.sequence == e.Sequence && c.unchecked == identityOf(e) {
 		c.endKeyCheck()

@@ -10,32 +10,32 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file handles a rare case: a fetch has leased events, and its read has not returned all of them (batch.go). The
-// fetch reads the missing events a second time:
+// This file handles the rare case in which a fetch has leased events, but reading them (batch.go) didn't return them
+// all. The fetch reads the missing events a second time:
 //
-//	the event                        because                                becomes
-//	is returned now                  a replica lagged, or a reply was cut   a delivery
-//	lies before the log's beginning  retention has trimmed it               finished; missed, if the group has never had it
-//	lies within the log              somebody has deleted it                finished, missed and deleted
-//	lies beyond the log's end        the database has lost commits          new again: the cursor goes back
+//	the event                        because                                 the result
+//	is returned this time            a replica lagged, or a reply was cut    it is delivered
+//	lies before the log's start      retention has trimmed it                finished; missed if it was new
+//	lies within the log              someone has deleted it                  finished, missed and deleted
+//	lies beyond the log's end        the database has lost commits           the cursor moves back
 //
-// A finished event is acknowledged without a delivery. "Missed" (the group has lost it) and "deleted" are counters in
-// the fetch's report.
+// "Finished" means acknowledged without a delivery. "Missed" and "deleted" are counters in the fetch's report.
 //
-// Only the second read is a proof. It cannot lag, because it is part of a step that first reads the ledger with the new
-// leases, and then writes that ledger. A change must finish no event without that proof. The group "missing" of package
-// storetest checks it on each store.
-// Twins: pgstore's read_page.sql and lease_open.sql, and redisstore's fetch_new.lua.
+// Only the second read proves that an event is gone. It can't come from a lagging replica, because it is part of a step
+// that first reads the ledger with the new leases and then writes that ledger. Never finish an event without this
+// proof; storetest's "missing" tests check that on every store. pgstore's read_page.sql and lease_open.sql and
+// redisstore's fetch_new.lua duplicate this logic.
 
-// loss says what has become of the leased events of a partition that the log does not have.
+// A loss describes the events in one partition that were leased but turned out to be missing from the log.
 type loss struct {
 	ended                     []store.Range // the events whose leases were ended
-	finished, missed, deleted int64         // for Skipped, Missed and Deleted of the fetch's report
-	isShorter                 bool          // some lie beyond the end of the log
+	finished, missed, deleted int64         // added to the report's Skipped, Missed and Deleted
+	isShorter                 bool          // some events lie beyond the end of the log
 	last                      int64         // the end of the log
 }
 
-// resolveUnread reads each unread event of the batch again, or removes it from the batch. It ignores events beyond the fetch's MaxBytes.
+// resolveUnread rereads the batch's unread events, and removes those that are really gone. It ignores events that don't
+// fit in MaxBytes.
 func (f *fetch) resolveUnread(ctx context.Context, b *batch) error {
 	for {
 		unread := b.findUnread()
@@ -56,7 +56,7 @@ func (f *fetch) resolveUnread(ctx context.Context, b *batch) error {
 	}
 }
 
-// findUnread returns the events that were not read, although the fetch's MaxBytes has room for them.
+// findUnread returns the events that are still unread even though they would fit in MaxBytes.
 func (b *batch) findUnread() (unread []Range) {
 	bytes := 0
 	for _, c := range b.claims {
@@ -73,18 +73,19 @@ func (b *batch) findUnread() (unread []Range) {
 	return unread
 }
 
-// readAgain is the second read. It ends the leases of the events that it does not find, and sets the loss of each partition of the step.
+// readAgain performs the second read. It ends the leases on events that are still missing, and records each partition's
+// loss.
 func (b *batch) readAgain(ctx context.Context, s *step, unread []Range, losses map[int]loss) error {
 	stoppedEarly, err := b.readRanges(ctx, s.reader, unread)
 	if err != nil {
 		return err
 	}
 	for _, c := range s.ledgers {
-		if stoppedEarly { // so it proves nothing
+		if stoppedEarly { // an incomplete read proves nothing
 			losses[c.Partition] = loss{}
 			continue
 		}
-		c.Ledger = c.Ledger.Clone() // rewindLedger can fail, and a failed step must leave the ledgers unchanged
+		c.Ledger = c.Ledger.Clone() // rewindLedger can fail, and a failed step must not change the ledgers
 		lost := b.endLeases(c, unread)
 		losses[c.Partition] = lost
 		if lost.isShorter {
@@ -96,7 +97,8 @@ func (b *batch) readAgain(ctx context.Context, s *step, unread []Range, losses m
 	return nil
 }
 
-// endLeases finishes those of the asked events in a ledger that are still unread, unless they lie beyond the end of the log.
+// endLeases finishes the requested events that are still unread, except for those beyond the end of the log, which it
+// only reports.
 func (b *batch) endLeases(current *Change, asked []Range) loss {
 	c := b.findClaim(current.Partition)
 	lost := loss{last: current.Last}
@@ -112,13 +114,13 @@ func (b *batch) endLeases(current *Change, asked []Range) loss {
 			lost.isShorter = true
 			continue
 		}
-		acks = append(acks, ledger.Settlement{Ref: ledger.Ref{Sequence: sequence, Claim: b.plan.Claim()}, Outcome: ledger.Ack}) // Claim: the fencing token
+		acks = append(acks, ledger.Settlement{Ref: ledger.Ref{Sequence: sequence, Claim: b.plan.Claim()}, Outcome: ledger.Ack})
 	}
 	for i, wasStillLeased := range current.Ledger.Settle(acks, 0).Held {
 		if !wasStillLeased {
 			continue
 		}
-		isDeleted := acks[i].Sequence >= current.First // no trim has removed it
+		isDeleted := acks[i].Sequence >= current.First // not trimmed, so it must have been deleted
 		wasNew := acks[i].Sequence > c.cursorBefore
 		lost.finished++
 		if isDeleted || wasNew {
@@ -133,8 +135,8 @@ func (b *batch) endLeases(current *Change, asked []Range) loss {
 	return lost
 }
 
-// rewindLedger forgets the events beyond the end of the log, because later events will get their sequences. That includes the events that
-// wait for a retry or their key in rows outside the ledger (package waiting).
+// rewindLedger forgets the events beyond the end of the log, including those in waiting rows, because new events will
+// reuse their sequence numbers.
 func (s *step) rewindLedger(ctx context.Context, c *Change) error {
 	rows, err := s.rowsOf(c)
 	if err != nil {
@@ -153,7 +155,7 @@ func (f *fetch) reportLoss(partition int, lost loss) {
 	f.report.Missed += lost.missed
 	f.report.Deleted += lost.deleted
 	if lost.isShorter {
-		f.noteEnd(partition, lost.last, f.nextTick()) // so that the next fetch does not report the shorter log again
+		f.noteEnd(partition, lost.last, f.nextTick()) // keeps the next fetch from reporting it again
 		f.report.Shortened = append(f.report.Shortened, partition)
 	}
 }

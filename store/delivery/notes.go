@@ -9,30 +9,30 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file moves the acknowledgements of users' transactions into ledgers. A transaction that locked a ledger would
-// block all other handlers until its commit. So it only inserts a note: a row that says "event 7 is acknowledged, with
-// lease 5".
+// This file moves acknowledgements from users' transactions into ledgers. A transaction that locked a ledger would
+// block every other handler until it committed, so it only inserts a note: a row that says "event 7 was acknowledged
+// under lease 5".
 //
-// Each step that has asked for notes applies them to its ledgers, and the store deletes them with the write; see
-// NewChange. So the calls here only ask for notes, and make no edit of their own.
+// Any step that asks for notes applies them to its ledgers (see NewChange), and the store deletes them as part of the
+// write. The calls in this file therefore only ask for notes, and make no edit of their own.
 //
-// These calls only tidy up, and may fail or come late. That is safe as long as each step that takes leases away from their consumers,
-// as when they expire, reads the notes first (Query.TakesLeases). Otherwise it would deliver an acknowledged event again.
+// These calls are just cleanup, and may fail or run late. That is safe as long as every step that revokes or takes over
+// leases reads the notes first (Query.TakesLeases). Otherwise it could redeliver an acknowledged event.
 
-// claimMarker is a [Storage] in which only the leases of some fetches can get notes; see [storehook.ClaimMark].
+// A claimMarker is a [Storage] that allows notes only for the leases of certain fetches; see [storehook.ClaimMark].
 type claimMarker interface {
-	// MarksClaim reports whether a fetch of up to so many events from these ledgers is among them.
+	// MarksClaim reports whether a fetch of up to the given number of events from these ledgers may get notes.
 	MarksClaim(ledgers []*Change, events int) bool
 }
 
-// markClaim lets the storage choose its bit of the claim. Nothing may change the claim afterwards.
+// markClaim lets the storage set its bit in the fencing token, which must not change afterwards.
 func (f *fetch) markClaim(s *step, plan *storekit.Fetch) {
 	if marker, ok := f.storage.(claimMarker); ok {
 		storehook.MarkClaim(plan, marker.MarksClaim(s.ledgers, f.request.Max))
 	}
 }
 
-// FinishTx implements [store.TxFinisher], for a store that has notes. It moves the notes of these leases into their ledgers.
+// FinishTx implements [store.TxFinisher] for a store that has notes, by applying these leases' notes to their ledgers.
 func (e *Engine) FinishTx(ctx context.Context, stream, group string, leases []store.Lease) error {
 	ranges := make([]Range, len(leases))
 	for i, lease := range leases {
@@ -63,15 +63,15 @@ func (e *Engine) finishNotes(ctx context.Context, stream, group string, q Query)
 			return err
 		}
 		defer g.watchLedgers(ctx)()
-		if !g.expectsConflicts() { // other calls of this process may swap cached ledgers
+		if !g.expectsConflicts() { // avoid conflicts with this process's own swaps
 			if err := g.lockPartitions(ctx, q.Partitions); err != nil {
 				return err
 			}
 			defer g.unlockPartitions(q.Partitions)
 		}
-		q.WithConfig = g.writesDependOnConfig() // read the group's configuration, too, if the write depends on its ordering
+		q.WithConfig = g.writesDependOnConfig()
 		return g.updateLedgers(ctx, q, func(_ context.Context, s *step) error {
-			s.write.FlushLater = true // after a crash, the notes are there again
+			s.write.FlushLater = true // a crash that undoes this write also restores the notes
 			return nil
 		})
 	})

@@ -11,14 +11,13 @@ import (
 )
 
 // This file has helpers for lists of partitions, and for lists of ranges that span partitions, such as "partition 0:
-// 5..9, partition 2: 1..100". A range names events by their sequences, both ends included. Only readAll calls the
-// store.
+// 5..9, partition 2: 1..100".
 //
-// Lists of ranges are always sorted by partition and sequence, and the binary searches rely on that. Call sortRanges on a list that you have built in
-// another order.
+// Lists of ranges must be sorted by partition and sequence, because we use binary search. If you build a list in any
+// other order, call sortRanges.
 
-// readAll reads until it has all events of the request, or until a read finds no more: a server may cut its replies short. It passes on each event of
-// the ranges once, and no others.
+// readAll repeats a read until it has every requested event or a read finds nothing new, because a server may truncate
+// its replies. It passes each event in the ranges to Receive once, and drops all others.
 func readAll(ctx context.Context, reader Reader, request ReadRequest) error {
 	progress := newReadProgress(request.Ranges)
 	receive := request.Receive
@@ -42,11 +41,11 @@ func readAll(ctx context.Context, reader Reader, request ReadRequest) error {
 	return nil
 }
 
-// readProgress knows which events of some ranges were read.
+// readProgress tracks which events in a list of ranges have been read.
 type readProgress struct {
 	ranges []Range
-	isRead [][]bool // by range, and by offset in it
-	events int      // how many were read
+	isRead [][]bool // indexed by range, then by offset within the range
+	events int      // how many have been read
 }
 
 func newReadProgress(ranges []Range) readProgress {
@@ -57,7 +56,7 @@ func newReadProgress(ranges []Range) readProgress {
 	return p
 }
 
-// add notes an event, and reports whether it is in the ranges and was not read before.
+// add marks an event as read. It returns false for a duplicate or an event outside the ranges.
 func (p *readProgress) add(e *rheo.Event) bool {
 	i, isWanted := findRange(p.ranges, e.Partition, e.Sequence)
 	if !isWanted {
@@ -84,15 +83,15 @@ func (p *readProgress) listUnread() (unread []Range) {
 	return unread
 }
 
-// findRange returns the index of the range that has the event.
+// findRange returns the index of the range that contains the event.
 func findRange(ranges []Range, partition int, sequence int64) (i int, isFound bool) {
 	return slices.BinarySearchFunc(ranges, sequence, func(r Range, sequence int64) int {
-		nearest := min(max(sequence, r.From), r.To) // the sequence itself, if the range has it
+		nearest := min(max(sequence, r.From), r.To) // equals sequence if the range contains it
 		return cmp.Or(r.Partition-partition, cmp.Compare(nearest, sequence))
 	})
 }
 
-// extendRanges adds a range, and joins it with the last one if they touch.
+// extendRanges appends a range, merging it into the last range if they are adjacent.
 func extendRanges(ranges []Range, r Range) []Range {
 	if last := len(ranges) - 1; last >= 0 && ranges[last].Partition == r.Partition && ranges[last].To == r.From-1 {
 		ranges[last].To = r.To
@@ -101,8 +100,8 @@ func extendRanges(ranges []Range, r Range) []Range {
 	return append(ranges, r)
 }
 
-// closeSmallGaps joins ranges that nearly touch, in place. A filter leaves hundreds of short ranges, and each costs a
-// server more than the keys of a few more events.
+// closeSmallGaps merges nearly adjacent ranges in place. A filter can leave hundreds of short ranges, and each extra
+// range costs the server more than reading a few unneeded keys.
 func closeSmallGaps(ranges []Range) []Range {
 	const smallGap = 32
 	joined := ranges[:0]
@@ -121,7 +120,7 @@ func sortRanges(ranges []Range) {
 	slices.SortFunc(ranges, func(a, b Range) int { return cmp.Or(a.Partition-b.Partition, cmp.Compare(a.From, b.From)) })
 }
 
-// allOf selects all events of the partitions.
+// allOf returns ranges that cover every event in the partitions.
 func allOf(partitions []int) []Range {
 	ranges := make([]Range, len(partitions))
 	for i, p := range partitions {
@@ -139,7 +138,7 @@ func RangesIn(ranges []Range, partition int) (found []store.Range) {
 	return found
 }
 
-// partitionsOfRanges returns the partitions of the ranges, ascending.
+// partitionsOfRanges returns the ranges' distinct partitions in ascending order.
 func partitionsOfRanges(ranges []Range) (partitions []int) {
 	for _, r := range ranges {
 		partitions = append(partitions, r.Partition)
@@ -147,7 +146,7 @@ func partitionsOfRanges(ranges []Range) (partitions []int) {
 	return slices.Compact(partitions)
 }
 
-// partitionsOf returns the partitions of the rows, ascending.
+// partitionsOf returns the rows' partitions in ascending order.
 func partitionsOf(rows []Row) []int {
 	partitions := make([]int, len(rows))
 	for i := range rows {
@@ -157,13 +156,12 @@ func partitionsOf(rows []Row) []int {
 	return partitions
 }
 
-// without returns a copy of partitions that has none of the others.
 func without(partitions, others []int) []int {
 	return slices.DeleteFunc(slices.Clone(partitions), func(p int) bool { return slices.Contains(others, p) })
 }
 
-// sortRows sorts rows by partition, in the order of [Query.InTurn]. Only a fetch sets q.Due: it begins at q.Due.Start and wraps around. With
-// Start 2 and four partitions, that is 2, 3, 0, 1.
+// sortRows sorts rows in the order of [Query.InTurn]: by partition, but for a fetch starting at q.Due.Start and
+// wrapping around. With four partitions and Start 2, the order is 2, 3, 0, 1.
 func sortRows(q *Query, rows []Row) {
 	round := func(partition int) int {
 		if q.Due != nil && partition < q.Due.Start {

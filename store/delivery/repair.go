@@ -8,16 +8,17 @@ import (
 )
 
 // This file runs a repair, such as an operator's replay or a consumer's Wake, on a group's ledgers. repair_actions.go
-// says what each action does to one ledger. This file has the loops around it:
+// applies each action to one ledger, and two loops surround it:
 //
-//	Repair         repeats rounds: one round handles a limited number of events, and returns the ranges that remain
-//	updateLedgers  repeats a step (read, edit, write) of a round after a conflict with another process
+//	Repair         runs rounds, each of which handles a limited number of events and returns the remaining ranges
+//	updateLedgers  retries a round's read-modify-write after a conflict with another process
 //
-// So repairLedgers may run twice for a partition, and must overwrite its earlier result, not add to it. TestRepairCountsOnceAfterAConflict checks that.
+// Since repairLedgers may run twice for a partition, it must overwrite its earlier result instead of adding to it; see
+// TestRepairCountsOnceAfterAConflict.
 
-// Repair implements [rheo.Store]. If one partition refuses the repair, the step changes no partition. But a repair of many
-// waiting rows (open events that are stored outside the ledger; see package waiting) takes several rounds, and the earlier
-// rounds stay stored if a later one fails. The error is then [rheo.ErrAmbiguous].
+// Repair implements [rheo.Store]. If one partition refuses the repair, that round changes no partition. However, a
+// repair that covers many waiting rows (see package waiting) takes several rounds. If a later round fails, the earlier
+// rounds stay stored and the error is [rheo.ErrAmbiguous].
 func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) (total int64, err error) {
 		q := newRepairQuery(storekit.RepairPartitions(r, len(g.partitions)))
@@ -64,26 +65,26 @@ func listRemaining(results []storekit.Repaired) (partitions []int, ranges map[in
 	return partitions, ranges
 }
 
-// newRepairQuery returns the query for a repair or a seek. Both can take leases from consumers and make finished events open again,
-// so the storage must guard against acknowledgements in open transactions and against Trim; see [Query].
+// newRepairQuery returns the query for a repair or a seek. Both can revoke leases and reopen finished events, so the
+// storage has to guard against acknowledgements in open transactions and against a concurrent Trim; see [Query].
 func newRepairQuery(partitions []int) Query {
 	return Query{Partitions: partitions, WithConfig: true, WithBounds: true, TakesLeases: true, Reopens: true}
 }
 
-// repairLedgers changes copies of the ledgers, and sets the result of each partition.
+// repairLedgers repairs copies of the step's ledgers, and sets each partition's result.
 func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairRequest, results []storekit.Repaired) error {
-	s.write.Wakes = true // tell consumers to look for events
+	s.write.Wakes = true
 	for _, c := range s.ledgers {
 		ranges := storekit.RepairRanges(r, c.Partition)
 		if storekit.ConcernsDeadLetters(r.Action) {
-			ranges = c.Dead // the dead letters that the store has found in these ranges
+			ranges = c.Dead // the dead letters that the store found in those ranges
 		}
 		repaired, err := g.repairLedger(ctx, s, c, &r, ranges)
 		if err != nil {
 			return err
 		}
 		c.Rejected = repaired.Dead   // the dead letters to add
-		c.Revived = repaired.Removed // the dead letters to remove, even if they are only discarded
+		c.Revived = repaired.Removed // the dead letters to remove, whether redriven or discarded
 		c.Waiting = repaired.Waiting
 		results[c.Partition] = repaired
 		c.isChanged = c.isChanged || repaired.Count > 0 || repaired.Waiting != nil

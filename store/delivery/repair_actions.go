@@ -13,21 +13,21 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file applies a repair to one partition, for repair.go. It works on a ledger and on its waiting rows.
-// For example, to end the circuit breaker's delay for the key "alice", wakeKeys changes only the rows of her lane.
+// This file applies a repair to one partition's ledger and waiting rows.
 //
-// A new action needs a case in repairLedger or in [storekit.Repair]. It must do a bounded part, and return the ranges that remain in Repaired.Rest;
-// repair.go calls it again until none remain. It may leave the ledger half changed after an error, because it gets a copy.
-// It also needs twins: in pgstore's repair_events.sql or repair_queued.sql, and in a script of redisstore.
+// To add an action, add a case to repairLedger or [storekit.Repair], to pgstore's repair_events.sql or
+// repair_queued.sql, and to redisstore's scripts. An action must do a bounded amount of work and return the remaining
+// ranges in Repaired.Rest, so that repair.go calls it again. It works on a copy of the ledger, which it may leave half
+// changed after an error.
 
-// repairLedger replaces the ledger of c with a repaired copy.
+// repairLedger replaces c's ledger with a repaired copy.
 func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.RepairRequest, ranges []store.Range) (storekit.Repaired, error) {
 	rows, err := s.rowsOf(c)
 	if err != nil {
 		return storekit.Repaired{}, err
 	}
 	c.Ledger = c.Ledger.Clone()
-	reopensEvents := len(ranges) > 0 && (r.Action == store.Replay || r.Action == store.Redrive) // both deliver again; Redrive only dead letters
+	reopensEvents := len(ranges) > 0 && (r.Action == store.Replay || r.Action == store.Redrive)
 	switch {
 	case r.Action == store.OpenKeys:
 		return openKeys(ctx, c.Ledger, rows, r.Keys, ranges, s.now)
@@ -35,25 +35,26 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 		return wakeKeys(ctx, c.Ledger, rows, r.Keys, ranges)
 	case r.Action == store.GiveUpInFlight:
 		return giveUpInFlight(ctx, c.Ledger, rows, ranges, s.now)
-	case reopensEvents && rows != nil: // rows is nil if the store does not support waiting rows
-		// The size of a ledger is limited. If it is half full, this call only moves events into rows, and leaves all ranges to the next.
+	case reopensEvents && rows != nil: // rows is nil if the store doesn't support waiting rows
+		// A ledger's size is limited, so if it is already half full, this round only parks events to make room and
+		// leaves all the ranges for the next round.
 		moved, err := waiting.MakeRoom(ctx, c.Ledger, m.newRowStorage(s.reader, c.Partition, rows), s.config.settings.KeyOrdered, s.now.UnixMicro())
 		if moved != nil || err != nil {
 			return storekit.Repaired{Waiting: moved, Rest: ranges}, err
 		}
 	}
-	// Replay, Redrive, Discard, RetryNow, GiveUp, and Wake without keys. Replay and Redrive reopen no event after c.Last, the end of the log.
+	// This handles all other actions. Passing c.Last stops Replay and Redrive at the end of the log.
 	return storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
 }
 
-// giveUpInFlight makes dead letters of the unfinished events in the ranges, for [store.GiveUpInFlight]. An event with a valid lease becomes
-// one only after its handler has stopped.
+// giveUpInFlight implements [store.GiveUpInFlight] by dead-lettering the unfinished events in the ranges. An event with
+// a valid lease is dead-lettered only after its handler has stopped.
 func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
-	repaired, err := storekit.RepairWithRows(ctx, l, source, store.GiveUp, ranges, l.Cursor()) // GiveUp ignores the last argument
+	repaired, err := storekit.RepairWithRows(ctx, l, source, store.GiveUp, ranges, l.Cursor())
 	if err != nil {
 		return storekit.Repaired{}, err
 	}
-	stopping, dead := l.GiveUpLeases(storekit.LedgerRanges(ranges), now.UnixMicro()) // stopping counts those with a valid lease
+	stopping, dead := l.GiveUpLeases(storekit.LedgerRanges(ranges), now.UnixMicro())
 	repaired.Count += stopping
 	for _, d := range dead {
 		repaired.Count += d.To - d.From + 1
@@ -63,7 +64,8 @@ func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source
 	return repaired, nil
 }
 
-// wakeKeys is [storekit.RepairWithRows] for a [store.Wake] that names keys. It ends the wait of their events that the circuit breaker has deferred.
+// wakeKeys implements a [store.Wake] for specific keys, making their events due if a circuit breaker deferred them. It
+// rewrites only those keys' rows.
 func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range) (storekit.Repaired, error) {
 	var woken int64
 	w, remaining, err := waiting.EditLanes(ctx, l, source, listLanes(keys), storekit.LedgerRanges(ranges), func(part []ledger.Range) {
@@ -76,9 +78,10 @@ func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys
 	return repaired, err
 }
 
-// openKeys ends the wait of lanes that a rate limit has postponed, for [store.OpenKeys]. Without keys, it pages through all lanes by their
-// turn, the time at which a fetch may next serve them. To reuse the loop of repair.go, the range carries the position of the paging and selects
-// no events: ranges[0].From is the turn at which this page starts, and Rest of the result has the turn for the next call.
+// openKeys implements [store.OpenKeys] by reopening the lanes (per-key queues) that a rate limit has postponed. Without
+// keys, it pages through all lanes in the order in which they are due. To reuse the loop in repair.go, it treats the
+// range as a page cursor instead of a range of events: ranges[0].From is the turn at which this page starts, and the
+// result's Rest has the turn for the next page.
 func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
 	if len(ranges) == 0 {
 		return storekit.Repaired{}, nil
@@ -93,8 +96,8 @@ func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys
 	return repaired, err
 }
 
-// listLanes returns the lanes of the keys, ascending. They must equal the stored lanes, which laneOf in package waiting
-// makes of the same hash. Otherwise Wake and OpenKeys find nothing, and report no error.
+// listLanes returns the keys' lane IDs in ascending order. The conversion must match laneOf in package waiting, or Wake
+// and OpenKeys would silently find nothing.
 func listLanes(keys []string) []int64 {
 	lanes := make([]int64, len(keys))
 	for i, key := range keys {

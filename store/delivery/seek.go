@@ -12,14 +12,14 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file moves a group to another position. A seek replaces each ledger with a new one, which has no leases and no
-// retries.
+// A seek moves a group to another position by replacing each ledger with a new one that has no leases or retries.
 //
-// One case needs care. Retention has trimmed the log to begin at 100, but has kept event 40, which is still open for this group. After a seek to 30,
-// the new cursor is 99, because the events up to there cannot come again as new ones. So event 40 must be open in the new ledger, too.
+// One case needs care. Suppose that retention has trimmed the log to start at 100, but has retained a copy of event 40
+// because this group hasn't finished it. After a seek to 30, the new cursor is 99, since trimmed events can't be
+// delivered as new events. Event 40 must therefore be reopened in the new ledger.
 //
-// A seek is also the way out of a damaged ledger, so it must not fail on one. TestSeekRepairsADamagedLedger checks that.
-// Twins: pgstore's seek_cursor.sql and redisstore's seek_group.lua.
+// A seek is also how you recover from a damaged ledger, so it must not fail on one; see TestSeekRepairsADamagedLedger.
+// pgstore's seek_cursor.sql and redisstore's seek_group.lua duplicate this logic.
 
 // Seek implements [rheo.Store]. The group continues in partition p after the sequence after[p].
 func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) error {
@@ -28,10 +28,10 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 			return err
 		}
 		q := newRepairQuery(g.allPartitions)
-		// That query guards against concurrent acknowledgements and trims. With Resets, it also accepts a damaged ledger.
+		// Resets makes the step accept a damaged ledger.
 		q.Resets = true
 		return g.updateLedgers(ctx, q, func(ctx context.Context, s *step) error {
-			s.write.Wakes = true // tell consumers to look for events
+			s.write.Wakes = true
 			for _, c := range s.ledgers {
 				moved, err := s.moveLedger(ctx, c, after[c.Partition])
 				if err != nil {
@@ -39,7 +39,7 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 				}
 				c.Ledger = moved
 				c.isChanged = true
-				// The events after the new cursor will be delivered again, so their dead letters are removed.
+				// Events after the new cursor will be redelivered, so remove their dead letters.
 				c.Revived = []store.Range{{From: c.Ledger.Cursor() + 1, To: math.MaxInt64}}
 			}
 			return nil
@@ -47,7 +47,7 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 	})
 }
 
-// moveLedger returns the ledger of a partition after a seek.
+// moveLedger returns a partition's new ledger for a seek.
 func (s *step) moveLedger(ctx context.Context, c *Change, after int64) (*ledger.Ledger, error) {
 	lastTrimmed := c.First - 1
 	moved := ledger.New(max(after, lastTrimmed))
@@ -56,11 +56,12 @@ func (s *step) moveLedger(ctx context.Context, c *Change, after int64) (*ledger.
 		return moved, nil
 	}
 	var kept []int64
-	rows, err := s.rowsOf(c) // open events that wait outside the ledger
+	rows, err := s.rowsOf(c)
 	if err == nil {
 		kept, err = waiting.OpenIn(ctx, c.Ledger, rows, after+1, lastTrimmed)
 	}
-	isUnreadable := errors.Is(err, rheo.ErrRefused) // for example, the store does not support those rows; then no trimmed event stays open
+	// If the store can't read the waiting rows, seek anyway, without reopening any trimmed events.
+	isUnreadable := errors.Is(err, rheo.ErrRefused)
 	if err != nil && !isUnreadable {
 		return nil, err
 	}

@@ -9,19 +9,19 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has the calls that end or extend leases. Each call parses its request into a plan of package storekit, and
-// passes changeLeases (swap_leases.go) a function that applies the plan to the ledgers of a step. After a conflict with
-// another process, the function runs again on the newer ledger, and the plan overwrites its results.
+// This file settles and renews leases. Each call turns its request into a storekit plan, and gives changeLeases
+// (swap_leases.go) a function that applies the plan to the ledgers. After a conflict with another process, that
+// function runs again on the newer ledger, and the plan overwrites its earlier results.
 //
-// What an outcome does to an event is decided in package ledger. This file decides only what a step reads, and whether its write
-// must reach the disk.
+// Package ledger decides what each outcome does to an event. This file decides only what to read, and whether the write
+// has to be flushed to disk.
 
 // durability says whether a write must reach the disk before the call returns.
 type durability int
 
 const (
 	flushNow   durability = iota
-	flushLater            // a crash of the database may undo the write
+	flushLater            // a database crash may undo the write
 )
 
 // Settle implements [rheo.Store].
@@ -29,9 +29,9 @@ func (e *Engine) Settle(ctx context.Context, r store.SettleRequest) ([]error, er
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) ([]error, error) { return g.settleLeases(ctx, r, flushNow) })
 }
 
-// settleLeases ends leases, and returns a result for each.
+// settleLeases ends leases and returns one result per settlement.
 func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flush durability) (_ []error, err error) {
-	var now time.Time // only a delay needs it
+	var now time.Time // only needed for delays
 	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Delay > 0 }) {
 		now, err = g.storage.Now(ctx)
 		if err != nil {
@@ -47,7 +47,7 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flush d
 			settlement.query.WithConfig = true // for MaxAttempts
 		}
 		if s.InTx && s.Outcome != store.Acknowledge {
-			settlement.query.TakesLeases = true // the handler's transaction may still be open, and must not commit now
+			settlement.query.TakesLeases = true // stops the handler's transaction from committing if it is still open
 		}
 	}
 	wakes := storekit.MakesAvailable(r.Settlements) // whether to notify waiting consumers
@@ -80,7 +80,7 @@ func (e *Engine) Renew(ctx context.Context, r store.RenewRequest) ([]error, erro
 			renewal.addLease(&r.Leases[i])
 		}
 		renewal.edit = func(_ context.Context, s *step) error {
-			s.write.FlushLater = true // a lease that ends too early costs only another delivery
+			s.write.FlushLater = true // losing a renewal in a crash only causes a redelivery
 			for _, c := range s.ledgers {
 				isChanged := plan.Apply(c.Partition, c.Ledger)
 				c.isChanged = c.isChanged || isChanged

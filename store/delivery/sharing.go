@@ -12,38 +12,40 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file finds out how many processes share a group, and whether they keep up. The ledgers show both. Consumers
-// space their calls by these figures (timing.Pace), so that few of them meet at a ledger. The engine asks isShared and
-// expectsConflicts to choose how it reads and writes, and the grace period grows with the count (busy.go). A wrong
-// figure costs only time. A store that cannot swap is not across a network, and reports none.
+// This file works out from the ledgers how many processes share a group and whether they are keeping up. Consumers use
+// these figures to space their calls (timing.Pace), so that few calls collide on a ledger. The engine uses them to
+// choose how it reads and writes, and to size the grace period (busy.go). A wrong figure only costs time. Stores
+// without compare-and-swap aren't across a network, so they report no figures.
 
 const (
-	// backlogEvents is how many events a fetch must leave for that to be a backlog, and not a burst that idle processes
-	// are about to take.
+	// A fetch must leave at least backlogEvents behind for us to call it a backlog, rather than a burst that idle
+	// processes are about to take.
 	backlogEvents = 200
-	// Beside manyOthers processes, a ledger rarely keeps its version for longer than a round trip.
+	// With at least manyOthers other processes, a ledger rarely stays unchanged for longer than a round trip.
 	manyOthers = 3
 )
 
 // peers counts the other processes in a group.
 type peers struct {
-	tag    uint16       // marks the leases of this process: storehook.TagClaim puts it into each fencing token
+	tag    uint16       // embedded in each fencing token to identify this process's leases
 	others atomic.Int64 // how many had leases at the last fetch
 }
 
-// isShared reports whether other processes had leases at the last fetch.
+// isShared reports whether other processes held leases at the last fetch.
 func (p *peers) isShared() bool { return p.others.Load() > 0 }
 
-// expectsConflicts reports whether only a ledger that was just read is worth a swap.
+// expectsConflicts reports whether so many processes are competing that a swap is likely to fail unless its ledger was
+// just read.
 func (p *peers) expectsConflicts() bool { return p.others.Load() >= manyOthers }
 
-// holder is a process that has leases. Clients with the same name differ in the tag of their fencing tokens.
+// A holder identifies a process that has leases. Clients with the same name are told apart by the tag in their fencing
+// tokens.
 type holder struct {
 	name string
 	tag  uint16
 }
 
-// Tags count up from a random number, so that the clients of one process get different ones.
+// Tags count up from a random number, so that clients within one process get different tags.
 var (
 	firstTag = rand.Uint32()
 	tagCount atomic.Uint32
@@ -51,17 +53,18 @@ var (
 
 func newTag() uint16 { return uint16(1 + (firstTag+tagCount.Add(1))%math.MaxUint16) }
 
-// eventsLeft counts the events that a step or a fetch leaves for the next fetch, by partition.
+// eventsLeft counts, per partition, the events that are left for the next fetch.
 type eventsLeft map[int]int64
 
-// sharing describes the other processes, from the ledgers of one step.
+// sharing is what one step's ledgers reveal about the other processes.
 type sharing struct {
 	others  int
-	blocked int // events that wait for a busy key
+	blocked int // events waiting for a busy key
 	left    eventsLeft
 }
 
-// describeSharing looks at ledgers on which a plan has claimed events.
+// describeSharing counts the other processes and the remaining events in the ledgers. Call it after the claims have
+// run.
 func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 	if f.swapper == nil || len(claims) == 0 {
 		return sharing{}
@@ -82,7 +85,7 @@ func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 			case run.At <= now:
 				due += run.To - run.From + 1
 			case run.State != ledger.Leased || tag == f.tag:
-			case run.Consumer != f.request.Consumer: // by name alone, because earlier releases set no tag
+			case run.Consumer != f.request.Consumer: // use only the name, because earlier releases set no tag
 				others[holder{name: run.Consumer}] = true
 			default:
 				others[holder{tag: tag}] = true
@@ -94,14 +97,16 @@ func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 		}
 		left[c.Partition] = max(c.Last-c.Ledger.Cursor(), 0)
 		hasTakenAllDue := !plan.Done() || c.Ledger.Cursor() > c.cursorBefore && c.claimed.KeyWaits
-		if !hasTakenAllDue { // otherwise the rest waits for busy keys, and a longer prefetch would only keep these busy
+		// If we took all that we could, the remaining due events are waiting for busy keys. They aren't a backlog,
+		// because prefetching more would only keep those keys busy for longer.
+		if !hasTakenAllDue {
 			left[c.Partition] += due
 		}
 	}
 	return sharing{others: len(others), blocked: blocked, left: left}
 }
 
-// notePolled notes the new events of all partitions, because the steps may work on only a few.
+// notePolled records the new events in every polled partition, because the steps may visit only a few partitions.
 func (f *fetch) notePolled(rows []Row) {
 	if f.swapper == nil {
 		return
@@ -111,7 +116,7 @@ func (f *fetch) notePolled(rows []Row) {
 	}
 }
 
-// reportSharing adds what a step has seen to the report, even if the step was not written.
+// reportSharing adds a step's observations to the report, even if the step wasn't written.
 func (f *fetch) reportSharing(seen sharing) {
 	if len(seen.left) == 0 {
 		return

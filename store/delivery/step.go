@@ -9,33 +9,34 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file runs one step: it gets some ledgers, lets the caller edit them in memory, and writes them. Many processes
-// change the same ledger. A store makes a step safe in one of two ways:
+// This file runs a step, which reads some ledgers, lets the caller edit them in memory, and writes them back. Since
+// many processes change the same ledger, the store has to make the step safe in one of two ways (see storage.go):
 //
 //	Locker   locks the ledgers first, and writes all of them or none
-//	Swapper  writes each ledger only if it still has the version that was read (compare-and-swap); the others are conflicts
+//	Swapper  writes each ledger only if its version is unchanged (compare-and-swap); the others are conflicts
 //
-// storage.go defines both, and the Query, Snapshot and Write that they exchange with a step. update.go repeats steps after conflicts.
+// update.go retries steps after conflicts.
 //
-// Each write of the engine comes through finishWrite. A change must keep its ascending order of partitions, or
-// processes deadlock. And it must cache changed ledgers only after the store has answered without an error. TestFaultAtEachCall
-// fails each call of the store in turn.
+// Every write goes through finishWrite, which must keep the partitions in ascending order, or processes would deadlock.
+// Changed ledgers may be cached only after the store has reported success. TestFaultAtEachCall fails each call to the
+// store in turn.
 
-// step is one try to change ledgers: read, edit, write.
+// A step is one attempt to read, modify and write ledgers.
 type step struct {
-	now     time.Time // of the store; zero unless the query has WithConfig
+	now     time.Time // the store's time; zero unless the query has WithConfig
 	config  *config
 	reader  Reader
 	ledgers []*Change
-	hasMore bool // partitions that are not in ledgers may have something to fetch, too
-	// write is what the storage gets. The editFunc sets its options, and finishWrite adds the ledgers.
+	hasMore bool // partitions that aren't in ledgers may have work too
+	// write is passed to the storage. The editFunc sets its options, and finishWrite adds the ledgers.
 	write Write
 }
 
-// editFunc changes ledgers of a step, and sets isChanged for them. If it returns an error, it has changed none.
+// An editFunc modifies a step's ledgers and sets isChanged on each ledger that it modified. If it returns an error, it
+// must have left them all unchanged.
 type editFunc func(ctx context.Context, s *step) error
 
-// runStep reads ledgers from the store, edits them, and writes them. It locks them if it can.
+// runStep reads, edits and writes ledgers, using locks if the storage has them.
 func (g *Group) runStep(ctx context.Context, q *Query, edit editFunc) (*step, error) {
 	if g.locker != nil {
 		return g.runLockedStep(ctx, q, edit)
@@ -51,7 +52,7 @@ func (g *Group) runStep(ctx context.Context, q *Query, edit editFunc) (*step, er
 }
 
 func (g *Group) runLockedStep(ctx context.Context, q *Query, edit editFunc) (*step, error) {
-	var s *step // do not read it after an error: the storage may still run the function that sets it
+	var s *step // don't read s after an error, because the storage may still be running the callback
 	err := g.locker.Lock(ctx, q, func(ctx context.Context, snapshot Snapshot) (_ *Write, err error) {
 		s, err = g.newStep(q, &snapshot)
 		if err != nil {
@@ -73,7 +74,8 @@ func (g *Group) runLockedStep(ctx context.Context, q *Query, edit editFunc) (*st
 	return s, nil
 }
 
-// swapLedgers writes the edited ledgers of a step without locks. The storage sets Written for those that nobody else has changed.
+// swapLedgers writes a step's edited ledgers with compare-and-swap. The storage sets Written on each swap that
+// succeeded.
 func (g *Group) swapLedgers(ctx context.Context, s *step) error {
 	if w := g.finishWrite(s); w != nil {
 		if err := g.swapper.Swap(ctx, w); err != nil {
@@ -84,7 +86,7 @@ func (g *Group) swapLedgers(ctx context.Context, s *step) error {
 	return nil
 }
 
-// loadStep returns a step on ledgers that it has read without locks.
+// loadStep reads ledgers without locking them, and returns a step for them.
 func (g *Group) loadStep(ctx context.Context, q *Query) (*step, error) {
 	snapshot, err := g.storage.Load(ctx, q)
 	if err != nil {
@@ -93,10 +95,9 @@ func (g *Group) loadStep(ctx context.Context, q *Query) (*step, error) {
 	return g.newStep(q, &snapshot)
 }
 
-// newStep returns a step on the ledgers of a snapshot.
 func (g *Group) newStep(q *Query, snapshot *Snapshot) (*step, error) {
 	isFetch := q.Due != nil
-	if !isFetch && len(snapshot.Rows) < len(q.Partitions) { // only a fetch may get fewer ledgers than it has asked for
+	if !isFetch && len(snapshot.Rows) < len(q.Partitions) { // only a fetch may get fewer ledgers than it asked for
 		return nil, storekit.ErrNoGroup
 	}
 	config, err := g.useConfig(snapshot.Config)
@@ -112,7 +113,7 @@ func (g *Group) newStep(q *Query, snapshot *Snapshot) (*step, error) {
 	s.ledgers = make([]*Change, len(snapshot.Rows))
 	for i, r := range snapshot.Rows {
 		s.ledgers[i], err = NewChange(r)
-		if err != nil && q.Resets { // a seek (a move of the cursor) replaces the ledger anyway, so it can repair a damaged one
+		if err != nil && q.Resets { // a seek replaces the ledger anyway, so it can tolerate a damaged one
 			r.Ledger = ledger.New(0)
 			s.ledgers[i], err = NewChange(r)
 		}
@@ -123,8 +124,8 @@ func (g *Group) newStep(q *Query, snapshot *Snapshot) (*step, error) {
 	return s, nil
 }
 
-// finishWrite adds the changed ledgers to the write of a step, and returns it, or nil if there are none.
-// Its effects must be harmless if the write is never sent: claimBySwap also calls it to give up a step.
+// finishWrite collects the step's changed ledgers into its Write, and returns nil if there are no changes. Its side
+// effects must be harmless if the write is never sent, because claimBySwap also calls it when abandoning a step.
 func (g *Group) finishWrite(s *step) *Write {
 	w := &s.write
 	w.Ordered = s.config.settings.Ordered
@@ -134,7 +135,7 @@ func (g *Group) finishWrite(s *step) *Write {
 		}
 		w.Changes = append(w.Changes, c)
 		g.partitions[c.Partition].versions.noteSent(c.NewVersion)
-		if len(c.Rejected) > 0 { // dead letters must survive a crash, so the store must wait for the disk
+		if len(c.Rejected) > 0 { // dead letters must survive a crash
 			w.FlushLater = false
 		}
 		g.partitions[c.Partition].followWrite(c)
@@ -146,8 +147,8 @@ func (g *Group) finishWrite(s *step) *Write {
 	return w
 }
 
-// conflicts returns the partitions that the step has changed and not written, ascending. Either the store has refused
-// them, or claimBySwap has not sent them.
+// conflicts returns, in ascending order, the partitions that the step changed but didn't write, because the store
+// refused them or claimBySwap didn't send them.
 func (s *step) conflicts() (partitions []int) {
 	for _, c := range s.write.Changes {
 		if !c.Written {
@@ -157,7 +158,7 @@ func (s *step) conflicts() (partitions []int) {
 	return partitions
 }
 
-// withoutConflict returns the other partitions of the step: those that were written, or needed no write.
+// withoutConflict returns the step's partitions that were written or needed no write.
 func (s *step) withoutConflict() (partitions []int) {
 	for _, c := range s.ledgers {
 		if c.Written || !c.isChanged {

@@ -13,24 +13,23 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file is the contract between the [Engine], which decides what to deliver, and a store. In each step, the engine
-// sends a Query, the store answers with a Snapshot of ledgers, and the engine returns a Write with the changed ones.
-// For an acknowledgement in partition 2:
+// This file is the contract between the [Engine] and a store. In each step, the engine sends a Query, the store replies
+// with a Snapshot of ledgers, and the engine returns a Write with the ledgers that it changed. For example, an
+// acknowledgement in partition 2 looks like this on a [Swapper]:
 //
 //	Query     Partitions: 2
 //	Snapshot  partition 2, version 4711, cursor 30, events 21..30 leased
 //	Write     partition 2, if version 4711: version 9034, cursor 30, nothing open
 //
-// Many processes change a ledger. So a store either locks it for the step ([Locker]), or writes it with compare-and-swap, as above ([Swapper]).
-// Package memstore has the shortest implementation.
-//
-// Stores of other modules implement this contract. So a new field must be safe to ignore, and a new method needs an optional interface.
+// Package memstore has the shortest implementation. Stores in other modules implement this contract too, so a new field
+// must be safe to ignore, and a new method needs an optional interface.
 
-// Storage reads the ledgers of one group, and the log of its stream. It must also be a [Locker], a [Swapper], or both. The rules of
-// [rheo.Store] apply to all methods. If the group no longer exists, Load and Lock return [rheo.ErrNotFound].
+// Storage reads the ledgers of one group, and the log of its stream. It must also be a [Locker], a [Swapper], or both.
+// The rules of [rheo.Store] apply to all methods. If the group no longer exists, Load and Lock return
+// [rheo.ErrNotFound].
 type Storage interface {
 	Reader
-	// Now returns the time of the store. It should not need a round trip.
+	// Now returns the store's current time. It should not need a round trip.
 	Now(ctx context.Context) (time.Time, error)
 	// Load reads ledgers without locks.
 	Load(ctx context.Context, q *Query) (Snapshot, error)
@@ -60,7 +59,7 @@ type Reader interface {
 //     events, because these also see the rows;
 //   - call [Engine.RewriteLedgers] after a change of the ordering.
 type WaitingReader interface {
-	// Waiting returns the rows of the group in a partition. It needs no round trip.
+	// Waiting returns the source of the group's waiting rows in a partition, without making a round trip.
 	Waiting(partition int) waiting.Source
 }
 
@@ -91,7 +90,7 @@ type Range struct {
 // ReadRequest asks for events.
 type ReadRequest struct {
 	Ranges []Range
-	// KeysOnly says that the type, the metadata and the payload are not needed.
+	// KeysOnly is true if the type, metadata and payload are not needed.
 	KeysOnly bool
 	// MaxBytes is the size after which Receive will stop accepting events, so that the server need not send more.
 	// Zero means no limit, and a reader may ignore it.
@@ -104,12 +103,14 @@ type ReadRequest struct {
 // Query selects ledgers, and says what else a step needs.
 type Query struct {
 	Partitions []int // ascending
-	// Due is set for a fetch. The storage may then leave out the ledgers that have nothing to fetch, and stop early; see [Snapshot].More.
+	// Due is set for a fetch. The storage may then leave out the ledgers that have nothing to fetch, and stop early;
+	// see [Snapshot].More.
 	Due *Due
-	// WithConfig asks for the time and the configuration, and WithBounds for the first and last sequence of each partition. A fetch sets both.
+	// WithConfig asks for the time and the configuration, and WithBounds for each partition's first and last sequence
+	// numbers. A fetch sets both.
 	WithConfig, WithBounds bool
-	// Notes asks for the notes in these ranges, if the store keeps any. A [Note] is an acknowledgement that a user's transaction has stored
-	// outside the ledger.
+	// Notes asks for the notes in these ranges, if the store keeps any. A [Note] is an acknowledgement that a user's
+	// transaction has stored outside the ledger.
 	Notes []Range
 	// TakesLeases indicates that the step may revoke leases, as a seek does. A store with notes must then make sure
 	// that a transaction with such a lease either has its note in the snapshot, or cannot commit. Otherwise an
@@ -117,22 +118,23 @@ type Query struct {
 	TakesLeases bool
 	// Dead asks for the dead letters in these ranges.
 	Dead []Range
-	// Reopens says that finished events may become open again, so Trim must not remove them meanwhile.
+	// Reopens indicates that the step may reopen finished events, so Trim must not remove them in the meantime.
 	Reopens bool
-	// Resets says that the step replaces the ledgers. If one is damaged, pass it as it is, or an empty one.
+	// Resets indicates that the step replaces the ledgers. Return a damaged ledger either unchanged or as an empty
+	// ledger.
 	Resets bool
-	// OnlyReads says that no write follows. The storage must write nothing, not even to tidy up.
+	// OnlyReads indicates that no write follows. The storage must not write anything, not even to clean up.
 	OnlyReads bool
 }
 
-// Due says what a fetch looks for.
+// Due describes what a fetch is looking for.
 type Due struct {
-	Start int // the partition to begin with; the lower ones come last
+	Start int // the partition to start with; lower partitions come last
 	Max   int // how many events the fetch wants
 	// Ahead is non-zero only when fetching a suspect. Such a fetch ignores new events and wants open ones that are
 	// due within Ahead microseconds, because an earlier fetch delayed the suspect to hide it from other processes.
 	Ahead int64
-	// HasFilter says that the group has a filter, so the fetch may skip events without reading them.
+	// HasFilter is true if the group has a filter, in which case the fetch may skip events without reading them.
 	HasFilter bool
 	// Cached lists the versions of large ledgers in the engine's cache. Load need not send them again; see
 	// [Row].IsOmitted.
@@ -141,8 +143,8 @@ type Due struct {
 	expectsToSkip bool // the filter will probably exclude all new events
 }
 
-// stepSize returns how many new events are enough for one step. A fetch that only skips them takes many partitions
-// together. If it took them one at a time, the first would have new events again before the last was done.
+// stepSize returns how many new events are enough for one step. A fetch that expects to skip them all takes many
+// partitions at once, because if it took one at a time, the first would have new events again before the last was done.
 func (d *Due) stepSize() int {
 	if d.expectsToSkip {
 		return storekit.MaxSelected
@@ -194,7 +196,7 @@ type Snapshot struct {
 	// Reader reads events for this step, for example in its transaction. Default: the storage.
 	Reader Reader
 
-	likely int64 // how many events the rows have for a fetch, probably
+	likely int64 // an estimate of the events that the rows can supply
 }
 
 // Add adds a row, and reports whether the query wants more. Use it with [Query.InTurn].
@@ -221,28 +223,28 @@ type Row struct {
 	IsOmitted   bool
 	First, Last int64 // the partition's first and last sequence numbers
 	Notes       []Note
-	Dead        []store.Range // the dead letters that the query has asked for
+	Dead        []store.Range // the dead letters that the query asked for
 	// Own is an opaque value for the storage's own use. The engine caches it with the ledger, as Swap left it.
 	Own any
 
-	writtenAt tick // when this process has written the version; 0 if another one has. Only the cache uses it
+	writtenAt tick // when this process wrote this version, or 0 if another process did
 }
 
-// countLikely returns how many events a row that is due probably has for a fetch.
+// countLikely estimates how many events a due row can supply to a fetch.
 func (r *Row) countLikely() int64 { return max(1, r.Last-r.Cursor) }
 
 // Note records that a committed transaction acknowledged an event, which the ledger may not reflect yet. Notes let
 // users' transactions acknowledge events without blocking each other.
 type Note struct {
 	ledger.Ref
-	Location string // for the storage, to remove the note
+	Location string // tells the storage which note to remove
 }
 
 // Write contains the changes of one step.
 type Write struct {
 	Changes []*Change // ascending
-	// Ordered says that the group handles each partition in order. [ledger.Ledger.Held] then says until when a lease or a delay blocks
-	// the partition. A storage may save that time, and skip the partition in fetches until then.
+	// Ordered is true if the group handles each partition in order. The storage may then save the result of
+	// [ledger.Ledger.Held], and skip the partition in fetches until that time.
 	Ordered bool
 	// If Config is not empty, Swap must write nothing unless the group still has this configuration.
 	Config string
@@ -253,8 +255,8 @@ type Write struct {
 	FlushLater bool
 	// Wakes indicates that events have become available, so consumers should be woken.
 	Wakes bool
-	// Leased asks for the events that a fetch has leased. A storage may ignore it, and the engine then calls Read. If it saves
-	// a round trip, read them together with the write, but only for the changes that were written.
+	// Leased asks for the events that a fetch has leased. If it saves a round trip, read them together with the write,
+	// but only for the changes that were written. A storage may ignore this field, in which case the engine calls Read.
 	Leased ReadRequest
 	// Merges is always false.
 	//
@@ -269,10 +271,10 @@ type Change struct {
 	// The storage first removes the dead letters of the sequences in Revived, and then adds those in Rejected.
 	Revived  []store.Range
 	Rejected []ledger.Dead
-	// Waiting changes the waiting rows of the ledger; see [WaitingReader]. It is nil if they stay as they are.
+	// Waiting changes the ledger's waiting rows, or is nil if they are unchanged; see [WaitingReader].
 	Waiting *waiting.Write
-	// If Passed is not 0, the change assumes that the log reaches this sequence, which the engine has not checked. Swap must write nothing if the
-	// partition is shorter.
+	// If Passed is not 0, the change assumes that the log reaches this sequence, which the engine has not checked. Swap
+	// must write nothing if the partition is shorter.
 	Passed  int64
 	Written bool // set by Swap if it has stored the change; after Lock, the engine sets it
 	// Current is ignored.
@@ -280,11 +282,10 @@ type Change struct {
 	// Deprecated: The engine no longer uses a [Leaser], and reads a ledger again after a failed swap.
 	Current *Row
 
-	isChanged bool // Ledger differs from the stored one, so the step must write it
+	isChanged bool // Ledger differs from what is stored, so the step must write it
 }
 
-// NewChange returns a change that begins with the ledger of the row. If the row has notes, it finishes their events on that
-// ledger.
+// NewChange returns a change that starts from the row's ledger, with any notes in the row applied to it.
 func NewChange(r Row) (c *Change, err error) {
 	if r.Ledger == nil {
 		if r.Ledger, err = storekit.DecodeLedger(r.Encoded, r.Cursor, r.Partition); err != nil {
@@ -301,7 +302,8 @@ func NewChange(r Row) (c *Change, err error) {
 	return &Change{Row: r, NewVersion: storekit.RandomVersion(), isChanged: len(r.Notes) > 0}, nil
 }
 
-// SelectEach implements [Storage.Select]. Walk yields the events of a range in order. It may leave out events that do not meet the filter.
+// SelectEach implements [Storage.Select]. The walk function yields a range's events in order, and may omit events that
+// do not match the filter.
 func SelectEach(
 	where []store.Predicate, ranges []Range, limit int, walk func(Range) iter.Seq2[*rheo.Event, error],
 ) (selections []*ledger.Selection, err error) {

@@ -7,29 +7,30 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file writes settlements (such as acknowledgements) and renewals of leases into ledgers, for settle.go. A lock on
-// a ledger lasts for a round trip, and all other processes wait for it. So these calls take up to two ways in turn:
+// This file writes settlements and renewals to ledgers, on behalf of settle.go. Locking a ledger blocks every other
+// process for a round trip, so we try to avoid the lock:
 //
-//  1. swapLeases edits the cached ledgers, and writes each if the stored one still has the same version (compare-and-swap).
-//  2. repeatSteps reads the ledgers that were not written so, under a lock if the store has one, and edits them again.
+//  1. swapLeases edits the cached ledgers and writes them with compare-and-swap.
+//  2. repeatSteps reads any ledgers that weren't written, under a lock if the store has locks, and edits them again.
 //
-// The first way only saves time: TestSimulatedFleet/cached_ledgers. Each partition that it has not written must go on to the second, even if
-// the edit found nothing to change. A cached ledger that lacks the leases may be stale, and only the store can show that a lease is lost.
+// The first stage is only an optimization (TestSimulatedFleet/cached_ledgers). Every partition that it didn't write
+// must go through the second stage, even if the edit found nothing to change, because a cached ledger that lacks a
+// lease may simply be stale. Only the store can prove that a lease is lost.
 
-// leaseChange is a settlement or a renewal. It changes only events that are leased.
+// A leaseChange is a settlement or a renewal, and affects only leased events.
 type leaseChange struct {
 	query Query
 	edit  editFunc
-	// highest has the highest sequence that the change concerns, by partition.
+	// highest is the highest affected sequence in each partition.
 	highest map[int]int64
-	// isUrgent says that the change waits for other calls of this process only for urgentQueueTimeout, and
-	// does not back off after a conflict.
+	// isUrgent makes the change wait at most urgentQueueTimeout for this process's other calls, and retry without
+	// backoff.
 	isUrgent bool
 }
 
-// urgentQueueTimeout is how long a renewal waits for a fetch or settlement of its process. If such a call takes longer, it is
-// waiting for other processes. The renewal then goes ahead, so that its leases do not expire meanwhile.
-// TestRenewalPassesAStuckCallOfItsProcess needs it.
+// urgentQueueTimeout is how long a renewal waits for a fetch or settlement in the same process. A call that takes
+// longer is itself waiting for other processes, so the renewal goes ahead before its leases expire; see
+// TestRenewalPassesAStuckCallOfItsProcess.
 const urgentQueueTimeout = 250 * time.Millisecond
 
 func (c *leaseChange) addLease(l *store.Lease) {
@@ -39,24 +40,24 @@ func (c *leaseChange) addLease(l *store.Lease) {
 	c.highest[l.Partition] = max(c.highest[l.Partition], l.Sequence)
 }
 
-// mayUse reports whether a cached ledger is new enough to have the leases. No leased event lies beyond a ledger's cursor.
+// mayUse reports whether a cached ledger is recent enough to contain the leases, which requires its cursor to have
+// reached them.
 func (c *leaseChange) mayUse(cached *cachedRow) bool {
 	return cached != nil && cached.Cursor >= c.highest[cached.Partition]
 }
 
-// changeLeases edits and writes all ledgers of a change.
 func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	q := c.query
-	if g.swapper == nil { // the store has no compare-and-swap
+	if g.swapper == nil {
 		return g.updateLedgers(ctx, q, c.edit)
 	}
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err
 	}
 	defer g.watchLedgers(ctx)()
-	q.WithConfig = q.WithConfig || g.writesDependOnConfig() // whether to read the group's configuration, too
+	q.WithConfig = q.WithConfig || g.writesDependOnConfig()
 	retries := backoff{isUrgent: c.isUrgent}
-	if g.expectsConflicts() { // the cache is stale, so the other calls of this process need not wait for it
+	if g.expectsConflicts() { // the cache is probably stale, so there is no point in locking it
 		return g.repeatSteps(ctx, q, c.edit, retries)
 	}
 	isLocked, err := g.waitForOwnCalls(ctx, c)
@@ -66,7 +67,7 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	if isLocked {
 		defer g.unlockPartitions(c.query.Partitions)
 	}
-	if q.TakesLeases { // a handler's own transaction may acknowledge these events, and only a read shows that
+	if q.TakesLeases { // we must read any acknowledgements from the handlers' transactions
 		return g.repeatSteps(ctx, q, c.edit, retries)
 	}
 	written, err := g.swapLeases(ctx, c)
@@ -74,11 +75,11 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 		return err
 	}
 	q.Partitions = without(q.Partitions, written)
-	return markAmbiguous(g.repeatSteps(ctx, q, c.edit, retries), len(written) > 0) // an error after a partial write becomes rheo.ErrAmbiguous
+	return markAmbiguous(g.repeatSteps(ctx, q, c.edit, retries), len(written) > 0)
 }
 
-// waitForOwnCalls locks the partitions against other calls of this process. An urgent change may go on without the locks. That is safe: at worst
-// its swap fails, because the other call has changed the version.
+// waitForOwnCalls locks the partitions against this process's other calls. An urgent change may proceed without the
+// locks, which is safe because at worst its compare-and-swap fails.
 func (g *Group) waitForOwnCalls(ctx context.Context, c *leaseChange) (isLocked bool, err error) {
 	wait := ctx
 	if c.isUrgent {
@@ -93,14 +94,14 @@ func (g *Group) waitForOwnCalls(ctx context.Context, c *leaseChange) (isLocked b
 	return err == nil, nil
 }
 
-// swapLeases edits cached ledgers and swaps them. It returns the partitions that were written.
+// swapLeases edits the cached ledgers, writes them with compare-and-swap, and returns the partitions that were written.
 func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, err error) {
 	s := &step{config: g.config.Load(), ledgers: g.takeCachedLedgers(c)}
 	if len(s.ledgers) == 0 {
 		return nil, nil
 	}
 	if c.query.WithConfig {
-		s.write.Config = s.config.encoded // the store checks that it is still the same
+		s.write.Config = s.config.encoded // have the store check that the config is unchanged
 	}
 	if err := c.edit(ctx, s); err != nil {
 		return nil, err
@@ -116,7 +117,8 @@ func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, 
 	return written, nil
 }
 
-// takeCachedLedgers takes the ledgers of a change out of the cache. If one is missing or too old, it takes none, because a read must follow anyway.
+// takeCachedLedgers takes a change's ledgers out of the cache. If any of them is missing or too old, it takes nothing,
+// because we will have to read from the store anyway.
 func (g *Group) takeCachedLedgers(c *leaseChange) (ledgers []*Change) {
 	for _, partition := range c.query.Partitions {
 		if !c.mayUse(g.partitions[partition].cached.Load()) {
@@ -125,7 +127,7 @@ func (g *Group) takeCachedLedgers(c *leaseChange) (ledgers []*Change) {
 	}
 	for _, partition := range c.query.Partitions {
 		cached := g.partitions[partition].takeCached()
-		if c.mayUse(cached) { // a fetch may have replaced it since
+		if c.mayUse(cached) { // a fetch may have replaced it since the first loop
 			ledgers = append(ledgers, cached.newChange())
 		}
 	}

@@ -8,16 +8,14 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file is the retry loop for calls that must change each of their ledgers, such as settlements and repairs.
+// This file is the retry loop for calls that must change all of their ledgers, such as settlements and repairs.
 //
-// On a store without locks, a step can succeed in part. If a step on the partitions 0, 1 and 2 loses partition 1 to another process,
-// updateLedgers runs another step for partition 1 alone.
-//
-// A change must keep this: after a part was written, each error is rheo.ErrAmbiguous. Each other kind of error promises the caller that nothing
-// has changed.
+// On a store without locks, a step can partly succeed. If a step on partitions 0, 1 and 2 loses partition 1 to another
+// process, updateLedgers runs another step for partition 1 alone. Once anything has been written, every error must be
+// rheo.ErrAmbiguous, because any other error promises the caller that nothing changed.
 
-// updateLedgers runs steps until it has changed all ledgers of the query. After a conflict, edit runs again for that partition, so it must
-// overwrite the results of its earlier call.
+// updateLedgers runs steps until it has changed every ledger in the query. After a conflict, edit runs again for that
+// partition, so it must overwrite its earlier results.
 func (g *Group) updateLedgers(ctx context.Context, q Query, edit editFunc) error {
 	return g.repeatSteps(ctx, q, edit, backoff{})
 }
@@ -26,8 +24,8 @@ func (g *Group) repeatSteps(ctx context.Context, q Query, edit editFunc, retries
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err
 	}
-	// A handler's transaction acknowledges its event with a note: a row that reaches the ledger only later (notes.go). A step that may take
-	// leases from their handlers must apply all notes first, or an acknowledged event would be delivered again.
+	// A handler's transaction acknowledges its event with a note, which reaches the ledger only later (notes.go). A
+	// step that may revoke leases must apply all notes first, or an acknowledged event could be redelivered.
 	if q.TakesLeases {
 		q.Notes = allOf(q.Partitions)
 	}
@@ -48,7 +46,7 @@ func (g *Group) repeatSteps(ctx context.Context, q Query, edit editFunc, retries
 	return nil
 }
 
-// markAmbiguous wraps err in rheo.ErrAmbiguous if the call has written something before it failed.
+// markAmbiguous wraps err in rheo.ErrAmbiguous if the call wrote something before it failed.
 func markAmbiguous(err error, hasWritten bool) error {
 	if err == nil || !hasWritten || errors.Is(err, rheo.ErrAmbiguous) {
 		return err

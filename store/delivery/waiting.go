@@ -10,18 +10,15 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// A ledger is stored as one value, so it must stay small. If many events wait for a retry or behind an earlier event of
-// their key, package waiting parks them: it moves them out of the ledger into "waiting rows" of the store. A later
-// fetch loads them back.
-//
-// This file connects steps with that package.
+// This file connects steps to package waiting, which keeps ledgers small by parking delayed and blocked events in
+// separate "waiting rows".
 //
 // Package waiting reads from the store, so it can fail with the ledger half changed. Always give it a copy, because the
-// storage may share the original. TestWaitingRowsAgreeWithAModel runs this file with reads that fail.
+// storage may share the original. TestWaitingRowsAgreeWithAModel exercises this file with failing reads.
 
 var errNoRows = fmt.Errorf("%w: events of the group wait in rows that this store cannot read; upgrade it", rheo.ErrRefused)
 
-// rowsOf returns the waiting rows of a ledger, or nil if the storage does not support them.
+// rowsOf returns the source of a ledger's waiting rows, or nil if the storage doesn't support them.
 func (s *step) rowsOf(c *Change) (waiting.Source, error) {
 	if reader, ok := s.reader.(WaitingReader); ok {
 		return reader.Waiting(c.Partition), nil
@@ -32,7 +29,7 @@ func (s *step) rowsOf(c *Change) (waiting.Source, error) {
 	return nil, nil //nolint:nilnil // a ledger without rows needs none
 }
 
-// newRowStorage returns all that package waiting needs to read in one partition.
+// newRowStorage bundles everything that package waiting needs for one partition.
 func (m *memory) newRowStorage(reader Reader, partition int, rows waiting.Source) waiting.Storage {
 	readHashes := func(ctx context.Context, wanted []ledger.Range, receive func(int64, uint64)) error {
 		ranges := make([]Range, len(wanted))
