@@ -2,8 +2,7 @@ package store
 
 import "errors"
 
-// An operator can give up an event while a handler still works on it. This file has what a store needs for that;
-// package ledger has the rules.
+// Package ledger implements the rules for giving up on an event that is in flight.
 
 // GiveUpInFlight is like [GiveUp], but also covers leased events. An event whose lease has expired becomes a dead
 // letter immediately. A valid lease is left in place, so that no later event with the same key starts while the handler

@@ -2,8 +2,8 @@ package store
 
 import "context"
 
-// Retention removes old events from the log, but a group may still need one of them: it is a dead letter, or it is open. Trim
-// then keeps a copy of the event beside the log. If a customer asks to be erased a year later, that copy must be found, too.
+// When retention removes an event that a group still needs, because it is unfinished or a dead letter, Trim retains a
+// copy. An erasure must find these copies too, even years later.
 
 // KeptCounter is an optional interface for a store that can count the copies that Trim has retained for groups.
 // Without it, rheo.StreamInfo.Kept is 0.
@@ -26,7 +26,7 @@ type KeptFinder interface {
 	FindKept(ctx context.Context, r KeptRequest) ([]Place, error)
 }
 
-// KeptRequest selects the copies that have one of the IDs, or one of the keys. Exactly one of the lists is empty.
+// KeptRequest selects retained copies by ID or by key. Exactly one of the two lists is non-empty.
 type KeptRequest struct {
 	Stream    string
 	IDs, Keys []string

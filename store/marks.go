@@ -6,8 +6,8 @@ import (
 	"math"
 )
 
-// The log has no index on the time. To search by time, a store keeps time marks in its place, such as "the events 257
-// to 512 of partition 0 are from 09:14 to 09:20". Package internal/search/marks decides which blocks get a mark.
+// The log has no timestamp index, so searches by time use marks such as "events 257 to 512 of partition 0 are from
+// 09:14 to 09:20". Package internal/search/marks decides which blocks to mark.
 
 // TimeMarks is a sparse timestamp index for a stream. Each mark records the earliest and latest timestamp in a
 // block of consecutive events, which lets Rheo find an hour's events without scanning a year's. The store only

@@ -2,8 +2,7 @@ package store
 
 import "context"
 
-// A limit of 500 events does not bound the memory of a page: with payloads of 1 MiB, it would be 500 MiB. So pages also
-// have a limit in bytes.
+// Pages need a byte limit as well as an event limit, because 500 events with 1 MiB payloads would take 500 MiB.
 
 // MaxPageBytes limits the size of a Query page. A page ends with the event that brings the total size of the page's
 // payloads, keys and metadata to this limit. However, a page always contains at least two events if that many match.

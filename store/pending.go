@@ -2,12 +2,11 @@ package store
 
 import "context"
 
-// On PostgreSQL and MySQL, an event that your transaction appends is first staged: it waits in the table rheo_pending,
-// and gets its sequence after the commit. A read normally moves all staged events into the log first, so that you see
-// your own writes. A call that only watches, such as a metrics scrape, can skip that with AllowPending.
+// On PostgreSQL and MySQL, an event appended in your transaction is staged in the rheo_pending table, and gets its
+// sequence number after the commit. A read normally sequences all staged events first, so that you see your own writes.
+// Monitoring calls, such as a metrics scrape, can skip that step with AllowPending.
 //
-// Here "pending" comes from the name of that table. It has nothing to do with PendingEvent, which is an unfinished
-// delivery.
+// The name comes from that table and is unrelated to PendingEvent, which is an unfinished delivery.
 
 type pendingKey struct{}
 

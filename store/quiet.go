@@ -2,8 +2,8 @@ package store
 
 import "context"
 
-// A process may run thousands of groups, of which most have nothing to do. If the store sends a hint for each new
-// event, a group that has finished everything needs no polling until then.
+// A process may run thousands of mostly idle groups. If the store sends a notification for each new event, a group with
+// no unfinished events needs no polling.
 
 // QuietFinder is an optional interface for a store that can tell which groups do not need polling. The store must also
 // be a [Notifier] and a [DueFinder]. Without QuietFinder, a process polls every idle group, which is expensive when
