@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// ChooseReplyLimit returns after how many bytes a server should stop sending the events of a fetch. A server measures
-// events in its own format. So the limit has a margin, or a fetch that just fits would often lack its last events.
+// ChooseReplyLimit returns the size in bytes at which a server should stop sending a fetch's events. It adds a margin
+// because servers measure events in their own format, and would otherwise often truncate a fetch that just fits.
 func ChooseReplyLimit(maxBytes int) int64 {
 	if maxBytes <= 0 || maxBytes > math.MaxInt/2 {
 		return math.MaxInt64
@@ -18,11 +18,11 @@ func ChooseReplyLimit(maxBytes int) int64 {
 	return int64(maxBytes + maxBytes/8)
 }
 
-// MayOmitPayloads reports whether the caller of Store.Read ignores payloads, so that the store need not download them.
-// The store may then return any bytes in place of a payload, and may include erased events.
+// MayOmitPayloads reports whether the caller of Store.Read ignores payloads, in which case the store may return
+// arbitrary bytes instead of downloading them, and may include erased events.
 func MayOmitPayloads(ctx context.Context) bool { return storehook.MayOmitPayloads(ctx) }
 
-// NeedsPayload reports whether a filter looks at payloads. Otherwise a fetch need not read them to apply it.
+// NeedsPayload reports whether a fetch has to read payloads to apply a filter.
 func NeedsPayload(where []store.Predicate) bool {
 	return slices.ContainsFunc(where, func(p store.Predicate) bool { return p.Field == "payload" })
 }
