@@ -39,7 +39,7 @@ func (l *Ledger) OpenNew(c Claim) Claimed {
 
 // walkNewEvents calls take for each range of new events that match the group's filter, and skips the events in between.
 // Each range starts right after the cursor. If take does not move the cursor to the end of the range, canTakeNew must
-// be false afterwards, or the walk would never end.
+// be false afterwards.
 func (c *claimer) walkNewEvents(l *Ledger, take func(Range)) {
 	selection := c.request.Selection
 	if selection == nil { // the group has no filter
