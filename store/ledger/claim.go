@@ -38,9 +38,9 @@ func (l *Ledger) claimEvents(request Claim, plan turnPlan) Claimed {
 	if request.Ordered && l.runs.hasInFlight(request.Now) {
 		return Claimed{}
 	}
-	c := claimer{request: request, plan: plan, placesLeft: int64(request.Max), rejectionsLeft: MaxDeadPerClaim}
+	c := claimer{request: request, plan: plan, slotsLeft: int64(request.Max), rejectionsLeft: MaxDeadPerClaim}
 	if request.Alone {
-		c.placesLeft = 1
+		c.slotsLeft = 1
 	}
 	if request.Keys != nil {
 		c.keys = newKeyCount(request.Keys)
@@ -49,7 +49,7 @@ func (l *Ledger) claimEvents(request Claim, plan turnPlan) Claimed {
 		}
 	}
 	mayNewFollow := c.claimOpenEvents(l)
-	if mayNewFollow && c.placesLeft > 0 && !request.Alone {
+	if mayNewFollow && c.slotsLeft > 0 && !request.Alone {
 		c.claimNewEvents(l)
 	}
 	c.result.KeyUnknown = c.hasKeys() && c.keys.hasUnknown
@@ -62,7 +62,7 @@ type claimer struct {
 	plan    turnPlan
 
 	// Updated for each event that the claim examines.
-	placesLeft     int64
+	slotsLeft      int64
 	rejectionsLeft int64
 	keys           *keyCount // nil unless hasKeys
 	result         Claimed
@@ -71,18 +71,18 @@ type claimer struct {
 // hasKeys reports whether the group orders or limits its events per key.
 func (c *claimer) hasKeys() bool { return c.request.Keys != nil }
 
-func (c *claimer) placesForOpenEvents() int64 { return c.placesLeft - c.plan.placesForNewEvents }
+func (c *claimer) slotsForOpenEvents() int64 { return c.slotsLeft - c.plan.slotsForNewEvents }
 
 // fillSlots uses up a slot for as many events of the range as fit, and returns those events without leasing them.
-func (c *claimer) fillPlaces(r Range) Range {
-	r = r.first(c.placesLeft)
-	c.placesLeft -= r.len()
+func (c *claimer) fillSlots(r Range) Range {
+	r = r.first(c.slotsLeft)
+	c.slotsLeft -= r.len()
 	return r
 }
 
 // lease adds a span to the result and uses up its slots. The caller must put the returned run into the ledger.
 func (c *claimer) lease(s Span) Run {
-	c.placesLeft -= s.To - s.From + 1
+	c.slotsLeft -= s.To - s.From + 1
 	c.result.Spans = appendSpan(c.result.Spans, s)
 	return newLeasedRun(c.request.ID, c.request.Consumer, c.request.Expires, s)
 }

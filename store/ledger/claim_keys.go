@@ -28,7 +28,7 @@ func (c *claimer) takeByKey(e *editor) (isAtEnd bool) {
 			e.keepRun()
 			continue
 		}
-		if c.placesLeft <= 0 || !c.keys.canLookFurther() {
+		if c.slotsLeft <= 0 || !c.keys.canContinue() {
 			c.endLaterLeases(e)
 			return false
 		}
@@ -49,7 +49,7 @@ func (c *claimer) takeEvent(e *editor, key uint64) {
 	done := actionKeep
 	switch {
 	case e.current.At > c.request.dueBy(): // not due yet
-	case c.placesForOpenEvents() <= 0: // the remaining slots are reserved for new events
+	case c.slotsForOpenEvents() <= 0: // the remaining slots are reserved for new events
 	case !c.keys.isFree(sequence, key):
 		c.result.KeyWaits = true
 		c.result.Blocked = ExtendRanges(c.result.Blocked, sequence)
@@ -69,7 +69,7 @@ func (c *claimer) takeEvent(e *editor, key uint64) {
 	case actionHide:
 		c.keys.addHidden(key)
 	case actionKeep:
-		c.passEvent(e, key)
+		c.leaveOpen(e, key)
 		c.keys.addWaiting(key)
 	case actionReject: // a dead letter does not block its key
 	}
@@ -84,7 +84,7 @@ func (c *claimer) hasTurn(run *Run, key uint64) bool {
 
 // leaveOpen moves past the next event without leasing it. If the event's lease has expired and the claim has taken an
 // earlier event with the same key, leaveOpen ends that lease.
-func (c *claimer) passEvent(e *editor, key uint64) {
+func (c *claimer) leaveOpen(e *editor, key uint64) {
 	isExpired := e.current.State == Leased
 	if isExpired && c.keys.taken[key] {
 		e.endFirstLease()
@@ -106,7 +106,7 @@ func (c *claimer) endLaterLeases(e *editor) {
 		}
 		key, isKnown := c.request.Keys.Of(e.current.From)
 		if isKnown {
-			c.passEvent(e, key)
+			c.leaveOpen(e, key)
 		} else { // to be safe, assume that the claim has taken this key
 			e.endFirstLease()
 		}

@@ -28,10 +28,10 @@ func (c *claimer) claimNewEvents(l *Ledger) {
 // take turns.
 func (l *Ledger) OpenNew(c Claim) Claimed {
 	c.Keys = nil // busy keys only matter for leasing
-	opener := claimer{request: c, placesLeft: int64(c.Max)}
+	opener := claimer{request: c, slotsLeft: int64(c.Max)}
 	opener.result.Missed = l.skipMissed(c.First)
 	opener.walkNewEvents(l, func(r Range) {
-		r = opener.fillPlaces(r)
+		r = opener.fillSlots(r)
 		l.addNewRun(&Run{From: r.From, To: r.To, State: Available})
 	})
 	return opener.result
@@ -64,8 +64,8 @@ func (c *claimer) walkNewEvents(l *Ledger, take func(Range)) {
 }
 
 func (c *claimer) canTakeNew(l *Ledger) bool {
-	isStoppedByKeys := c.hasKeys() && !c.keys.canLookFurther()
-	return c.placesLeft > 0 && !l.isFull(c.request.MaxRuns) && !isStoppedByKeys
+	isStoppedByKeys := c.hasKeys() && !c.keys.canContinue()
+	return c.slotsLeft > 0 && !l.isFull(c.request.MaxRuns) && !isStoppedByKeys
 }
 
 // isFull reports whether the ledger has too many runs to accept new events. A maxRuns below 1 means no limit.
@@ -73,7 +73,7 @@ func (l *Ledger) isFull(maxRuns int) bool { return maxRuns > 0 && l.runs.count >
 
 // leaseNew leases as many events of the range as fit, regardless of their keys.
 func (c *claimer) leaseNew(l *Ledger, r Range) {
-	r = r.first(c.placesLeft)
+	r = r.first(c.slotsLeft)
 	run := c.lease(Span{From: r.From, To: r.To, Attempt: 1})
 	l.addNewRun(&run)
 }

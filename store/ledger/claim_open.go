@@ -68,7 +68,7 @@ func (c *Claim) dueBy() int64 {
 // takeDue is the walk for an unordered group. It takes due events in sequence order, leaving out any delayed events
 // that the fairness plan (claim_turns.go) did not choose.
 func (c *claimer) takeDue(e *editor) {
-	for c.placesForOpenEvents() > 0 && e.seekDue(c.request.dueBy()) {
+	for c.slotsForOpenEvents() > 0 && e.seekDue(c.request.dueBy()) {
 		last, hasTurn := c.plan.allowsThrough(&c.request, &e.current)
 		done := actionKeep
 		if hasTurn {
@@ -85,7 +85,7 @@ func (c *claimer) takeDue(e *editor) {
 func (c *claimer) takeInOrder(e *editor, firstOutside int64) (isAtEnd bool) {
 	for e.more() {
 		isDue := e.current.At <= c.request.dueBy()
-		if !isDue || c.placesForOpenEvents() == 0 || e.current.From > firstOutside {
+		if !isDue || c.slotsForOpenEvents() == 0 || e.current.From > firstOutside {
 			return false
 		}
 		last := e.current.To
@@ -175,7 +175,7 @@ func (c *claimer) takeRun(e *editor, last int64) action {
 }
 
 func (c *claimer) leaseAgain(e *editor, run *Run) {
-	count := min(run.len(), c.placesForOpenEvents())
+	count := min(run.len(), c.slotsForOpenEvents())
 	span := Span{
 		From: run.From, To: run.From + count - 1,
 		Attempt: min(run.Attempt+1, highestAttempt), Reason: run.Reason,

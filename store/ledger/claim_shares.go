@@ -80,7 +80,7 @@ func (l *Ledger) visitFreeEvents(c *Claim, visit func(run *Run, sequence int64, 
 		}
 		for sequence := run.From; sequence <= run.To; sequence++ {
 			key, isKnown := keys.lookUp(sequence)
-			if !isKnown || !keys.canLookFurther() {
+			if !isKnown || !keys.canContinue() {
 				return keys.blockers
 			}
 			if keys.isFree(sequence, key) {

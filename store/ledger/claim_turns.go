@@ -27,9 +27,9 @@ const FewDelayed = 64
 
 // A turnPlan limits which open events a claim may lease. The zero value imposes no limits.
 type turnPlan struct {
-	isRestricting      bool
-	chosen             []Range // the only delayed events that the claim may lease, ascending
-	placesForNewEvents int64   // reserved, so open events can't use them
+	isRestricting     bool
+	chosen            []Range // the only delayed events that the claim may lease, ascending
+	slotsForNewEvents int64   // reserved, so open events can't use them
 }
 
 // allowsThrough reports whether the claim may lease the first event of a due run, and if so, up to which sequence.
@@ -75,14 +75,14 @@ func (l *Ledger) planTurns(c *Claim) turnPlan {
 	readyShare := l.OpenShare(c)
 	delayedShare := int64(c.Max) - max(newShare, readyShare)
 	return turnPlan{
-		isRestricting:      true,
-		chosen:             l.chooseDelayed(c, delayedShare),
-		placesForNewEvents: max(newShare-readyShare, 0),
+		isRestricting:     true,
+		chosen:            l.chooseDelayed(c, delayedShare),
+		slotsForNewEvents: max(newShare-readyShare, 0),
 	}
 }
 
 // chooseDelayed fills the slots with the longest overdue delayed events, and returns them in sequence order.
-func (l *Ledger) chooseDelayed(c *Claim, places int64) (chosen []Range) {
+func (l *Ledger) chooseDelayed(c *Claim, slots int64) (chosen []Range) {
 	var candidates []candidate
 	var leasesByKey map[uint64]int
 	if c.Keys == nil {
@@ -92,7 +92,7 @@ func (l *Ledger) chooseDelayed(c *Claim, places int64) (chosen []Range) {
 	}
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.due, b.due) })
 	for _, next := range candidates {
-		if places <= 0 {
+		if slots <= 0 {
 			break
 		}
 		hasKeyLimit := next.key != noKey && c.Keys.Limit > 0
@@ -103,9 +103,9 @@ func (l *Ledger) chooseDelayed(c *Claim, places int64) (chosen []Range) {
 			}
 			leasesByKey[next.key]++
 		}
-		events := next.events.first(places)
+		events := next.events.first(slots)
 		chosen = append(chosen, events)
-		places -= events.len()
+		slots -= events.len()
 	}
 	slices.SortFunc(chosen, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
 	return chosen

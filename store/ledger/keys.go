@@ -74,7 +74,7 @@ func (c *keyCount) lookUp(sequence int64) (key uint64, isKnown bool) {
 	return key, isKnown
 }
 
-func (c *keyCount) canLookFurther() bool { return !c.hasUnknown && c.waiting < MaxBehind }
+func (c *keyCount) canContinue() bool { return !c.hasUnknown && c.waiting < MaxBehind }
 
 func (c *keyCount) isFree(sequence int64, key uint64) bool {
 	if key == noKey {

@@ -176,16 +176,16 @@ func (a *Settlement) hasSameEffect(b *Settlement) bool {
 func (s *settler) applyOutcome(item *Settlement, last int64) {
 	e := &s.editor
 	run := &e.current
-	attemptGivenBack := run.Attempt - 1
+	failedAttempts := run.Attempt - 1
 	switch {
 	case item.Outcome == Ack:
 		e.dropThrough(last)
 	case run.IsGivenUp():
 		s.reject(last, ReasonGivenUp)
 	case item.Outcome == Release && item.Continues:
-		e.replaceThrough(last, Run{State: Available, Attempt: attemptGivenBack, At: item.NotBefore, Reason: item.Reason})
+		e.replaceThrough(last, Run{State: Available, Attempt: failedAttempts, At: item.NotBefore, Reason: item.Reason})
 	case item.Outcome == Release:
-		e.replaceThrough(last, Run{State: Available, Attempt: attemptGivenBack, At: item.NotBefore, Reason: run.Reason, Strikes: run.Strikes})
+		e.replaceThrough(last, Run{State: Available, Attempt: failedAttempts, At: item.NotBefore, Reason: run.Reason, Strikes: run.Strikes})
 	case item.Outcome == Nack && hasAttemptsLeft(run, s.maxAttempts):
 		e.replaceThrough(last, Run{State: Available, Attempt: run.Attempt, At: item.NotBefore, Reason: item.Reason})
 	default: // Reject, or Nack on the last attempt
