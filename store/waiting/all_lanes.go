@@ -46,12 +46,12 @@ func (f *fetch) claimFromLanes(ctx context.Context, claim ledger.Claim, turns *T
 	if parked.mayHaveLeftSome {
 		claim.Max = 0 // lease nothing until later fetches have parked the rest
 	}
-	due, places, err := f.findDueLanes(ctx, claim)
+	due, slots, err := f.findDueLanes(ctx, claim)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
 	open, hasClosedSome := f.closeLanes(due, turns.Closed)
-	claimed, err := f.serveLanes(ctx, claim, open, places, int64(turns.PerKey))
+	claimed, err := f.serveLanes(ctx, claim, open, slots, int64(turns.PerKey))
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
@@ -79,15 +79,15 @@ type parkResult struct {
 
 // parkAll parks the events that are waiting in the ledger, followed by up to maxNew new events.
 func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (parkResult, error) {
-	givenBack, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys)
+	released, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys)
 	if err != nil {
 		return parkResult{}, err
 	}
-	if givenBack >= maxParked {
-		return parkResult{count: givenBack, mayHaveLeftSome: true}, nil
+	if released >= maxParked {
+		return parkResult{count: released, mayHaveLeftSome: true}, nil
 	}
 
-	claim.Max = min(maxNew, maxNewParked, maxParked-1-int(givenBack)) // keep the total below maxParked
+	claim.Max = min(maxNew, maxNewParked, maxParked-1-int(released)) // keep the total below maxParked
 	cursorBefore := f.ledger.Cursor()
 	opened := f.ledger.OpenNew(claim)
 	fresh, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys)
@@ -97,7 +97,7 @@ func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (pa
 	// If the cursor had room to advance but didn't, another fetch would get no further.
 	isStuck := claim.Max != 0 && f.ledger.Cursor() == cursorBefore
 	return parkResult{
-		count: givenBack + fresh, missed: opened.Missed, unselected: opened.Unselected,
+		count: released + fresh, missed: opened.Missed, unselected: opened.Unselected,
 		hasMoreInLog: f.ledger.Cursor() < claim.High && !isStuck,
 	}, nil
 }
@@ -117,7 +117,7 @@ func (f *fetch) closeLanes(due []dueLane, closedUntil map[int64]int64) (open []d
 			open = append(open, d)
 			continue
 		}
-		f.meetLane(d.id).close(closedUntil[d.id])
+		f.trackLane(d.id).close(closedUntil[d.id])
 		hasClosedSome = true
 	}
 	return open, hasClosedSome

@@ -36,9 +36,9 @@ func (p *ratedPartition) readKeys(_ context.Context, ranges []ledger.Range, rece
 }
 
 // fetch returns the leased sequences, and whether the consumer should fetch again at once.
-func (p *ratedPartition) fetch(t *testing.T, places int, closed map[int64]int64) (leased []int64, hasMore bool) {
+func (p *ratedPartition) fetch(t *testing.T, slots int, closed map[int64]int64) (leased []int64, hasMore bool) {
 	t.Helper()
-	claim := ledger.Claim{ID: 1, Now: fetchTime, Expires: fetchTime + 1, Max: places, First: 1, High: p.ledger.Cursor()}
+	claim := ledger.Claim{ID: 1, Now: fetchTime, Expires: fetchTime + 1, Max: slots, First: 1, High: p.ledger.Cursor()}
 	storage := waiting.Storage{Source: &p.rows, Memory: &p.memory, ReadKeys: p.readKeys, Turns: &waiting.Turns{New: 100, PerKey: 1, Closed: closed}}
 	claimed, w, err := waiting.Claim(t.Context(), p.ledger, claim, storage)
 	if err != nil {

@@ -73,7 +73,7 @@ func (c *change) isKnownEmpty(id int64) bool {
 
 // trackLane returns the change's working copy of a lane, creating it if necessary. It fills in the lane's first row
 // from nextHeads if it can, but never reads from the store.
-func (c *change) meetLane(id int64) *lane {
+func (c *change) trackLane(id int64) *lane {
 	l := c.lanes[id]
 	if l == nil {
 		l = &lane{isComplete: !c.hasRows()}
@@ -139,7 +139,7 @@ func (c *change) readUnknownHeads(ctx context.Context) error {
 	for more := 1; ; more *= growth {
 		var unknown []int64
 		for id := range c.lanes {
-			l := c.meetLane(id) // picks up nextHeads, in case they were read after the lane was added
+			l := c.trackLane(id) // picks up nextHeads, in case they were read after the lane was added
 			l.sortRows()
 			if !l.knowsHead() {
 				unknown = append(unknown, id)

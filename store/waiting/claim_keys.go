@@ -54,7 +54,7 @@ func (f *fetch) addWaits(ctx context.Context, keys *ledger.Keys, claim *ledger.C
 	keys.Waits = f.waitsBehindRow
 	if f.hasRows() && !f.knowsAllLanes() {
 		keys.Late = false // we need the keys before the claim, to know which lanes to read
-		f.meetLanesOf(claim)
+		f.trackLanesOf(claim)
 	}
 	return f.readUnknownHeads(ctx)
 }
@@ -72,7 +72,7 @@ func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
 	if f.isKnownEmpty(laneOf(key)) { // avoids an allocation in the usual case; see memstore's BenchmarkBesideParked
 		return false
 	}
-	l := f.meetLane(laneOf(key))
+	l := f.trackLane(laneOf(key))
 	hasEarlierRow := len(l.rows) > 0 && l.rows[0].From < sequence
 	if l.knowsHead() && !hasEarlierRow {
 		return false
@@ -83,30 +83,30 @@ func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
 
 // trackLanesOf tracks the lane of every event that the claim may lease, so that readUnknownHeads can read them all in
 // one round trip.
-func (f *fetch) meetLanesOf(claim *ledger.Claim) {
+func (f *fetch) trackLanesOf(claim *ledger.Claim) {
 	for run := range f.ledger.All() {
 		if !isInFlight(run, f.now) {
-			f.meetLanesBetween(claim.Keys, run.From, run.To)
+			f.trackLanesBetween(claim.Keys, run.From, run.To)
 		}
 	}
 	firstNew := max(f.ledger.Cursor()+1, claim.First)
 	if claim.Selection == nil { // the group has no filter
-		f.meetLanesBetween(claim.Keys, firstNew, claim.High)
+		f.trackLanesBetween(claim.Keys, firstNew, claim.High)
 		return
 	}
 	for _, r := range claim.Selection.Ranges {
-		f.meetLanesBetween(claim.Keys, max(r.From, firstNew), r.To)
+		f.trackLanesBetween(claim.Keys, max(r.From, firstNew), r.To)
 	}
 }
 
-func (f *fetch) meetLanesBetween(keys *ledger.Keys, first, last int64) {
+func (f *fetch) trackLanesBetween(keys *ledger.Keys, first, last int64) {
 	for sequence := first; sequence <= last; sequence++ {
 		key, isKnown := keys.Of(sequence)
 		if !isKnown { // the claim will stop here too
 			return
 		}
 		if laneOf(key) != laneWithoutKey { // events without a key never wait for each other
-			f.meetLane(laneOf(key))
+			f.trackLane(laneOf(key))
 		}
 	}
 }

@@ -69,12 +69,12 @@ func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (l
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
-	lanes, places, err := f.findDueLanes(ctx, claim)
+	lanes, slots, err := f.findDueLanes(ctx, claim)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
 	cursorBefore := f.ledger.Cursor()
-	claimed, err := f.serveLanes(ctx, claim, lanes, places, unlimitedRoom) // also leases new events
+	claimed, err := f.serveLanes(ctx, claim, lanes, slots, unlimitedRoom) // also leases new events
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}

@@ -50,7 +50,7 @@ func (c *change) loadStored(rows []Row) {
 	isTaken := make(map[int64]bool, len(rows)) // by Row.To
 	lanes := make(map[*lane]bool)
 	for _, r := range rows {
-		l := c.meetLane(r.Lane)
+		l := c.trackLane(r.Lane)
 		c.addStored(l, r) // so that commit removes the row from the store
 		isTaken[r.To] = true
 		lanes[l] = true
@@ -64,7 +64,7 @@ func (c *change) loadStored(rows []Row) {
 // parkRows moves events from the ledger into their lanes. The rows must be ascending and have Rank set.
 func (c *change) parkRows(rows []Row) {
 	for _, r := range rows {
-		c.meetLane(r.Lane).park(r)
+		c.trackLane(r.Lane).park(r)
 	}
 	c.ledger.Finish(rangesOf(rows)) // the events stay open, because commit counts them in the summary
 }

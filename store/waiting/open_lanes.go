@@ -35,7 +35,7 @@ func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64
 	}
 	for _, head := range heads {
 		if head.isClosed(now) {
-			closed := c.meetLane(head.Lane)
+			closed := c.trackLane(head.Lane)
 			c.addStored(closed, head)
 			closed.reopen()
 			opened++

@@ -29,7 +29,7 @@ func (d dueLane) hasNoRoom() bool { return d.room == 0 }
 
 // serveLanes fills up to the given number of slots from the lanes, which must be sorted by turn, taking at most perKey
 // events per key. It then runs the ledger's claim, which fills the remaining slots.
-func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueLane, places, perKey int64) (ledger.Claimed, error) {
+func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueLane, slots, perKey int64) (ledger.Claimed, error) {
 	hasBusyKey := slices.ContainsFunc(lanes, dueLane.hasNoRoom)
 	lanes = slices.DeleteFunc(lanes, dueLane.hasNoRoom)
 	withRoom := slices.Clone(lanes)
@@ -38,7 +38,7 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 			lanes[i].room = min(d.room, perKey)
 		}
 	}
-	if err := f.loadShares(ctx, lanes, places, rand.Int64N(2)); err != nil {
+	if err := f.loadShares(ctx, lanes, slots, rand.Int64N(2)); err != nil {
 		return ledger.Claimed{}, err
 	}
 	f.hasIdleKeys = f.findsIdleKeys(withRoom, perKey, hasBusyKey)
@@ -55,11 +55,11 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 // loadShares loads events from the lanes in rounds, until the slots are full or no lane has due events left. Due
 // retries behind a backlog get half of their lane's share, so that the backlog can't starve them (delayed.go). coinFlip
 // is 0 or 1, and decides whether that half is rounded down or up.
-func (c *change) loadShares(ctx context.Context, lanes []dueLane, places, coinFlip int64) error {
+func (c *change) loadShares(ctx context.Context, lanes []dueLane, slots, coinFlip int64) error {
 	var rows []Row
-	for len(lanes) > 0 && places > 0 {
-		lanes = lanes[:min(int64(len(lanes)), places)] // the other lanes keep their turn for the next fetch
-		share := places / int64(len(lanes))
+	for len(lanes) > 0 && slots > 0 {
+		lanes = lanes[:min(int64(len(lanes)), slots)] // the other lanes keep their turn for the next fetch
+		share := slots / int64(len(lanes))
 		if err := c.readForRound(ctx, lanes, share); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (c *change) loadShares(ctx context.Context, lanes []dueLane, places, coinFl
 			rows, delayed = c.lanes[d.id].takeDelayed(rows, (wanted+coinFlip)/2, c.now)
 			rows, others = c.lanes[d.id].takeDue(rows, wanted-delayed, c.now)
 			lanes[i].room -= delayed + others
-			places -= delayed + others
+			slots -= delayed + others
 		}
 		lanes = slices.DeleteFunc(lanes, func(d dueLane) bool { return d.hasNoRoom() || c.lanes[d.id].isKnownToWait(c.now) })
 	}
@@ -85,7 +85,7 @@ func (c *change) readForRound(ctx context.Context, lanes []dueLane, share int64)
 	var ids []int64
 	var mostWanted int64
 	for _, d := range lanes {
-		l := c.meetLane(d.id)
+		l := c.trackLane(d.id)
 		wanted := min(share, d.room)
 		if l.isComplete || (l.knowsHead() && l.rows[0].len() > wanted) {
 			continue

@@ -21,7 +21,7 @@ type rowOrder func(a, b *Row) int
 const maxChunkRows = 512
 
 // findPosition returns where a row is, or where it would be inserted. The list must not be empty.
-func (s sortedRows) findPlace(r *Row, order rowOrder) (chunk, i int, found bool) {
+func (s sortedRows) findPosition(r *Row, order rowOrder) (chunk, i int, found bool) {
 	lastChunk := len(s) - 1 // left out of the search, so that it gets the rows that sort after all others
 	chunk = sort.Search(lastChunk, func(chunk int) bool {
 		rows := s[chunk]
@@ -36,7 +36,7 @@ func (s *sortedRows) add(r *Row, order rowOrder) {
 		*s = sortedRows{{r}}
 		return
 	}
-	chunk, i, _ := s.findPlace(r, order)
+	chunk, i, _ := s.findPosition(r, order)
 	rows := slices.Insert((*s)[chunk], i, r)
 	(*s)[chunk] = rows
 	if len(rows) == maxChunkRows {
@@ -50,7 +50,7 @@ func (s *sortedRows) remove(r *Row, order rowOrder) {
 	if len(*s) == 0 {
 		return
 	}
-	chunk, i, found := s.findPlace(r, order)
+	chunk, i, found := s.findPosition(r, order)
 	if !found {
 		return
 	}
@@ -66,7 +66,7 @@ func (s sortedRows) walkFrom(first *Row, order rowOrder) iter.Seq[*Row] {
 		if len(s) == 0 {
 			return
 		}
-		firstChunk, skipped, _ := s.findPlace(first, order)
+		firstChunk, skipped, _ := s.findPosition(first, order)
 		for _, rows := range s[firstChunk:] {
 			for _, r := range rows[skipped:] {
 				if !yield(r) {

@@ -24,12 +24,12 @@ import (
 const unlimitedRoom = math.MaxInt64
 
 // findDueLanes returns the due lanes, sorted by turn, and the total number of slots that they may fill.
-func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []dueLane, places int64, err error) {
-	places = int64(claim.Max) - f.ledger.NewShare(&claim)
+func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []dueLane, slots int64, err error) {
+	slots = int64(claim.Max) - f.ledger.NewShare(&claim)
 	busy := f.findBusyKeys(claim.Keys)
 	// Each slot may go to a different lane, so we need one head per slot. We read extra heads to make up for busy keys
 	// and for lanes that this fetch has parked events in, plus one to learn when the next lane is due.
-	wantedHeads := int(places) + len(busy) + len(f.lanes) + 1
+	wantedHeads := int(slots) + len(busy) + len(f.lanes) + 1
 	if err := f.readUsefulHeads(ctx, wantedHeads); err != nil {
 		return nil, 0, err
 	}
@@ -46,7 +46,7 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 			f.hasFreeBacklog = true
 		}
 	}
-	return lanes, min(places, int64(claim.Max)-readyShare), nil
+	return lanes, min(slots, int64(claim.Max)-readyShare), nil
 }
 
 func (f *fetch) mayStoredLaneBeDue() bool { return f.hasRows() && f.summary.Due <= f.now }
@@ -99,9 +99,9 @@ func (f *fetch) findReadyShare(ctx context.Context, claim ledger.Claim, heads []
 	if !hasDelayedHead { // only retries keep coming back, so only they could starve other events
 		return 0, nil
 	}
-	places := f.ledger.OpenShare(&claim)
-	if places == 0 || claim.Keys == nil {
-		return places, nil
+	slots := f.ledger.OpenShare(&claim)
+	if slots == 0 || claim.Keys == nil {
+		return slots, nil
 	}
 	// An event that is waiting behind a parked event couldn't use its slot, so recount without such events. This may
 	// need a read.
