@@ -56,7 +56,7 @@ type fetch struct {
 	began    callStart
 	passes   int // how many passes have ended without a result
 	left     eventsLeft
-	keysRead keptKeys
+	keysRead reusableKeys
 	withWork partitionsWithWork
 	plannedLeases
 
@@ -93,7 +93,7 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		f := &fetch{Group: g, request: r, report: &report, began: g.beginCall()}
 		if g.swapper != nil {
 			f.left = make(eventsLeft)
-			f.keysRead = make(keptKeys)
+			f.keysRead = make(reusableKeys)
 		}
 		f.request.Max = g.sizes.LimitCount(r)
 		deliveries, err := f.fetchDeliveries(ctx)

@@ -80,7 +80,7 @@ func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fet
 			continue
 		}
 		c.keys.add(own, c.Version)
-		f.keepKeys(c)
+		f.saveKeysForReuse(c)
 	}
 	if hasDropped {
 		return f.learnKeys(ctx, reader, plan, claims)

@@ -22,7 +22,7 @@ import (
 // TestReusedKeysAreCheckedAfterAFailover covers both cases.
 
 // reusableKeys holds the keys that earlier steps have read, by partition. It is cleared before each pass.
-type keptKeys map[int]*keyCache
+type reusableKeys map[int]*keyCache
 
 // A keyCheck is the validation that a claim's reused keys still have to pass.
 type keyCheck struct {
@@ -43,17 +43,17 @@ func (f *fetch) countAhead() int {
 }
 
 // saveKeysForReuse saves a claim's keys for the fetch's later steps.
-func (f *fetch) keepKeys(c *claim) {
+func (f *fetch) saveKeysForReuse(c *claim) {
 	if f.swapper != nil && !c.log.LateKeys && f.isShared() {
 		f.keysRead[c.Partition] = c.keys.clone()
 	}
 }
 
-func (k keptKeys) coversClaims(plan *storekit.Fetch, claims []claim) bool {
+func (k reusableKeys) coversClaims(plan *storekit.Fetch, claims []claim) bool {
 	for i := range claims {
 		c := &claims[i]
-		kept := k[c.Partition]
-		if kept == nil || !kept.covers(plan, c.Ledger, c.log) {
+		saved := k[c.Partition]
+		if saved == nil || !saved.covers(plan, c.Ledger, c.log) {
 			return false
 		}
 	}
@@ -61,10 +61,10 @@ func (k keptKeys) coversClaims(plan *storekit.Fetch, claims []claim) bool {
 }
 
 // reuseFor returns the saved keys for a claim, and marks them as unchecked.
-func (k keptKeys) reuseFor(c *claim) *keyCache {
-	kept := k[c.Partition]
-	c.unchecked = kept.newest
-	return kept
+func (k reusableKeys) reuseFor(c *claim) *keyCache {
+	saved := k[c.Partition]
+	c.unchecked = saved.newest
+	return saved
 }
 
 // hasUncheckedKeys reports whether the claim relies on reused keys that haven't been validated.

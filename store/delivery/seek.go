@@ -55,16 +55,16 @@ func (s *step) moveLedger(ctx context.Context, c *Change, after int64) (*ledger.
 	if finishedThrough >= lastTrimmed {                // no trimmed event stays open
 		return moved, nil
 	}
-	var kept []int64
+	var retained []int64
 	rows, err := s.rowsOf(c)
 	if err == nil {
-		kept, err = waiting.OpenIn(ctx, c.Ledger, rows, after+1, lastTrimmed)
+		retained, err = waiting.OpenIn(ctx, c.Ledger, rows, after+1, lastTrimmed)
 	}
 	// If the store can't read the waiting rows, seek anyway, without reopening any trimmed events.
 	isUnreadable := errors.Is(err, rheo.ErrRefused)
 	if err != nil && !isUnreadable {
 		return nil, err
 	}
-	err = moved.ReopenEach(storekit.LedgerRanges(storekit.RangesOf(kept)), 0)
+	err = moved.ReopenEach(storekit.LedgerRanges(storekit.RangesOf(retained)), 0)
 	return moved, err
 }
