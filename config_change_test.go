@@ -226,7 +226,8 @@ func TestDeleteWarnsOfConsumers(t *testing.T) {
 func TestFilterThatHidesEventsIsLogged(t *testing.T) {
 	t.Parallel()
 	s := &loggedStore{T: t, store: memstore.New(nil)}
-	s.start(rheo.StreamConfig{}, rheo.GroupConfig{Filter: withTypes("a", "b"), Revision: 2})
+	s.start(rheo.StreamConfig{}, rheo.GroupConfig{Revision: 2})
+	s.start(rheo.StreamConfig{}, rheo.GroupConfig{Filter: withTypes("a", "b")}) // an operator, whose filter no program widens
 	for _, test := range []struct {
 		filter   rheo.Filter
 		revision int

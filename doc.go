@@ -50,7 +50,7 @@
 //	handlers := []rheo.TypeHandler{Placed.Handle(rheo.InTx(txs, bill))}
 //	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
 //		Filter:   rheo.FilterFor(handlers...),
-//		Revision: 1, // increase this whenever the types or other settings change
+//		Revision: 1, // increase this when you remove a type or change a setting
 //	})
 //	...
 //	biller := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)

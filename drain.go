@@ -84,7 +84,7 @@ func (c *Consumer) drainEvents(ctx context.Context) (DrainResult, error) {
 	if err != nil || ctx.Err() != nil {
 		return DrainResult{}, err
 	}
-	ctx, r := consumer.New(ctx, c.group.newRunConfig(c.health), c.adaptHandlers(), (*consumer.Options)(&options))
+	ctx, r := consumer.New(ctx, c.group.newRunConfig(c.health, options.Partitions), c.adaptHandlers(), (*consumer.Options)(&options))
 	drain := r.MakeDrain(ctx, options.DrainWait, c.group.prepareDrain)
 	err = c.consumeEvents(ctx, r)
 	n := drain.Counts()

@@ -75,9 +75,9 @@ type GroupConfig struct {
 	// or skipped. You can replace a filter but not remove it, so use the condition sequence > 0 to receive
 	// everything again. Default: all events.
 	//
-	// Handlers receive only the events that their own program asked for. If another program has stored a wider filter,
-	// the extra events are retried so that the other program can pick them up, just as [Route] retries events of an
-	// unknown type. However, a filter set by an operator (see [Options].IsOperator) applies to all programs.
+	// Handlers receive only the events that their own program asked for. If the stored filter is wider, the extra events
+	// are left to the group's other processes, like events of an unknown type in [Route]. However, a filter set by an
+	// operator (see [Options].IsOperator) applies to all programs.
 	Filter Filter `json:"filter,omitzero"`
 	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
@@ -85,9 +85,10 @@ type GroupConfig struct {
 	// deploy or an operator's change. Default: 0, which always applies the settings and leaves the stored revision
 	// unchanged.
 	//
-	// There is one exception: a Filter that widens the stored filter is applied even at the same revision, so that the
-	// group does not skip events if you forget to increase Revision. The exception does not apply if the stored filter
-	// was set by a call without a revision.
+	// The filter is an exception, so that a group does not skip events if you forget to increase Revision or roll back:
+	// a call adds its Filter.Types to the stored ones whatever its revision, and at the same revision, any wider filter
+	// replaces the stored one. The exception does not apply if the stored filter was set by a call without a revision.
+	// If the group has never had a revision, a call keeps the stored types that other running processes ask for.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -258,10 +259,14 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if c.StrictOrder {
 		c.MaxAttempts = -1 // stores and earlier releases obey only this field
 	}
+	own := c.Filter
 	start := c.Start
 	if start != Beginning || !c.Filter.isEmpty() {
 		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
 			start = Beginning // the group exists, so there is no need to look for the position
+			if err := g.keepTypesOfPeers(ctx, &info.Config, &c); err != nil {
+				return err
+			}
 			if err := g.noteWantedFilter(ctx, &info, &c); err != nil {
 				return err
 			}
@@ -278,7 +283,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
-	g.rememberFilter(&c.Filter) // first, because running consumers get the further events at once
+	g.rememberFilter(&own) // first, because running consumers get the further events at once
 	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
 		ctx = changes.WithRole(ctx, g.stream.client.role)
 		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, c, after)

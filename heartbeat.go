@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/activity"
@@ -35,6 +37,9 @@ type ProcessInfo struct {
 	// Concurrency is the number of handlers that the process can run for the group. It is 0 if the process has only
 	// a [Receiver].
 	Concurrency int `json:"concurrency,omitempty"`
+	// Filter is the filter that the program passed to [Stream.EnsureGroup], which can differ from the group's stored
+	// filter. It is nil if the program passed none, or if the process did not report it.
+	Filter *Filter `json:"filter,omitempty"`
 	// FullPool is set if the process's transactional handlers spend at least 20% of their time waiting for a
 	// connection. It is also set if callers of any kind, including your own queries, keep waiting for a SQL store's
 	// pool.
@@ -113,7 +118,13 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 	byGroup := make(map[store.GroupName]heartbeat.Work)
 	shortage := c.pool.Shortage(c.store.PoolUsage())
 	for _, r := range c.listRuns() {
-		work := byGroup[r.Name]
+		work, isShared := byGroup[r.Name]
+		if !isShared { // a group has at most one consumer here, and its receivers fetch from all partitions
+			work.Partitions = strings.Trim(fmt.Sprint(r.Group.(consumedGroup).partitions), "[]")
+		} else {
+			work.Partitions = ""
+		}
+		work.Refusals = c.refusals.find(r.Name)
 		work.Concurrency += r.Concurrency
 		work.FullPool = cmp.Or(work.FullPool, r.Pool.Shortage(), shortage)
 		work.CallLimit = max(work.CallLimit, r.Activity.CallLimit)
@@ -153,8 +164,8 @@ func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo, askedAt ti
 		return nil
 	}
 	records, now, err := c.store.Heartbeats(ctx)
-	if errors.Is(err, ErrUnsupported) || errors.Is(err, ErrRefused) {
-		return nil // for example, the role of a monitor may not read them
+	if lacksHeartbeats(err) {
+		return nil
 	}
 	if err != nil {
 		return err
@@ -170,6 +181,12 @@ func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo, askedAt ti
 	return nil
 }
 
+// lacksHeartbeats reports whether a read failed because the store keeps no heartbeats, or the client's role may not read
+// them.
+func lacksHeartbeats(err error) bool {
+	return errors.Is(err, ErrUnsupported) || errors.Is(err, ErrRefused)
+}
+
 // setProcesses replaces what the store has concluded from KeepAlive. The store has described the group at describedAt or later.
 func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now time.Time) {
 	for _, p := range group.Processes {
@@ -177,7 +194,7 @@ func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now tim
 			Name: p.Name, Version: p.Version, Concurrency: p.Concurrency, FullPool: FullPool(p.FullPool),
 			Build: p.Build, StartedAt: p.StartedAt, Activity: (*Activity)(p.Activity),
 			CallLimit: p.CallLimit, CallInterval: p.CallInterval, IgnoresStrictOrder: p.IgnoresStrictOrder,
-			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)),
+			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)), Filter: decodeFilter(p.Filter),
 		})
 	}
 	if info.HasConsumers && group.IsKeptAliveByOther(describedAt.Add(-info.Idle)) {

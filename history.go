@@ -34,25 +34,13 @@ func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, range
 	return nil
 }
 
-// noteWantedFilter is noteFilterChange for a configuration that is not stored yet.
+// noteWantedFilter is noteFilterChange for a configuration that is not stored yet. The note is true even if the store
+// then keeps its filter.
 func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *GroupConfig) error {
-	if !mayApplyFilter(info, wanted) || !selectsMore(&info.Config.Filter, &wanted.Filter) {
+	if wanted.Filter.isEmpty() || !selectsMore(&info.Config.Filter, &wanted.Filter) {
 		return nil
 	}
-	return g.notePassed(ctx, info)
-}
-
-// mayApplyFilter predicts whether the store takes the wanted filter, by the rules of [GroupConfig].Revision.
-// It repeats storekit.MergeGroupConfig and mayWiden of package settings, and may err only towards true.
-func mayApplyFilter(info *GroupInfo, wanted *GroupConfig) bool {
-	stored := &info.Config
-	switch {
-	case wanted.Filter.isEmpty():
-		return false
-	case wanted.Revision == 0 || wanted.Revision > stored.Revision:
-		return wanted.Ordering == "" || wanted.Ordering == stored.Ordering
-	}
-	return wanted.Revision == stored.Revision && info.FilterSetBy != changes.Operator && wanted.Filter.covers(&stored.Filter)
+	return g.notePassed(ctx, info, &info.Config.Filter)
 }
 
 // noteFilterChange notes the events that the group has passed, if its new filter selects some that the old one did not.
@@ -62,7 +50,7 @@ func (g *Group) noteFilterChange(ctx context.Context, before, after *Filter) err
 	}
 	info, err := g.readInfo(ctx)
 	if err == nil {
-		err = g.notePassed(ctx, &info)
+		err = g.notePassed(ctx, &info, before)
 	}
 	return markAmbiguous(err, true)
 }
@@ -71,8 +59,8 @@ func selectsMore(before, after *Filter) bool {
 	return !reflect.DeepEqual(before, after) && !before.covers(after)
 }
 
-// notePassed notes that the group may have skipped each event up to its cursors.
-func (g *Group) notePassed(ctx context.Context, info *GroupInfo) error {
+// notePassed notes that up to its cursors, the group may have skipped the events that the filter excludes.
+func (g *Group) notePassed(ctx context.Context, info *GroupInfo, filter *Filter) error {
 	skipped := make(map[int]store.Span)
 	for partition := range info.Partitions {
 		if cursor := cursorOf(&info.Partitions[partition]); cursor > 0 {
@@ -82,5 +70,23 @@ func (g *Group) notePassed(ctx context.Context, info *GroupInfo) error {
 	if len(skipped) == 0 {
 		return nil
 	}
-	return g.changeHistory(ctx, store.HistoryChange{Skipped: skipped})
+	return g.changeHistory(ctx, store.HistoryChange{Skipped: skipped, Filter: string(JSON(filter))})
+}
+
+// mayHaveSkipped reports whether a seek or an earlier filter may have kept the event from the group's handlers.
+func mayHaveSkipped(history *store.History, e *Event) bool {
+	for cause, spans := range changes.ListSkips(history) {
+		if !isInSpans(spans, place{e.Partition, e.Sequence}) {
+			continue
+		}
+		filter := decodeFilter(cause)
+		if filter == nil || e.Payload == nil { // a filter cannot be checked against an event that retention has removed
+			return true
+		}
+		where, err := filter.parse()
+		if err != nil || !meetsAll(where, e) {
+			return true
+		}
+	}
+	return false
 }

@@ -1,8 +1,12 @@
 package rheo
 
 import (
+	"context"
+	"encoding/json"
+	"slices"
 	"sync"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -11,14 +15,19 @@ import (
 
 // ownFilters has the last filter that a client has asked for in each group.
 type ownFilters struct {
-	byGroup sync.Map // store.GroupName → []store.Predicate
+	byGroup sync.Map // store.GroupName → ownFilter
 }
 
-// find returns nil if the program has named no filter.
-func (f *ownFilters) find(name store.GroupName) []store.Predicate {
+type ownFilter struct {
+	where   []store.Predicate
+	encoded string // the Filter as JSON, for the heartbeat
+}
+
+// find returns the zero value if the program has named no filter.
+func (f *ownFilters) find(name store.GroupName) ownFilter {
 	found, _ := f.byGroup.Load(name)
-	where, _ := found.([]store.Predicate)
-	return where
+	filter, _ := found.(ownFilter)
+	return filter
 }
 
 func (f *ownFilters) forgetGroup(name store.GroupName) { f.byGroup.Delete(name) }
@@ -36,7 +45,7 @@ func (g *Group) rememberFilter(filter *Filter) {
 	where, _ := filter.parse()
 	if len(where) > 0 {
 		g.ownFilter = &where
-		g.stream.client.ownFilters.byGroup.Store(g.storeName(), where)
+		g.stream.client.ownFilters.byGroup.Store(g.storeName(), ownFilter{where: where, encoded: string(JSON(filter))})
 	}
 }
 
@@ -46,9 +55,62 @@ func (g *Group) listOwnFilters() (filters [][]store.Predicate) {
 	if g.ownFilter != nil {
 		filters = append(filters, *g.ownFilter)
 	}
-	last := g.stream.client.ownFilters.find(g.storeName())
+	last := g.stream.client.ownFilters.find(g.storeName()).where
 	if len(last) > 0 {
 		filters = append(filters, last)
 	}
 	return filters
+}
+
+// asksForType reports whether the program's filters select at least some events of the event's type.
+func (g *Group) asksForType(e *Event) bool {
+	return slices.ContainsFunc(g.listOwnFilters(), func(where []store.Predicate) bool {
+		onType := slices.DeleteFunc(slices.Clone(where), func(p store.Predicate) bool { return p.Field != "type" })
+		return meetsAll(onType, e)
+	})
+}
+
+// listFilters returns the program's filter for each running group that has one, as JSON.
+func (c *Client) listFilters() map[store.GroupName]string {
+	filters := make(map[store.GroupName]string)
+	for _, name := range c.listRunning() {
+		own := c.ownFilters.find(name)
+		if own.encoded != "" {
+			filters[name] = own.encoded
+		}
+	}
+	return filters
+}
+
+// decodeFilter returns nil unless encoded is a filter as JSON.
+func decodeFilter(encoded string) *Filter {
+	var filter Filter
+	if json.Unmarshal([]byte(encoded), &filter) != nil {
+		return nil
+	}
+	return &filter
+}
+
+// keepTypesOfPeers adds to wanted the stored types that other running processes ask for. It applies only to a group
+// that has never had a Revision, where nothing else stops an old process that restarts from removing a new type.
+func (g *Group) keepTypesOfPeers(ctx context.Context, stored, wanted *GroupConfig) error {
+	client := g.stream.client
+	isRemoved := func(name string) bool { return !slices.Contains(wanted.Filter.Types, name) }
+	removesTypes := len(wanted.Filter.Types) > 0 && slices.ContainsFunc(stored.Filter.Types, isRemoved)
+	if !removesTypes || stored.Revision > 0 || wanted.Revision > 0 || client.role == changes.Operator {
+		return nil
+	}
+	peers, err := client.heartbeats.ReadPeers(ctx, g.storeName())
+	if err != nil && !lacksHeartbeats(err) {
+		return err
+	}
+	for _, peer := range peers[g.storeName()] {
+		filter := decodeFilter(peer.Filter)
+		for _, name := range stored.Filter.Types {
+			if filter != nil && slices.Contains(filter.Types, name) && isRemoved(name) {
+				wanted.Filter.Types = append(slices.Clip(wanted.Filter.Types), name)
+			}
+		}
+	}
+	return nil
 }

@@ -58,7 +58,7 @@ func chooseState(e *TracedEvent, facts *eventFacts) EventState {
 		return EventState{State: StateNotReached}
 	case isInSpans(history.Discarded, at):
 		return EventState{State: StateHandledOrDiscarded, At: history.DiscardedAt}
-	case isInSpans(history.Skipped, at), mayPrecedeStart(facts.group, &e.Event):
+	case mayHaveSkipped(history, &e.Event), mayPrecedeStart(facts.group, &e.Event):
 		return EventState{State: StateHandledOrSkipped}
 	case isRemoved && (len(facts.filter) > 0 || facts.group.Partitions[at.partition].Missed > 0):
 		return EventState{State: StateHandledOrSkipped, Why: "retention has removed the event"}

@@ -54,7 +54,7 @@ func (s *traceShop) expectState(group *rheo.Group, e rheo.Event, want rheo.State
 
 func TestStateAfterInterruptedFilterChange(t *testing.T) {
 	t.Parallel()
-	for _, revision := range []int{0, 2, 3} {
+	for _, revision := range []int{0, 1, 2, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTraceShop(t)
 			config := &rheo.GroupConfig{Revision: 2, Filter: withTypes("a"), RatePerKey: rheo.Rate{Events: 1, Per: time.Second}}
@@ -66,10 +66,6 @@ func TestStateAfterInterruptedFilterChange(t *testing.T) {
 
 			config.Filter = withTypes("a", "b")
 			config.RatePerKey.Events++
-			config.Revision = 1
-			s.check(errorOf(s.orders.EnsureGroup(t.Context(), "g", config))) // a lower revision changes nothing
-			s.expectState(group, handled, rheo.StateFinished)
-
 			config.Revision = revision
 			flaky := &flakyHistory{Store: s.store}
 			orders := rheo.New(flaky, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).Stream("orders")
@@ -78,7 +74,8 @@ func TestStateAfterInterruptedFilterChange(t *testing.T) {
 			}
 			s.check(errorOf(s.orders.EnsureGroup(t.Context(), "g", config)))
 			s.expectState(group, skipped, rheo.StateHandledOrSkipped)
-			if revision != 2 && !flaky.hasOpenedKeys { // the stored revision changes only the filter
+			s.expectState(group, handled, rheo.StateFinished)
+			if (revision == 0 || revision > 2) && !flaky.hasOpenedKeys { // any other revision changes only the filter
 				t.Error("the keys still wait under the earlier rate")
 			}
 		})

@@ -10,6 +10,8 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+
+	"github.com/rheo-go/rheo/internal/heartbeat"
 )
 
 // With plain events, a typo in "order.placed" or a wrong payload shows only when a handler fails. A Type lets the
@@ -171,18 +173,21 @@ func (t *Type[T]) New(key string, payload T) Event {
 }
 
 // Decode returns the payload of an event, upgraded if it is of an older type. Use it for the results of a query,
-// and in a [BatchHandler]. If the event has a different type or cannot be decoded, the error is [ErrInvalid].
+// and in a [BatchHandler]. If the event has a different type or cannot be decoded, the error is [ErrInvalid]. A
+// handler that returns this error uses no attempt while another of the group's processes may understand the event.
 func (t *Type[T]) Decode(event Event) (payload T, err error) {
 	reader := t.findReader(event.Type)
 	switch {
 	case t.err != nil:
 		return payload, fmt.Errorf("rheo: %w", t.err)
 	case reader == nil:
-		return payload, fmt.Errorf("rheo: %w", invalidf("event", "%q has the type %q, want one of %q", event.ID, event.Type, t.Names()))
+		err = invalidf("event", "%q has the type %q, want one of %q", event.ID, event.Type, t.Names())
+		return payload, &refusalError{Refusal: heartbeat.Refusal{Type: event.Type}, err: fmt.Errorf("rheo: %w", err)}
 	}
 	payload, err = reader.read(event.Payload)
 	if err != nil {
-		return payload, fmt.Errorf("rheo: %w: cannot decode the event %q as %T: %w", ErrInvalid, event.ID, payload, err)
+		err = fmt.Errorf("rheo: %w: cannot decode the event %q as %T: %w", ErrInvalid, event.ID, payload, err)
+		return payload, &refusalError{Refusal: heartbeat.Refusal{Type: event.Type, IsTypeKnown: true}, err: err}
 	}
 	return payload, nil
 }
@@ -243,8 +248,9 @@ func OtherTypes(handler Handler) TypeHandler {
 //
 //	handler := rheo.Route(Placed.Handle(bill), Refunded.Handle(refund))
 //
-// Without [OtherTypes], an event of an unknown type is retried for about 8 minutes, so that a newer process can
-// handle it during a rolling deployment. Then it becomes a dead letter, unless the group's MaxAttempts is -1.
+// Without [OtherTypes], an event of an unknown type is left to the group's other processes without using an attempt, so
+// that a newer one can handle it during a deploy. If no running process understands the event, it is retried for about
+// 8 minutes and then becomes a dead letter, unless the group's MaxAttempts is -1.
 //
 // If an old type has a handler of its own, its events go to that handler instead of through an [Upgrade]. If two
 // handlers match an event equally well, the event fails with [ErrInvalid].
@@ -275,9 +281,9 @@ func Route(handlers ...TypeHandler) Handler {
 //	...
 //	consumer := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)
 //
-// A group skips the events that its filter excludes, and a wider filter does not bring them back. Deploy the consumer
-// of a new type before its producer, and raise [GroupConfig].Revision whenever the types change. Without a revision, an
-// old process that restarts during a deploy would restore the old filter.
+// A group skips the events that its filter excludes, and a wider filter does not bring them back, so call EnsureGroup
+// before anything publishes a new type. Adding a handler needs nothing else. When you remove one, raise
+// [GroupConfig].Revision, or else the type stays in the stored filter and its events become dead letters.
 func FilterFor(handlers ...TypeHandler) Filter {
 	var names []string
 	for _, h := range handlers {

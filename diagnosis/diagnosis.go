@@ -151,6 +151,7 @@ const (
 	Released           Cause = "released"            // handlers keep releasing the same events
 	ConcurrencyLimited Cause = "concurrency_limited" // events are held back by MaxConcurrent
 	LimitIgnored       Cause = "limit_ignored"       // a process runs a version of Rheo that ignores MaxConcurrent or StrictOrder
+	FilterConflict     Cause = "filter_conflict"     // the stored filter excludes events that a running process asks for
 	ScheduleLate       Cause = "schedule_late"       // scheduled events are overdue although consumers are running
 	NoProgress         Cause = "no_progress"         // work is not getting done, and no other cause explains it
 	StoreSlow          Cause = "store_slow"          // events are waiting while handlers are idle, and store calls are slow
@@ -163,7 +164,7 @@ var (
 	causes     = []Cause{
 		BeyondEnd, NoConsumer, AllFailing, Blocked, NotFetching, Paused, HandlersStuck, ProcessFailing, PoolFull,
 		SomeFailing, KeyBlocked, Retrying, Released, ScheduleLate, NoProgress, StoreSlow, RateLimited, ConcurrencyLimited, Throttled, OldEvent,
-		FallingBehind, LimitIgnored, KeyPaused, Backlog, DeadLetters, Incomplete, Missed,
+		FallingBehind, FilterConflict, LimitIgnored, KeyPaused, Backlog, DeadLetters, Incomplete, Missed,
 	}
 )
 
@@ -223,6 +224,7 @@ func Diagnose(s *State) Report {
 	d.noteMissingEvidence()
 	d.checkOldProcesses()
 	d.checkStrictOrder()
+	d.checkFilters()
 	d.checkDeadLetters()
 	d.checkMissed()
 	d.checkMissing(isUnknown)

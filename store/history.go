@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// History records which events a group has skipped or discarded. To keep its size constant, it stores only the
+// History records which events a group has skipped or discarded. To keep its size bounded, it stores only the
 // first and last such event in each partition, so it cannot tell whether the events in between were handled.
 type History struct {
 	// IsComplete is false if the group was created by copying a stream, or by a version of Rheo that kept no history.
@@ -16,6 +16,11 @@ type History struct {
 	Start []int64 `json:"start,omitempty"`
 	// Skipped is the span in each partition that a seek or an earlier filter may have skipped.
 	Skipped map[int]Span `json:"skipped,omitempty"`
+	// SkippedBy divides Skipped by cause, so that adding a type to a filter casts no doubt on the other types. Each key
+	// is an earlier filter as JSON, which has skipped only the events that it excludes, or "" for spans in which any
+	// event may have been skipped. Earlier releases change only Skipped, so SkippedBy is valid only if its spans add up
+	// to Skipped.
+	SkippedBy map[string]map[int]Span `json:"skipped_by,omitempty"`
 	// Discarded is the span in each partition whose dead letters may have been discarded. DiscardedAt is the time
 	// of the last discard.
 	Discarded   map[int]Span `json:"discarded,omitempty"`
@@ -34,6 +39,8 @@ type HistoryChange struct {
 	Skipped     map[int]Span `json:",omitzero"`
 	Discarded   map[int]Span `json:",omitzero"`
 	DiscardedAt time.Time    `json:",omitzero"`
+	// Filter is the key in [History].SkippedBy to which Skipped is added.
+	Filter string `json:",omitzero"`
 	// Replayed covers events that the group may receive even though they precede its start position.
 	Replayed map[int]Span `json:",omitzero"`
 	// RestartedAfter is the target of a seek. The history forgets all later events, because they will be redelivered.

@@ -97,12 +97,12 @@ groups:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is failing on some keys or types ({{ $labels.rheo_cause }})"
           description: "The handler keeps failing for these events. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoProcessFails
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"process_failing|limit_ignored", rheo_severity="warning"}[2m]))
+        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"process_failing|limit_ignored|filter_conflict", rheo_severity="warning"}[2m]))
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has a bad process ({{ $labels.rheo_cause }})"
-          description: "One process is failing while the others succeed, or its release of Rheo is too old for a setting. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          description: "One process is failing while the others succeed, asks for events that the stored filter excludes, or runs a release of Rheo that is too old for a setting. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoGroupFallsBehind
         expr: |
           max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="falling_behind", rheo_severity="warning"})

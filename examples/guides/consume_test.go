@@ -46,7 +46,7 @@ func TestFilterOfGroup(t *testing.T) {
 	handler := rheo.Route(handlers...)
 	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
 		Filter:   rheo.FilterFor(handlers...),
-		Revision: 1, // raise this whenever you add or remove a type
+		Revision: 1, // raise this when you remove a type
 	})
 	must(t, err)
 	must(t, appendPatiently(ctx, orders, rheo.Event{Type: "order.viewed"}))

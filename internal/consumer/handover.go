@@ -203,6 +203,12 @@ func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][
 	return kept
 }
 
+// HandOver returns the result that releases an event for the run's peers, which get it no sooner than after the delay.
+func (r *Run) HandOver(reason error, delay time.Duration) error {
+	delay += r.failures.planRelease(r.pace.FetchTime(), r.peerPoll())
+	return &OutcomeError{Kind: store.Release, Cause: reason, Delay: delay, IsHandover: true}
+}
+
 // yieldsRate reports whether the run leaves the group's rate to its peers.
 func (r *Run) yieldsRate(ctx context.Context) bool {
 	return r.failures.isFailing() && r.countPeers(ctx) > 0

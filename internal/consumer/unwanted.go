@@ -2,13 +2,10 @@ package consumer
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
-	"github.com/rheo-go/rheo/store"
 )
 
 // A canary adds refunds to the filter of a group. The store then also leases refunds to the old version, whose handler
@@ -17,18 +14,13 @@ import (
 //   - the program's own filter. A program without one wants all events.
 //   - the stored filter, if an operator has set it, or nobody knows who has.
 //
-// The fetch loop refuses an unwanted event: the attempt fails without a call of the handler, so that another version
-// gets its chance. That says nothing about the services behind the handler, so neither the circuit breaker nor the
+// The fetch loop refuses an unwanted event without calling the handler, and refusal.go in package rheo decides what
+// becomes of it. A refusal says nothing about the services behind the handler, so neither the circuit breaker nor the
 // limiter sees the event.
-
-// errUnwanted is the stored reason of a refusal. Other processes recognize the text before the colon.
-var errUnwanted = errors.New(unwantedReason + ": run a version whose filter selects it")
-
-const unwantedReason = "the program's filter excludes the event"
 
 // refuseUnwanted returns the batches of a fetch without the unwanted events, and without those that must follow one.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {
-	foreign := r.findForeign(batches)
+	foreign := r.Group.FindForeign(batches)
 	if len(foreign) == 0 {
 		return batches
 	}
@@ -52,29 +44,11 @@ func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wan
 	return wanted
 }
 
-// findForeign returns the events that the program's own filters exclude.
-func (r *Run) findForeign(batches [][]*lease.Lease) (foreign []*lease.Lease) {
-	own := r.Group.ListOwnFilters()
-	if len(own) == 0 {
-		return nil
-	}
-	for _, batch := range batches {
-		for _, l := range batch {
-			if !slices.ContainsFunc(own, func(where []store.Predicate) bool { return r.Group.Selects(where, l) }) {
-				foreign = append(foreign, l)
-			}
-		}
-	}
-	return foreign
-}
-
 // findUnwanted returns those of the foreign events that no operator has asked for. If it returns an error, too, it has
 // judged by an outdated filter.
 func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwanted map[*lease.Lease]bool, err error) {
 	stored := r.config.Load().Filter
-	showsNewFilter := func(l *lease.Lease) bool {
-		return !r.Group.Selects(stored.Where, l) && !strings.Contains(l.StoredText, unwantedReason)
-	}
+	showsNewFilter := func(l *lease.Lease) bool { return !r.Group.Selects(stored.Where, l) }
 	if slices.ContainsFunc(foreign, showsNewFilter) {
 		err = r.refreshFilter(ctx)
 		stored = r.config.Load().Filter
@@ -86,14 +60,17 @@ func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwante
 	return unwanted, err
 }
 
-// refuseEvent fails the attempt. Like the failure of a handler, that shows in the heartbeat and the result of a drain.
+// refuseEvent settles an unwanted event. Like the result of a handler, the refusal shows in the heartbeat and in the
+// result of a drain.
 func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
 	if !l.BeginWork(nil) || !l.DecideOutcome() { // it was lost or given back meanwhile
 		return
 	}
 	l.BlockLater()
-	r.report.warnOfUnwanted(ctx, l)
-	decision := decisionFor(r.Group.RetryForOtherVersion(l, errUnwanted), l, r.config.Load())
+	decision := decisionFor(r.Group.Refuse(ctx, l), l, r.config.Load())
+	if !decision.IsHandover {
+		r.report.warnOfUnwanted(ctx, l)
+	}
 	refusal := []lease.Settlement{{Lease: l, Decision: decision}}
 	// This repeats Run.submit without the breaker and the limiter.
 	r.Activity.NoteResults(refusal)

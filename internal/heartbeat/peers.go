@@ -15,44 +15,60 @@ import (
 const peerCacheTime = 5 * time.Second
 
 type peerCache struct {
-	mu     sync.Mutex
-	counts map[store.GroupName]int
-	readAt time.Time
+	mu      sync.Mutex
+	peers   map[store.GroupName][]Process
+	err     error
+	readAt  time.Time // when the read that returned peers and err began
+	triedAt time.Time // when the latest read began
 }
 
-// CountPeers returns how many other processes run a group. The result may be a few seconds out of date, and is 0 if the
-// heartbeats cannot be read.
-func (w *Writer) CountPeers(ctx context.Context, group store.GroupName) int {
+// ListPeers returns the other processes that run one of this process's groups. The result may be a few seconds out of
+// date, and the caller must not modify it.
+func (w *Writer) ListPeers(ctx context.Context, group store.GroupName) ([]Process, error) {
 	cache := &w.peers
 	cache.mu.Lock()
-	isFresh := time.Since(cache.readAt) < peerCacheTime
-	count := cache.counts[group]
-	if !isFresh {
-		cache.readAt = time.Now() // other callers use the old counts while we read new ones
+	if time.Since(cache.triedAt) < peerCacheTime {
+		defer cache.mu.Unlock()
+		return cache.peers[group], cache.err
 	}
+	cache.triedAt = time.Now() // other callers use the old result while we read a new one
 	cache.mu.Unlock()
-	if isFresh {
-		return count
-	}
-
-	counts := w.readPeers(ctx)
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
-	cache.counts = counts
-	return counts[group]
+	return w.ListPeersSince(ctx, group, time.Now())
 }
 
-func (w *Writer) readPeers(ctx context.Context) map[store.GroupName]int {
+// ListPeersSince is like ListPeers, but the result comes from a read that began after the given time.
+func (w *Writer) ListPeersSince(ctx context.Context, group store.GroupName, since time.Time) ([]Process, error) {
+	cache := &w.peers
+	cache.mu.Lock()
+	if cache.readAt.After(since) {
+		defer cache.mu.Unlock()
+		return cache.peers[group], cache.err
+	}
+	cache.mu.Unlock()
+
+	began := time.Now()
+	peers, err := w.ReadPeers(ctx, slices.Collect(maps.Keys(w.listRunning()))...)
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if !began.Before(cache.readAt) {
+		cache.peers = peers
+		cache.err = err
+		cache.readAt = began
+	}
+	return peers[group], err
+}
+
+// ReadPeers returns the other processes that run each of the groups, without using the cache.
+func (w *Writer) ReadPeers(ctx context.Context, groups ...store.GroupName) (map[store.GroupName][]Process, error) {
 	ctx, cancel := context.WithTimeout(ctx, timing.MinCallTime)
 	defer cancel()
 	heartbeats, now, err := w.keeper.Heartbeats(ctx)
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	names := slices.Collect(maps.Keys(w.listRunning()))
-	counts := make(map[store.GroupName]int, len(names))
-	for i, group := range Describe(names, heartbeats, now) {
-		counts[names[i]] = max(len(group.Processes)-1, 0) // don't count this process
+	peers := make(map[store.GroupName][]Process, len(groups))
+	for i, group := range Describe(groups, heartbeats, now) {
+		peers[groups[i]] = slices.DeleteFunc(group.Processes, func(p Process) bool { return p.id == w.id })
 	}
-	return counts
+	return peers, nil
 }

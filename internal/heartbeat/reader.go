@@ -22,8 +22,11 @@ type Process struct {
 	Work
 	StartedAt, SeenAt time.Time
 	Activity          *activity.Report // nil if unknown
+	Filter            string           // the program's filter as JSON; empty if it has none, or if that is unknown
 
 	IgnoresStrictOrder bool
+
+	id int64
 }
 
 // Group is what the records say about one group.
@@ -50,6 +53,12 @@ func Describe(groups []store.GroupName, heartbeats []store.Heartbeat, now time.T
 		var r record
 		if json.Unmarshal([]byte(h.Value), &r) != nil {
 			continue
+		}
+		r.filterByDigest = make(map[string]string)
+		for filter, digests := range r.Filters {
+			for rest := digests; len(rest) >= digestSize; rest = rest[digestSize:] {
+				r.filterByDigest[rest[:digestSize]] = filter
+			}
 		}
 		for _, e := range r.Entries {
 			for rest := e.Digests; len(rest) >= digestSize; rest = rest[digestSize:] {
@@ -85,6 +94,8 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 
 func (r *record) describeProcess(digest string, work Work, savedAt time.Time) Process {
 	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt, IgnoresStrictOrder: !r.KnowsStrictOrder}
+	p.id = r.ID
+	p.Filter = r.filterByDigest[digest]
 	if r.Uptime == 0 {
 		return p
 	}

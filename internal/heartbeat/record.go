@@ -16,6 +16,7 @@ import (
 	"maps"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,7 @@ const (
 // record is the value of a [store.Heartbeat]. Its times are relative to the save, so the process's clock does not have
 // to be accurate. Other releases read these records, so neither the JSON names nor digestOf may change.
 type record struct {
+	ID      int64  `json:"id,omitempty,string"` // lets a writer recognize its own record
 	Name    string `json:"name"`
 	Version string `json:"version"`
 	// KeepAlive is when the last KeepAlive call ended, in milliseconds relative to the save. It is positive if a call
@@ -51,6 +53,10 @@ type record struct {
 	// means that some busy groups did not fit.
 	Activity  map[string]activity.Stored `json:"activity,omitempty"`
 	IsPartial bool                       `json:"partial,omitempty"`
+	// Filters maps each filter that the program asks for, as JSON, to the concatenated digests of its groups.
+	Filters map[string]string `json:"filters,omitempty"`
+
+	filterByDigest map[string]string // the reverse of Filters; only readers set it
 }
 
 // entry lists the groups that have the same usage, so that the usage is stored only once.
@@ -66,6 +72,9 @@ type Work struct {
 	FullPool     dbpool.Shortage `json:"full_pool,omitzero"`
 	CallLimit    time.Duration   `json:"call_limit,omitempty"`
 	CallInterval time.Duration   `json:"call_interval,omitempty"`
+	// Partitions lists the partitions that the process fetches from, separated by spaces, or is empty for all of them.
+	Partitions string   `json:"partitions,omitempty"`
+	Refusals   Refusals `json:"refusals,omitzero"`
 }
 
 // usage says how a process runs a group.
@@ -104,6 +113,25 @@ func (r *record) addActivity(reports map[store.GroupName]*activity.Report, now t
 		r.Activity[digestOf(g)] = stored
 	}
 	r.IsPartial = false
+}
+
+// addFilters adds as many filters as fit into the record's remaining space.
+func (r *record) addFilters(filters map[store.GroupName]string) {
+	digests := make(map[string][]string)
+	for g, filter := range filters {
+		digests[filter] = append(digests[filter], digestOf(g))
+	}
+	room := store.MaxHeartbeatBytes - len(r.encode()) - len(`,"filters":{}`)
+	r.Filters = make(map[string]string)
+	for _, filter := range slices.Sorted(maps.Keys(digests)) {
+		quoted, _ := json.Marshal(filter) // cannot fail: a string
+		size := len(quoted) + len(`:"",`) + digestSize*len(digests[filter])
+		if size <= room {
+			room -= size
+			slices.Sort(digests[filter])
+			r.Filters[filter] = strings.Join(digests[filter], "")
+		}
+	}
 }
 
 // encode returns the record as JSON, dropping groups from the end if it would otherwise be too long.

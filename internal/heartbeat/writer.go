@@ -19,10 +19,11 @@ const keepAliveTime = 5 * time.Second
 
 // Writer saves the record of one client. It is safe for concurrent use.
 type Writer struct {
-	// Build and ReportActivity are optional, and must be set before the first save. ReportActivity returns a report for
-	// each busy group.
+	// These fields are optional, and must be set before the first save. ReportActivity returns a report for each busy
+	// group, and ListFilters returns the program's filter, as JSON, for each running group that has one.
 	Build          string
 	ReportActivity func() map[store.GroupName]*activity.Report
+	ListFilters    func() map[store.GroupName]string
 
 	startedAt   time.Time
 	keeper      store.HeartbeatKeeper
@@ -114,7 +115,7 @@ func (w *Writer) newRecord(now time.Time) *record {
 	}
 	keepAlive := max(w.keptAliveAt.Sub(now), -store.HeartbeatRetention)
 	r := &record{
-		Name: w.name, Version: readVersion(), KeepAlive: keepAlive.Milliseconds(),
+		ID: w.id, Name: w.name, Version: readVersion(), KeepAlive: keepAlive.Milliseconds(),
 		Build: w.Build, Uptime: max(1, now.Sub(w.startedAt).Milliseconds()), KnowsStrictOrder: true,
 	}
 	for u, list := range digests {
@@ -132,6 +133,9 @@ func (w *Writer) newRecord(now time.Time) *record {
 	})
 	if w.ReportActivity != nil {
 		r.addActivity(w.ReportActivity(), now)
+	}
+	if w.ListFilters != nil {
+		r.addFilters(w.ListFilters())
 	}
 	return r
 }

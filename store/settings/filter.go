@@ -9,9 +9,10 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// Suppose that a program starts handling a second version of an event type, so its filter gains another name. If nobody
-// remembered to raise the revision, the stored filter would skip every event of the new type. Since a wider filter
-// loses nothing, it is applied even at the same revision, and the old processes in the deploy do not narrow it again.
+// Suppose that a deploy adds a handler, so the program's filter gains a type. If nobody raised the revision, or if the
+// deploy is a rollback to a lower one, the stored filter would skip every event of that type. Since a wider filter loses
+// nothing, a program adds its types to the stored ones whatever its revision, and it takes a higher revision to remove
+// one. The result is the same in whichever order processes with the same revision start.
 //
 // However, an operator may have narrowed the filter on purpose, and a restart must not undo that. A filter that was set
 // by a call without a revision is therefore pinned, until a call with a higher revision sets a filter.
@@ -26,14 +27,35 @@ type FilterOrigin struct {
 
 func hasFilter(c *rheo.GroupConfig) bool { return !reflect.ValueOf(c.Filter).IsZero() }
 
-// mayWiden reports whether wanted's filter should be applied even though its revision equals the stored revision.
-func (g Group) mayWiden(wanted *rheo.GroupConfig) bool {
-	if wanted.Revision == 0 || wanted.Revision != g.Revision || !hasFilter(wanted) || g.isPinned() {
-		return false
+// widenFilter returns the group's filter after a call whose revision is too low for its settings to be applied. If the
+// result still excludes events that the caller asks for, the diagnosis reports the conflict.
+func (g Group) widenFilter(wanted *rheo.GroupConfig) rheo.Filter {
+	stored := g.Filter
+	if !hasFilter(wanted) || g.isPinned() || covers(stored, wanted.Filter) {
+		return stored
 	}
-	stored, storedErr := g.Filter.Predicates()
-	wider, wantedErr := wanted.Filter.Predicates()
-	return storedErr == nil && wantedErr == nil && match.Covers(wider, stored) && !match.Covers(stored, wider)
+	lacksOnlyTypes := covers(withoutTypes(stored), withoutTypes(wanted.Filter))
+	if covers(wanted.Filter, stored) && (lacksOnlyTypes || wanted.Revision == g.Revision) {
+		return wanted.Filter
+	}
+	if lacksOnlyTypes && len(wanted.Filter.Types) > 0 {
+		stored.Types = slices.Concat(stored.Types, wanted.Filter.Types)
+		slices.Sort(stored.Types)
+		stored.Types = slices.Compact(stored.Types)
+	}
+	return stored
+}
+
+func withoutTypes(f rheo.Filter) rheo.Filter {
+	f.Types = nil
+	return f
+}
+
+// covers reports whether wide certainly selects every event that narrow selects.
+func covers(wide, narrow rheo.Filter) bool {
+	first, firstErr := wide.Predicates()
+	second, secondErr := narrow.Predicates()
+	return firstErr == nil && secondErr == nil && match.Covers(first, second)
 }
 
 // isPinned also consults the last change, because earlier releases set filters without updating FilterOrigin.

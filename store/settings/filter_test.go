@@ -1,6 +1,8 @@
 package settings
 
 import (
+	"errors"
+	"reflect"
 	"testing"
 
 	"github.com/rheo-go/rheo"
@@ -23,6 +25,35 @@ func TestFilterOfAnEarlierRelease(t *testing.T) {
 		edited, err := EnsureGroup(t.Context(), rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"a", "b"}}, Revision: 1})(stored)
 		if err != nil || len(edited.Filter.Types) == 2 != isWidened {
 			t.Errorf("%s has become %s, %v", stored.Document(), edited.Document(), err)
+		}
+	}
+}
+
+func TestWhichFiltersAreUnited(t *testing.T) {
+	t.Parallel()
+	const all = `{"where":[{"field":"sequence","op":">","value":0}]}`
+	for _, c := range []struct {
+		stored, wanted string
+		revision       int
+		want           string
+	}{
+		{`{"keys":["k"],"types":["a"]}`, `{"keys":["k"],"types":["b"]}`, 1, `{"keys":["k"],"types":["a","b"]}`},
+		{`{"types":["a"]}`, `{"keys":["k"],"types":["b"]}`, 2, `{"types":["a","b"]}`},
+		{`{"types":["a"]}`, all, 1, all},
+		{all, `{"types":["a"]}`, 2, all},
+		{`{"keys":["k"]}`, `{"keys":["k","l"]}`, 2, `{"keys":["k","l"]}`},
+		{`{"keys":["k"]}`, `{"keys":["k","l"]}`, 1, `{"keys":["k"]}`},
+		{`{"keys":["k"],"types":["a"]}`, `{"keys":["l"],"types":["b"]}`, 2, `{"keys":["k"],"types":["a"]}`},
+	} {
+		stored, err := DecodeGroup(`{"revision":2,"filter":` + c.stored + `}`)
+		wanted, wantedErr := DecodeGroup(`{"filter":` + c.wanted + `}`)
+		want, wantErr := DecodeGroup(`{"filter":` + c.want + `}`)
+		if err := errors.Join(err, wantedErr, wantErr); err != nil {
+			t.Fatal(err)
+		}
+		edited, err := EnsureGroup(t.Context(), rheo.GroupConfig{Filter: wanted.Filter, Revision: c.revision})(stored)
+		if err != nil || !reflect.DeepEqual(edited.Filter, want.Filter) {
+			t.Errorf("%+v: got %s, %v", c, edited.Document(), err)
 		}
 	}
 }

@@ -86,8 +86,8 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		if err != nil {
 			return Group{}, err
 		}
-		if g.mayWiden(&wanted) {
-			config.Filter = wanted.Filter
+		if wanted.Revision > 0 && wanted.Revision <= g.Revision {
+			config.Filter = g.widenFilter(&wanted)
 		}
 		return g.withConfig(ctx, config, &wanted)
 	}

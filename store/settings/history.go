@@ -1,11 +1,13 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"reflect"
 	"slices"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
@@ -33,18 +35,16 @@ func newHistory(ctx context.Context) store.History {
 func ChangeHistory(change store.HistoryChange) GroupEdit {
 	return func(g Group) (Group, error) {
 		h := cloneHistory(g.History)
-		for partition, span := range change.Skipped {
-			h.Skipped = widenSpan(h.Skipped, partition, span)
-		}
-		for partition, span := range change.Discarded {
-			h.Discarded = widenSpan(h.Discarded, partition, span)
-		}
+		skips := changes.ListSkips(&h)
+		skips[change.Filter] = changes.WidenSpans(skips[change.Filter], change.Skipped)
+		h.Discarded = changes.WidenSpans(h.Discarded, change.Discarded)
 		if change.DiscardedAt.After(h.DiscardedAt) {
 			h.DiscardedAt = change.DiscardedAt.UTC()
 		}
 		for partition, start := range h.Start {
 			if span, ok := change.Replayed[partition]; ok && span.First <= start {
-				h.Skipped = widenSpan(h.Skipped, partition, store.Span{First: span.First, Last: start})
+				beforeStart := map[int]store.Span{partition: {First: span.First, Last: start}}
+				skips[changes.AnyEvent] = changes.WidenSpans(skips[changes.AnyEvent], beforeStart)
 				h.Start[partition] = span.First - 1
 			}
 		}
@@ -52,9 +52,12 @@ func ChangeHistory(change store.HistoryChange) GroupEdit {
 			if partition < len(h.Start) {
 				h.Start[partition] = min(h.Start[partition], after)
 			}
-			cutSpan(h.Skipped, partition, after)
+			for _, spans := range skips {
+				cutSpan(spans, partition, after)
+			}
 			cutSpan(h.Discarded, partition, after)
 		}
+		setSkips(&h, skips)
 		if reflect.DeepEqual(h, g.History) {
 			return g, nil
 		}
@@ -63,15 +66,35 @@ func ChangeHistory(change store.HistoryChange) GroupEdit {
 	}
 }
 
-func widenSpan(spans map[int]store.Span, partition int, span store.Span) map[int]store.Span {
-	if spans == nil {
-		spans = make(map[int]store.Span)
+// setSkips stores the skipped spans with their causes. Because some stores read the whole document on every fetch, it
+// forgets the oldest filters if there is no room for them, which makes a trace less certain but never wrong.
+func setSkips(h *store.History, skips map[string]map[int]store.Span) {
+	const maxBytes = 4096
+	maps.DeleteFunc(skips, func(_ string, spans map[int]store.Span) bool { return len(spans) == 0 })
+	h.Skipped = nil
+	h.SkippedBy = nil
+	for _, spans := range skips {
+		h.Skipped = changes.WidenSpans(h.Skipped, spans)
 	}
-	if old, ok := spans[partition]; ok {
-		span = store.Span{First: min(old.First, span.First), Last: max(old.Last, span.Last)}
+	filters := slices.DeleteFunc(slices.Collect(maps.Keys(skips)), func(cause string) bool { return cause == changes.AnyEvent })
+	slices.SortFunc(filters, func(a, b string) int {
+		return cmp.Or(cmp.Compare(sumEnds(skips[a]), sumEnds(skips[b])), cmp.Compare(a, b))
+	})
+	for _, oldest := range filters {
+		if len(rheo.JSON(skips)) <= maxBytes {
+			h.SkippedBy = skips
+			return
+		}
+		skips[changes.AnyEvent] = changes.WidenSpans(skips[changes.AnyEvent], skips[oldest])
+		delete(skips, oldest)
 	}
-	spans[partition] = span
-	return spans
+}
+
+func sumEnds(spans map[int]store.Span) (sum int64) {
+	for _, span := range spans {
+		sum += span.Last
+	}
+	return sum
 }
 
 func cutSpan(spans map[int]store.Span, partition int, last int64) {
@@ -86,6 +109,10 @@ func cutSpan(spans map[int]store.Span, partition int, last int64) {
 func cloneHistory(h store.History) store.History {
 	h.Start = slices.Clone(h.Start)
 	h.Skipped = maps.Clone(h.Skipped)
+	h.SkippedBy = maps.Clone(h.SkippedBy)
+	for cause, spans := range h.SkippedBy {
+		h.SkippedBy[cause] = maps.Clone(spans)
+	}
 	h.Discarded = maps.Clone(h.Discarded)
 	return h
 }

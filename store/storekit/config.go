@@ -70,8 +70,6 @@ func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 // than the existing one. Start is ignored for an existing group. It returns [rheo.ErrConflict] if wanted would
 // change the ordering.
 func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo.GroupConfig, error) {
-	// Keep this in step with mayApplyFilter in package rheo, which must return true whenever this function replaces a
-	// group's filter.
 	merged := rheo.GroupConfig{
 		Start: wanted.Start, Ordering: cmp.Or(wanted.Ordering, rheo.OrderingNone),
 		MaxAttempts: changes.DefaultMaxAttempts, MinRetryDelay: changes.DefaultMinRetryDelay, MaxRetryDelay: changes.DefaultMaxRetryDelay,

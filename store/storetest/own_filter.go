@@ -3,6 +3,7 @@ package storetest
 import (
 	"encoding/json"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,4 +53,62 @@ func ownFilterApplies(s *subject) {
 	ensure(false, "placed")
 	ensure(true, "placed")
 	equal(s, "who has confirmed the filter", s.groupInfo("g").FilterSetBy, "operator")
+}
+
+func newTypeIsLeftToCanary(s *subject) {
+	s.createStream(1)
+	start := func(types ...string) *rheo.Receiver {
+		s.Helper()
+		config := &rheo.GroupConfig{Filter: rheo.Filter{Types: types}, MaxAttempts: 1, Revision: 1}
+		group, err := newClient(s.store).Stream(s.stream.Name()).EnsureGroup(s.Context(), "g", config)
+		s.noError(err)
+		receiver := rheo.NewReceiver(group, nil)
+		s.Cleanup(func() { _ = receiver.Close() })
+		return receiver
+	}
+	expect := func(receiver *rheo.Receiver, eventType string) {
+		s.Helper()
+		deliveries, err := receiver.Receive(s.Context(), 1)
+		s.noError(err)
+		equal(s, "type", deliveries[0].Type, eventType)
+		equal(s, "attempt", deliveries[0].Attempt, 1)
+		s.noError(receiver.Settle(s.Context(), nil, deliveries...))
+	}
+	runOldProcess := func() {
+		s.Helper()
+		s.appendEvents(rheo.Event{Type: "refunded"}, rheo.Event{Type: "placed"})
+		old := start("placed")
+		expect(old, "placed")
+		s.noError(old.Close())
+	}
+
+	canary := start("placed", "refunded")
+	s.appendEvents(rheo.Event{Type: "placed"})
+	expect(canary, "placed")
+	s.awaitProcesses("g", func(processes []rheo.ProcessInfo) bool {
+		return slices.ContainsFunc(processes, func(p rheo.ProcessInfo) bool { return p.Filter != nil })
+	})
+	runOldProcess()
+	equal(s, "dead letters beside the canary", len(s.deadLetters("g")), 0)
+	s.clock.Advance(5 * time.Second)
+	expect(canary, "refunded")
+
+	s.noError(canary.Close())
+	runOldProcess()
+	equal(s, "dead letters without the canary", len(s.deadLetters("g")), 1)
+}
+
+// awaitProcesses waits for a heartbeat, which a process saves in the background when it starts.
+func (s *subject) awaitProcesses(group string, isExpected func([]rheo.ProcessInfo) bool) {
+	s.Helper()
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
+	for {
+		info, err := s.stream.Group(group).Info(s.Context()) // fails when the time of the case is over
+		s.noError(err)
+		if isExpected(info.Processes) {
+			return
+		}
+		<-poll.C
+	}
 }

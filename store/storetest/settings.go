@@ -23,6 +23,8 @@ func settingsCases() []testCase {
 		{name: "a revision of a group is applied once", run: groupRevisionAppliesOnce},
 		{name: "the store records who has set the filter, so a program gets only what it or an operator has asked for", needs: []ability{recordsChanges}, run: ownFilterApplies},
 		{name: "the store applies a wider filter at an equal revision, unless an operator has set one", needs: []ability{recordsChanges}, run: widerFilterApplies},
+		{name: "the store keeps every type if programs with different handlers start together", needs: []ability{recordsChanges}, run: typesAreUnited},
+		{name: "an old process leaves a new type to a running process that asks for it", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(newTypeIsLeftToCanary)},
 		{name: "the highest revision wins if processes start together", run: highestRevisionWins},
 		{name: "the store keeps the settings of a later release", needs: []ability{recordsChanges}, run: unknownSettingsStay},
 		{name: "the store turns StrictOrder off if an earlier release limits the attempts", needs: []ability{recordsChanges}, run: strictOrderYieldsToEarlierRelease},
@@ -205,9 +207,10 @@ func widerFilterApplies(s *subject) {
 	step("a deploy that forgets the revision", "a b", 1, "a b")
 	step("a restart of an old process", "a", 1, "a b")
 	step("another such deploy", "a b c", 1, "a b c")
-	step("a filter that does not cover the stored one", "a d", 1, "a b c")
+	step("a filter that does not cover the stored one", "a d", 1, "a b c d")
 	step("a higher revision", "a b", 2, "a b")
-	step("a lower revision", "a b c", 1, "a b")
+	step("a rollback to a lower revision", "a c", 1, "a b c")
+	step("a restart at the higher revision", "a b", 2, "a b c")
 	step("an operator", "a", 0, "a")
 	step("a restart", "a b", 2, "a")
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 7})
@@ -218,4 +221,18 @@ func widerFilterApplies(s *subject) {
 	equal(s, "max attempts beside a wider filter", s.groupInfo("g").Config.MaxAttempts, 7)
 	s.appendEvents(rheo.Event{ID: "new", Type: "b"}, rheo.Event{ID: "other", Type: "c"})
 	equalList(s, "events", s.finishAll("g"), []string{"new"})
+}
+
+func typesAreUnited(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"a"}}, Revision: 2})
+	added := strings.Fields("b c d e")
+	s.runTogether(len(added), func(i int) error {
+		config := &rheo.GroupConfig{Filter: rheo.Filter{Types: added[i : i+1]}, Revision: 1 + i%2}
+		_, err := newClient(s.store).Stream(s.stream.Name()).EnsureGroup(s.Context(), "g", config)
+		return err
+	})
+	equalList(s, "the filter", s.groupInfo("g").Config.Filter.Types, strings.Fields("a b c d e"))
+	s.appendEvents(rheo.Event{ID: "added", Type: "e"}, rheo.Event{ID: "other", Type: "f"})
+	equalList(s, "events", s.finishAll("g"), []string{"added"})
 }

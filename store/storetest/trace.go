@@ -15,6 +15,7 @@ func traceCases() []testCase {
 	return addNeed(historyKeeper, []testCase{
 		{name: "each state of an event has its name", run: statesAreNamed},
 		{name: "only a handled event counts as finished", run: unhandledIsNotFinished},
+		{name: "an event that the old and the new filter select stays finished", run: widerFilterKeepsSuccesses},
 		{name: "the history outlasts a restart and a change of settings", needs: []ability{durable}, run: historyIsKept},
 		{name: "an ID, a key and a correlation ID lead to the same tree", run: traceFindsTree},
 		{name: "a dead letter is found after retention has removed its event", run: traceFindsKept},
@@ -93,6 +94,28 @@ func unhandledIsNotFinished(s *subject) {
 		s.finishAll(group)
 		s.checkStates("after a rebuild", group, "finished finished finished")
 	}
+}
+
+func widerFilterKeepsSuccesses(s *subject) {
+	s.createStream(1)
+	deploy := func(types ...string) {
+		s.Helper()
+		s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: types}})
+		s.appendEvents(rheo.Event{Type: "a"}, rheo.Event{Type: "b"})
+		s.finishAll("g")
+	}
+	deploy("a")
+	deploy("a", "b")
+	deploy("a", "b", "c")
+	s.checkStates("after two wider filters", "g", "finished handled_or_skipped finished finished finished finished")
+
+	s.appendEvents(rheo.Event{Type: "a"})
+	s.seek("g", rheo.End)
+	s.checkStates("after a seek", "g", "finished handled_or_skipped finished finished finished finished handled_or_skipped")
+
+	s.seek("g", rheo.Beginning)
+	s.finishAll("g")
+	s.checkStates("after a rebuild", "g", "finished finished finished finished finished finished finished")
 }
 
 func historyIsKept(s *subject) {

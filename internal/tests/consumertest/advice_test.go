@@ -110,7 +110,8 @@ func TestAdviceToRaiseTheRevision(t *testing.T) {
 }
 
 func TestAdviceToReplayWhatAFilterHasSkipped(t *testing.T) {
-	withConfig(t, 1, rheo.GroupConfig{Filter: ofTypes("placed"), Revision: 2}, func(b *testbed) {
+	withConfig(t, 1, rheo.GroupConfig{Revision: 2}, func(b *testbed) {
+		b.deployGroup(rheo.GroupConfig{Filter: ofTypes("placed")}) // an operator, whose filter no program widens
 		b.deployGroup(rheo.GroupConfig{Filter: ofTypes("placed", "paid"), Revision: 1})
 		b.appendTypes("placed", "paid")
 		expectEqual(b.t, "handled at first", b.handleForAMinute(nil, nil), []string{"placed"})

@@ -1,0 +1,152 @@
+package rheo
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/heartbeat"
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/store"
+)
+
+// During a deploy, an old process may fetch an event that only a new one understands. The old process refuses the event
+// if its filter excludes it, if it has no handler for the type, or if it cannot decode the payload.
+//
+// Each process lists the types that it has refused in its heartbeat. As long as some other process of the group has not
+// refused the type, a refusal releases the event without using an attempt. Once all of them have, or the only one that
+// had not has stopped, a refusal is a failed attempt, and the event ends as a dead letter.
+
+// errUnwanted is the stored reason for an event that the program's filter excludes. Other processes recognize the text
+// before the colon.
+var errUnwanted = errors.New("the program's filter excludes the event: run a version whose filter selects it")
+
+// refusalError marks the error for an event that this version of the program does not understand.
+type refusalError struct {
+	heartbeat.Refusal
+	err error
+}
+
+func (e *refusalError) Error() string { return e.err.Error() }
+func (e *refusalError) Unwrap() error { return e.err }
+
+// refuse returns a handler's result for an event that it does not understand. Unless leaveToPeers steps in, the event
+// is retried and finally rejected, which takes about 8 minutes with the default backoff.
+//
+// Attempts also count other failures. If a new process has failed nine times because its database was down, a refusal
+// on the tenth attempt says little, so the event is rejected only if the previous attempt was refused too.
+func refuse(d *Delivery, refusal heartbeat.Refusal, reason error) error {
+	const attempts = 10
+	attempt := d.Attempt
+	isUnlimited := false
+	if d.held != nil {
+		isUnlimited = consumer.RunOf(d.held).MaxAttempts() < 0
+		attempt -= d.held.Event.Attempt - d.held.AttemptOfStep() // a test may have changed d.Attempt
+	}
+	if !isUnlimited && attempt >= attempts && (d.LastError == "" || mentions(d.LastError, reason)) {
+		reason = Reject(reason)
+	}
+	return &refusalError{Refusal: refusal, err: reason}
+}
+
+// mentions reports whether a stored reason has the beginning of err. Middleware may have added to the text, and the
+// store may have truncated it.
+func mentions(reason string, err error) bool {
+	cause, _, _ := strings.Cut(err.Error(), ":") // such as "cannot decode the payload as main.Order"
+	return strings.Contains(reason, cause)
+}
+
+// leaveToPeers turns a refusal into a release if another process may understand the event. It returns any other result
+// unchanged, including a refusal that your code has wrapped in an outcome such as Reject.
+func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
+	if result == nil {
+		return nil
+	}
+	var refused *refusalError
+	if !errors.As(result, &refused) {
+		return result
+	}
+	run := consumer.RunOf(l)
+	client := groupOf(run).stream.client
+	client.refusals.add(run.Name, refused.Refusal)
+	var outcome *consumer.OutcomeError
+	if errors.As(result, &outcome) && !errors.Is(refused.err, outcome) {
+		return result
+	}
+	mayHandle := func(p heartbeat.Process) bool { return p.MayHandle(refused.Refusal, l.Event.Partition) }
+	peers, err := client.heartbeats.ListPeers(ctx, run.Name)
+	isLastAttempt := outcome != nil || run.MaxAttempts() > 0 && l.Event.Attempt >= run.MaxAttempts()
+	if isLastAttempt && !slices.ContainsFunc(peers, mayHandle) { // a canary may have started since the cached read
+		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-l.TimeSinceFetch()))
+	}
+	if slices.ContainsFunc(peers, mayHandle) || isLastAttempt && err != nil && !lacksHeartbeats(err) {
+		return run.HandOver(result, client.refusals.chooseDelay())
+	}
+	return result
+}
+
+// leaveBatchToPeers is leaveToPeers for the result of a batch, which may be [BatchErrors].
+func leaveBatchToPeers(ctx context.Context, batch []*lease.Lease, result error) error {
+	if result == nil {
+		return nil
+	}
+	var each BatchErrors
+	if !errors.As(result, &each) {
+		return leaveToPeers(ctx, batch[0], result)
+	}
+	var refused *refusalError
+	if len(each) != len(batch) || !slices.ContainsFunc(each, func(err error) bool { return errors.As(err, &refused) }) {
+		return result
+	}
+	results := make(BatchErrors, len(batch))
+	for i, l := range batch {
+		results[i] = leaveToPeers(ctx, l, each[i])
+	}
+	return results
+}
+
+// refusals remembers what a client has refused. It is safe for concurrent use.
+type refusals struct {
+	mu         sync.Mutex
+	byGroup    map[store.GroupName]heartbeat.Refusals
+	pacedUntil time.Time
+}
+
+func (r *refusals) add(group store.GroupName, refusal heartbeat.Refusal) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byGroup == nil {
+		r.byGroup = make(map[store.GroupName]heartbeat.Refusals)
+	}
+	refused := r.byGroup[group]
+	refused.Add(refusal)
+	r.byGroup[group] = refused
+}
+
+func (r *refusals) find(group store.GroupName) heartbeat.Refusals {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byGroup[group]
+}
+
+// chooseDelay spaces out the released events, so that old processes don't spend their time passing a large backlog
+// around. The jitter keeps an event from always reappearing just after the canary has polled.
+func (r *refusals) chooseDelay() time.Duration {
+	const (
+		spacing = 10 * time.Millisecond
+		jitter  = 100 * time.Millisecond
+		longest = time.Minute
+	)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	delay := min(timing.Later(r.pacedUntil, now).Sub(now), longest)
+	r.pacedUntil = now.Add(delay + spacing)
+	return delay + rand.N(jitter)
+}
