@@ -112,15 +112,15 @@ func useOwnSchema(tb testing.TB, config *pgxpool.Config) {
 		if err := afterConnect(ctx, conn); err != nil {
 			return err
 		}
-		_, err := conn.Exec(ctx, "SET search_path = "+schema) // the hook may have set another, whose tables are not the test's
+		_, err := conn.Exec(ctx, "SET search_path = "+schema) // the user's hook may have set a different search_path
 		return err
 	}
 }
 
-// runStatements uses a connection of its own.
+// runStatements runs the statements on a new connection.
 func runStatements(ctx context.Context, config *pgxpool.Config, statements ...string) error {
 	connConfig := config.ConnConfig.Copy()
-	if config.BeforeConnect != nil { // it may get the password
+	if config.BeforeConnect != nil { // the hook may supply the password
 		if err := config.BeforeConnect(ctx, connConfig); err != nil {
 			return err
 		}
@@ -138,7 +138,8 @@ func runStatements(ctx context.Context, config *pgxpool.Config, statements ...st
 	return nil
 }
 
-// closePool does not wait long. If a test has failed in the middle of a transaction, Close never returns, and would hide the failure.
+// closePool closes the pool, but waits only briefly. If a test failed in the middle of a transaction, Close would block
+// forever and hide the failure.
 func closePool(tb testing.TB, pool *pgxpool.Pool) {
 	tb.Helper()
 	closed := make(chan struct{})

@@ -2,15 +2,15 @@ package rotation
 
 import "time"
 
-// alarm is a timer whose function runs under the lock of its member. The caller of each method holds that lock.
+// alarm is a timer whose function runs under its member's lock. Callers of its methods must hold that lock.
 type alarm struct {
 	member *Member
 	ring   func()
 	at     time.Time
-	timer  *time.Timer // nil unless it is set
+	timer  *time.Timer // nil while the alarm is off
 }
 
-// ringBy sets the alarm, unless it is set to an earlier time.
+// ringBy sets the alarm, unless it is already set for an earlier time.
 func (a *alarm) ringBy(at time.Time) {
 	if a.member.isStopped || a.timer != nil && !at.Before(a.at) {
 		return

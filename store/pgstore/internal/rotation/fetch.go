@@ -2,33 +2,34 @@ package rotation
 
 import "time"
 
-// This file follows the fetches of a member, to find out whether it does its share. The member need not say why it does
-// not: its handlers may be busy, its circuit breaker open, or its connection lost. If no fetch begins soon after a call,
-// it passes the call on. The second time it leaves, and comes back when a fetch has left nothing. So while all work on a
-// backlog, nobody sends reports.
+// This file tracks a member's fetches to find out whether it is doing its share. The reason for not fetching doesn't
+// matter: the handlers may be busy, the circuit breaker open or the connection lost. If no fetch starts soon after a
+// call, the member forwards the call. The second time, it leaves the rotation, and rejoins only once a fetch has left
+// nothing behind. As a result, no reports are sent while all members are working through a backlog.
 
 const (
-	// patience is how soon a fetch must begin after a call.
+	// patience is how soon a fetch must start after a call.
 	patience = 10 * time.Millisecond
-	// minBlockedDelay is the shortest time until a member fetches again for a blocked event.
+	// minBlockedDelay is the shortest delay before a member fetches again for a blocked event.
 	minBlockedDelay = 20 * time.Millisecond
 )
 
-// Result describes a fetch. If it has failed, only Left is set.
+// Result describes a finished fetch. After a failure, only Left is set.
 type Result struct {
-	Room  int // how many events it has asked for
+	Room  int // how many events the fetch asked for
 	Taken int
-	Left  int // about how many another fetch would find
-	// IsBlocked is true if an event waits for one in flight, whose process may not know that. The member that was called
-	// last then fetches again, with exponential backoff.
+	Left  int // roughly how many events another fetch would find
+	// IsBlocked is true if an event is waiting behind one in flight, whose process may not know about it. The most
+	// recently called member then keeps fetching, with exponential backoff.
 	IsBlocked bool
-	// IsPartial is true if it has not looked at all partitions. Such a member answers each call, and nobody counts on it.
+	// IsPartial is true if the fetch covered only some partitions. Such a member answers every call, but the others
+	// don't count on it.
 	IsPartial bool
-	// IsPaced is true if the member may need up to Grace to begin a fetch, for example to wait for a rate limit.
+	// IsPaced is true if the member may need up to Grace to start a fetch, for example because of a rate limit.
 	IsPaced bool
 }
 
-// Begin notes that a fetch begins. Call end with its result.
+// Begin records the start of a fetch. Call end with its result.
 func (m *Member) Begin() (end func(Result)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,13 +66,14 @@ func (m *Member) endFetch(owed int, r Result) {
 	m.reportIfDue()
 }
 
-// awaitFetch makes the member leave if it does not go on with its work.
+// awaitFetch sets the alarm that forwards the member's remaining work, or leaves the rotation, unless a fetch starts in
+// time.
 func (m *Member) awaitFetch() {
 	switch {
 	case m.running > 0:
 	case m.owed > 0 && !m.last.IsPaced:
 		m.passAlarm.ringBy(time.Now().Add(patience))
-	case m.owed > 0 || m.last.Left > 0: // usually others were called for what it has left
+	case m.owed > 0 || m.last.Left > 0: // other members were usually called for the leftover events
 		m.leaveAlarm.ringBy(time.Now().Add(Grace))
 	}
 }
@@ -109,7 +111,9 @@ func (m *Member) reportIfDue() {
 		m.reportAlarm.ringBy(dueAt)
 		return
 	}
-	m.share = max(m.room/2, 1) // its handlers may be busy when it is called, but each needless fetch costs CPU time
+	// Offer half the room, as a compromise: the handlers may be busy when a call comes, but a smaller share would wake
+	// more members and waste CPU time.
+	m.share = max(m.room/2, 1)
 	m.room = 0
 	m.mustReport = false
 	m.reportedAt = time.Now()

@@ -6,12 +6,14 @@ import (
 	"slices"
 )
 
-// This file is consistent hashing. Each member has a place on a ring, and a ticket chooses where to begin. Consecutive
-// tickets begin far from each other, so a burst does not call members that are busy with the one before.
+// Members are ordered by consistent hashing. Each has a position on a ring, and the ticket decides where to start.
+// Consecutive tickets start far apart, so that a burst doesn't call members that are still busy with the previous
+// ticket.
 
 const (
 	goldenRatio = 0x9e3779b97f4a7c15 // as a fraction of the ring
-	// ticketsPerRing is how long the places last. Their gaps are uneven, and new places even out the work.
+	// ticketsPerRing is the number of tickets after which the positions are reshuffled. The gaps between positions are
+	// uneven, and reshuffling evens out the work.
 	ticketsPerRing = 16
 )
 
@@ -22,7 +24,8 @@ func (m *Member) sortMembers(ticket uint64) []uint64 {
 	return ids
 }
 
-// measureDistance must be the same in all releases, or their processes would wait for each other.
+// measureDistance returns how far along the ring a member is from the ticket's starting point. It must be the same in
+// all releases, or their processes would leave work to each other.
 func measureDistance(ticket, id uint64) uint64 {
 	place := id ^ ticket/ticketsPerRing
 	for range 2 {

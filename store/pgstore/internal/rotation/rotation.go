@@ -1,20 +1,21 @@
-// Package rotation decides which processes answer a wake-up notification. If twenty fetched one event, nineteen would
-// find nothing: a thundering herd. There is one rule:
+// Package rotation decides which processes respond to a wake-up notification. If twenty processes fetched for one
+// event, nineteen would find nothing. One rule prevents this thundering herd:
 //
-//	A notification calls as many members as its events need. One that cannot do its share passes it on.
+//	A notification calls only as many members as its events need. A member that can't do its share forwards the call.
 //
-// A member is a process that does one kind of work, such as the fetches of a group. A notification has a number, its
-// ticket, from which all members compute the same order. So they agree on who is called without a round trip:
+// A member is a process that does one kind of work, such as fetching for a group, and calling a member means choosing
+// it to wake up. Each notification carries a number, its ticket, from which all members compute the same order. That
+// lets them agree on who is called without a round trip:
 //
 //	ticket 41, 1 event    order B C A    B fetches
 //	ticket 42, 7 events   order A B C    A and B fetch, because each has a share of 5
-//	ticket 43, 1 event    order C A B    C has no free handler. It says so, which calls A or B
+//	ticket 43, 1 event    order C A B    C has no free handler and says so, which calls A or B
 //
-// Members know each other from their reports. One that was called sends a report, at most once a second. If that is
-// overdue, all others forget the member, and wake.
+// Members learn about each other from reports. A member that has been called sends a report, at most once per second.
+// If that report is overdue, all the others forget the member and wake up.
 //
-// The order of two members does not depend on a third. So a process that knows too few members wakes too often, and
-// never too seldom. The rule affects only latency and cost: polls find what it misses.
+// The relative order of two members doesn't depend on a third, so a process that knows too few members wakes too often
+// but never too rarely. The rule affects only latency and cost, because polling finds anything that it misses.
 package rotation
 
 import (
@@ -24,7 +25,7 @@ import (
 )
 
 const (
-	// reportInterval is the least time between two reports of a member that stays.
+	// reportInterval is the minimum time between a member's regular reports.
 	reportInterval = time.Second
 	// Grace is how late a report may be.
 	Grace = 200 * time.Millisecond
@@ -34,12 +35,12 @@ const (
 
 // Report describes a member to the others. Processes of other releases read its JSON.
 type Report struct {
-	Share  int    `json:"share,omitempty"`  // for how many events of a notification to call it; 0 if it leaves
-	Left   int    `json:"left,omitempty"`   // how many events it passes on
-	Ticket uint64 `json:"ticket,omitempty"` // calls others for these
+	Share  int    `json:"share,omitempty"`  // events to assign to the member per call; 0 if it is leaving
+	Left   int    `json:"left,omitempty"`   // how many events the member is forwarding
+	Ticket uint64 `json:"ticket,omitempty"` // decides who is called for the forwarded events
 }
 
-// Process describes a member. The functions must neither block nor call the member.
+// Process describes a member. Its functions must not block or call back into the Member.
 type Process struct {
 	ID   uint64 // random
 	Wake func()
@@ -54,31 +55,31 @@ type Member struct {
 	peers     map[uint64]*peer
 	isStopped bool
 
-	share      int // as the others know it; 0 if they do not count on this member
+	share      int // the share last reported; 0 if the others don't count on this member
 	room       int // the largest Result.Room since the last report
 	mustReport bool
 	reportedAt time.Time
 
 	last      Result
 	spare     int    // how many more events the last fetch could have taken
-	owed      int    // the events for which it was called, and has not begun a fetch
-	running   int    // fetches
-	ticket    uint64 // of the last call
-	hasPassed bool   // it has passed a call on, and begun no fetch since
-	// blockedSince is when it was last called, or zero if another member was called since; see Result.IsBlocked.
+	owed      int    // events that the member was called for, but hasn't started to fetch
+	running   int    // fetches in progress
+	ticket    uint64 // the last call's ticket
+	hasPassed bool   // the member has forwarded a call, and hasn't started a fetch since
+	// blockedSince is when this member was last called, or zero if another member has been called since. It drives the
+	// backoff for Result.IsBlocked.
 	blockedSince time.Time
 
 	wakeAlarm, passAlarm, leaveAlarm, reportAlarm, overdueAlarm alarm
 }
 
-// peer is another member.
 type peer struct {
 	share   int
 	heardAt time.Time
-	dueAt   time.Time // of its next report; zero unless it was called
+	dueAt   time.Time // the deadline for the peer's next report; zero unless it has been called
 }
 
-// New returns a member that knows no others, and so answers each call.
+// New returns a member that knows no peers yet, and therefore answers every call.
 func New(self Process) *Member {
 	m := &Member{self: self, peers: make(map[uint64]*peer)}
 	m.wakeAlarm = alarm{member: m, ring: m.wake}
@@ -89,7 +90,7 @@ func New(self Process) *Member {
 	return m
 }
 
-// Stop leaves the rotation for good.
+// Stop leaves the rotation permanently.
 func (m *Member) Stop() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,7 +101,7 @@ func (m *Member) Stop() {
 	}
 }
 
-// Call says that a notification is about so many events. All members must get the same call.
+// Call handles a notification about the given number of events. All members must get the same call.
 func (m *Member) Call(ticket uint64, events int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -125,7 +126,7 @@ func (m *Member) call(ticket uint64, events int) {
 			m.accept(min(events, m.share))
 			events -= m.share
 			callsAnother := events > 0 && id != order[len(order)-1]
-			if callsAnother && m.share > 0 { // it is enough that the last one polls for blocked events
+			if callsAnother && m.share > 0 { // only the last member called needs to poll for blocked events
 				m.blockedSince = time.Time{}
 			}
 		} else {
@@ -135,7 +136,8 @@ func (m *Member) call(ticket uint64, events int) {
 	}
 }
 
-// CallLater is for work that can wait. It always calls the same member, which wakes once for all calls within the delay.
+// CallLater is for work that can wait. It always calls the same member, which wakes once for all calls within the
+// delay.
 func (m *Member) CallLater(delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -154,8 +156,8 @@ func (m *Member) IsFirst(ticket uint64) bool {
 	return m.sortMembers(ticket)[0] == m.self.ID
 }
 
-// Take is for events of which this process knows first. It wakes for as many as it has room for, and returns that
-// number. Only the rest needs a call.
+// Take offers the member events that this process learned of first. The member wakes for as many as it has room for,
+// and Take returns that number. Only the remaining events need a call.
 func (m *Member) Take(events int) (taken int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,7 +169,7 @@ func (m *Member) Take(events int) (taken int) {
 	return taken
 }
 
-// accept wakes this member for events that no other will fetch.
+// accept wakes this member for events that no other member will fetch.
 func (m *Member) accept(events int) {
 	m.owed += events
 	m.blockedSince = time.Now()
@@ -180,17 +182,19 @@ func (m *Member) wake() {
 	m.self.Wake()
 }
 
-// Hear takes the report of another member.
+// Hear handles a report from another member.
 func (m *Member) Hear(from uint64, r Report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known := m.peers[from]
 	switch {
-	case known == nil && r.Share > 0: // the calls may have gone to the stranger, and not to the expected members
+	// Recent calls may have gone to this newcomer, so stop expecting reports from the known peers.
+	case known == nil && r.Share > 0:
 		for _, p := range m.peers {
 			p.dueAt = time.Time{}
 		}
-	case known != nil && r.Share == 0 && !known.dueAt.IsZero(): // a call may have crossed the report
+	// The peer may have left before our call reached it, so call another member.
+	case known != nil && r.Share == 0 && !known.dueAt.IsZero():
 		r.Left = max(r.Left, 1)
 	}
 	delete(m.peers, from)
