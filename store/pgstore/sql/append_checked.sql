@@ -1,6 +1,6 @@
--- Like append.sql, with two additions. It can take the events from append_stage.sql, by their serials $13. And it
--- stores nothing if a partition has events after its expected sequence in $14 (-1 for any), unless none of them has the
--- key $15. It must follow append_lock.sql, so that it sees the events of all earlier writers.
+-- Like append.sql, with two additions. It can take its events from append_stage.sql, by their serials in $13. It also
+-- stores nothing if a partition has events after its expected sequence in $14 (-1 means any); if $15 is a key, only
+-- events with that key count. It must follow append_lock.sql, so that it sees the events of all earlier writers.
 -- Callers: queueCheckedWrite in append_write.go.
 
 WITH wanted AS (

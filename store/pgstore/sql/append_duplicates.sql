@@ -1,5 +1,5 @@
--- Returns the events that the log has under the given IDs, even if they are erased. An append compares them with its
--- own, and leaves the duplicates out. It takes no lock: the unique index refuses an ID that arrives later.
+-- Returns the stored events with the given IDs, including erased ones, so that an append can leave out its duplicates.
+-- It needs no lock, because the unique index rejects any ID that is stored in the meantime.
 -- Callers: queueFindExisting in append.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload

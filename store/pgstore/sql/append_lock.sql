@@ -1,4 +1,4 @@
--- Locks partitions until the commit of an append, so that their sequences have no gaps. Returns their last sequences. A
+-- Locks partitions until the append commits, so that their sequences have no gaps, and returns their last sequences. A
 -- missing row means that the stream was deleted.
 -- Callers: append.go, append_scheduled.go, append_write.go.
 

@@ -1,7 +1,7 @@
--- Locks one partition, appends one event, and returns the former last sequence, as append.sql does for many. It stores
--- and returns nothing while the stream has staged events. A duplicate ID must fail at the unique index.
+-- Locks a partition, appends one event, and returns the previous last sequence. If the stream has staged events,
+-- nothing is stored or returned. A duplicate ID must fail on the unique index.
 --
--- The last condition is has_pending. To call the function would make the statement a fifth slower.
+-- The last condition is a copy of has_pending, because calling the function would make the statement a fifth slower.
 -- Callers: queueWrite in append_write.go.
 
 WITH counted AS (

@@ -1,8 +1,9 @@
--- Moves the scheduled events with the versions $7 into the log, after append_lock.sql. It appends only what it has
--- deleted, so no two processes append the same event. is_new is false if the log has the ID already. With $2, it yields
--- to staged events, and changes nothing. Returns whether it has yielded, and how many events it has deleted.
+-- Moves the scheduled events with the versions $7 into the log, after append_lock.sql. It appends only the rows that it
+-- deletes, so two processes never append the same event. is_new is false if the log already has the ID. If $2 is true
+-- and the stream has staged events, it yields and changes nothing. It returns whether it yielded, and how many rows it
+-- deleted.
 --
--- $3 to $6 name the first and the last event. To read all rows between them costs less than a search for each.
+-- $3 to $6 identify the first and last event, because scanning the rows between them is cheaper than looking up each.
 -- Callers: writeScheduled in append_scheduled.go.
 
 WITH stream AS MATERIALIZED (

@@ -1,6 +1,6 @@
--- Returns a page of a group's dead letters, each with its event from the log or from kept. A dead letter whose event is
--- gone has empty fields. It follows dead_letters_begin.sql. Each event must stay one lookup, or a page reads the whole
--- partition (TestScatteredEventsAreLookedUp).
+-- Returns a page of a group's dead letters, each with its event from the log or the kept table. If the event is gone,
+-- its fields are empty. Run dead_letters_begin.sql first. Each event must remain a single lookup, or every page would
+-- read the whole partition (TestScatteredEventsAreLookedUp).
 -- Callers: DeadLetters in deadletters.go.
 
 SELECT d.sequence, coalesce(e.ts, k.ts, '0001-01-01 00:00:00+00'), d.partition, coalesce(e.id, k.id, ''), coalesce(e.key, k.key, ''),

@@ -1,5 +1,5 @@
--- Returns the IDs of the deleted streams and groups whose rows are still to be removed. So any process can finish an
--- interrupted deletion. $1 limits that to one stream, or is null.
+-- Returns the IDs of deleted streams and groups that still have rows, so that any process can finish an interrupted
+-- deletion. Unless $1 is null, it restricts the result to one stream.
 -- Callers: removeDeleted in deletion.go.
 
 SELECT ARRAY(SELECT s.id FROM {streams} s WHERE s.name IS NULL AND ($1::bigint IS NULL OR s.id = $1::bigint)),

@@ -1,4 +1,4 @@
--- Marks the groups of all deleted streams as deleted. deleted_ledgers.sql follows in the same transaction. The cleanup
+-- Marks the groups of all deleted streams as deleted; deleted_ledgers.sql follows in the same transaction. The cleanup
 -- runs it again, because another process may have created a group during the deletion.
 -- Callers: queueDisable in deletion.go.
 

@@ -1,5 +1,4 @@
--- Removes a page of the kept events of a deleted stream. runPage gives each page a transaction, and needs these four
--- parameters, and the last place of the page as the result.
+-- Removes a page of a deleted stream's retained copies. See runPage for the parameters and result.
 -- Callers: removeDeleted in deletion.go.
 
 WITH page AS MATERIALIZED (

@@ -1,6 +1,6 @@
--- Removes the ledgers of all deleted groups, in the transaction that takes their names away. For a group in rows, the
--- trigger drop_cursor then removes its cursors and leases. So no handler can commit afterwards. The advisory lock is
--- that of ledger/take.sql, and $1 is the name of the table acked.
+-- Removes the ledgers of all deleted groups, in the transaction that clears their names, so that no handler can commit
+-- afterwards. For a group in rows, the trigger drop_cursor also removes its cursors and leases. The advisory lock is
+-- the one in ledger/take.sql, and $1 is the name of the acked table.
 -- Callers: queueDisable in deletion.go.
 
 WITH locked AS MATERIALIZED (

@@ -1,5 +1,5 @@
--- Removes the partitions of all deleted streams, in the transaction that takes their names away. A process that has
--- cached the ID of such a stream then finds no row to lock, and cannot append.
+-- Removes the partitions of all deleted streams, in the transaction that clears their names. A process that has cached
+-- such a stream's ID then finds no row to lock, and can't append.
 -- Callers: queueDisable in deletion.go.
 
 WITH locked AS MATERIALIZED (

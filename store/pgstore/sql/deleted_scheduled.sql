@@ -1,5 +1,5 @@
--- Removes up to $1 scheduled events of streams that are deleted or gone: your transaction can commit them after the
--- deletion. The caller repeats it while it deletes $1 rows. It jumps from stream to stream in the index.
+-- Removes up to $1 scheduled events of deleted streams, which a user's transaction can commit even after the deletion.
+-- It finds those streams with a skip scan of the index. The caller repeats it until it deletes fewer than $1 rows.
 -- Callers: queueRemoveScheduled in schedule.go.
 
 WITH RECURSIVE used(id) AS (

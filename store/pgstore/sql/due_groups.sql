@@ -1,8 +1,8 @@
--- The poll of all idle groups of a process: returns the groups for which a fetch may find something. A needless row
--- costs one fetch, but a missing one leaves events waiting. A deleted group counts, so that its fetch reports the
+-- Polls all of a process's idle groups, and returns those for which a fetch may find something. A false positive costs
+-- one fetch, but a false negative leaves events waiting. Deleted groups are included, so that their fetches report the
 -- error.
 --
--- If a group is_served, notifications call its consumers for new events, so these do not count.
+-- New events are ignored for a group with is_served, because notifications already wake its consumers for them.
 -- Callers: FindDue in quiet.go.
 
 SELECT n.stream, n.name

@@ -1,5 +1,5 @@
 -- Removes the dead letters of erased events in all groups, because their reasons may quote the content. It runs once
--- for each partition, after erase_lock.sql in the same transaction.
+-- per partition, after erase_lock.sql.
 -- Callers: Erase in erase.go.
 
 DELETE FROM {rejected} d

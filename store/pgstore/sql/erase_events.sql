@@ -1,6 +1,5 @@
--- Erases events in the log, after erase_lock.sql in the same transaction. The rows stay, so that their IDs remain
--- taken. It fires the trigger finish_erased, which needs it to come before erase_kept.sql. Erase counts the changed
--- rows.
+-- Erases events in the log, after erase_lock.sql. The rows remain, so that their IDs stay taken. It fires the trigger
+-- finish_erased, which requires it to run before erase_kept.sql.
 -- Callers: Erase in erase.go.
 
 UPDATE {events} e SET key = '', metadata = NULL, payload = NULL

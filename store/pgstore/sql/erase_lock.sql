@@ -1,5 +1,6 @@
--- Locks and returns the ledgers of all groups in some partitions, so that an erasure can finish its events in them. It
--- follows trim_await.sql. It includes stand-ins, because the trigger finish_erased locks their cursors next.
+-- Locks and returns all groups' ledgers in the given partitions, so that an erasure can finish its events in them. It
+-- follows trim_await.sql. The stand-in ledgers of groups in rows are locked too, because the trigger finish_erased
+-- locks those groups' cursors next.
 -- Callers: Erase in erase.go.
 
 SELECT l.group_id, coalesce(g.config ->> 'ordering', '') = 'partition', l.partition, l.version, l.cursor, l.ledger

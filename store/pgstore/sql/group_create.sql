@@ -1,6 +1,6 @@
--- Creates the group with the random ID $7, and a ledger for each partition. $6 has the sequences after which it begins.
--- The caller counts the inserted rows: none means that the group exists or the stream is gone. In its transaction,
--- trim_await_new_group.sql comes before it, and rows/start.sql after it.
+-- Creates a group with the random ID $7, and a ledger for each partition. The group starts after the sequences in $6.
+-- If no rows are inserted, the group already exists or the stream is gone. It runs between trim_await_new_group.sql and
+-- rows/start.sql, in the same transaction.
 -- Callers: ensureGroup in groups.go.
 
 WITH created AS (

@@ -1,5 +1,5 @@
--- Reads a group by its name, without a lock. No row means that it does not exist. The function lease_events computes
--- the same hash of the document, and so notices that the settings in a process's cache are outdated.
+-- Reads a group by name, without a lock. lease_events computes the same hash of the document to detect that a process
+-- has outdated settings.
 -- Callers: queryDeadLetters in deadletters.go; queueFindConfig in document.go; findGroup in groups.go.
 
 SELECT g.id, g.config, g.created_at, g.in_rows, jsonb_hash_extended(g.config, 0)

@@ -1,10 +1,9 @@
--- Describes the groups of the streams $1, in both layouts, with a row for each partition. readGroupInfos relies on the
--- order of the rows. Dashboards and metrics run it all the time, so it must lock nothing, and must not read a whole
--- backlog.
+-- Describes the groups of the streams $1, with one row per group and partition. The caller relies on the order of the
+-- rows. Dashboards and metrics run this constantly, so it must not take locks or read a whole backlog.
 --
--- $2 has the names of the groups, or is NULL for all. $4 is the number of dead letters that count for the time of the
--- last one.  The server plans this once for a connection, perhaps while the tables are still small. OFFSET 0 makes each
--- join a lookup even then.
+-- $2 lists the group names, or is NULL for all. The time of the last failure is taken from the $4 dead letters with the
+-- highest sequences. The server plans this once per connection, possibly while the tables are still small, so OFFSET 0
+-- forces each join to be an index lookup.
 -- Callers: readGroups in groups_describe.go.
 
 SELECT g.stream_id, g.id, g.name, g.config, g.created_at, g.seen_at, l.partition, l.cursor, l.ledger, p.first, p.high,

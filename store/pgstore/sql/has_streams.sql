@@ -1,6 +1,5 @@
--- Tells a new installation from one in use, for storekit.SettingsCheck. A harmful setting of the server is refused if
--- this is false, and otherwise only logged. It runs before the migrations, so it must work on each version of the
--- schema.
+-- Distinguishes a new installation, where storekit.SettingsCheck refuses harmful server settings, from one in use,
+-- where it only logs them. It runs before the migrations, so it must work with every schema version.
 -- Callers: hasStreams in settings.go.
 
 SELECT EXISTS (SELECT FROM {streams})

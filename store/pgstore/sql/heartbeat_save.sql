@@ -1,6 +1,6 @@
--- Saves the heartbeat of a process as a record of limits, under the group ID storeparts.HeartbeatGroup. Only that
--- process writes the record, so it needs no compare-and-swap. limits_latest.sql reads it, and limits_remove.sql removes
--- it.
+-- Saves a process's heartbeat in the limits table, under the group ID storeparts.HeartbeatGroup. Only that process
+-- writes the record, so no compare-and-swap is needed. limits_latest.sql reads heartbeats, and limits_remove.sql
+-- removes them.
 -- Callers: SaveHeartbeat in heartbeats.go.
 
 INSERT INTO {limits} (group_id, id, version, expires, value) VALUES ($1::bigint, $2::bigint, $3::bigint, $4::bigint, $5::text)

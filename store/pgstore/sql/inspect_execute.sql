@@ -1,7 +1,7 @@
--- Finds the roles that may write both the log and the progress of groups, but may not execute all functions that this
--- needs. The detail grants them. $1 is the table of streams, and $2 has the names of the functions. $3 and $4 are the
--- tables of events and of ledgers. If $5 is true, it looks only at the present role, and otherwise at all that can log
--- in. Each row is a defectRow, whose first column chooses the text and the repair in describeDefect.
+-- Returns a defectRow for each role that can write to both the log and the groups' progress, but can't execute all the
+-- functions that this requires. The detail is the missing GRANT. $1, $3 and $4 are the streams, events and ledgers
+-- tables, and $2 lists the functions. If $5 is true it checks only the current role, and otherwise every role that can
+-- log in.
 -- Callers: queryMissingGrants in schema_inspect.go.
 
 SELECT 'no execute', r.rolname::text,

@@ -1,7 +1,6 @@
--- Lists the functions in $2, if one of them looks for tables in another schema than its own. $1 is the table of
--- streams. A function names a schema in its search_path. If the prefix has a schema, its text names that, too:
--- "shop"."rheo_pending". Each row is a defectRow, whose first column chooses the text and the repair in describeDefect.
--- This defect makes Ping fail.
+-- Returns a defectRow that lists the functions in $2, if any of them looks for its tables in another schema. This
+-- defect makes Ping fail. $1 is the streams table. A function names a schema in its search_path and, if the prefix
+-- includes a schema, also in its body, as in "shop"."rheo_pending".
 -- Callers: queryFunctionDefects in schema_inspect.go.
 
 SELECT 'other schema', n.oid::regnamespace::text, string_agg(p.proname, ', ' ORDER BY p.proname)

@@ -1,9 +1,7 @@
--- Compares the catalog with what the migrations have created, for Inspect and EnsureSchema. It only reads. A new kind
--- of defect needs a case in describeDefect.
+-- Compares the catalog with what the migrations created, and returns a defectRow for each difference. A new kind of
+-- defect needs a case in describeDefect.
 --
--- Each row is a defect: its kind, the object that has it, and a detail. schema_inspect.go has the texts and the
--- repairs. $1 is the table of streams, and $2 the prefix without its schema. $3, $4 and $5 are the names of the tables,
--- views and functions.
+-- $1 is the streams table, and $2 is the prefix without its schema. $3, $4 and $5 list the tables, views and functions.
 -- Callers: queryDefects in schema_inspect.go.
 
 WITH home AS MATERIALIZED (
@@ -23,7 +21,7 @@ WITH home AS MATERIALIZED (
     FROM unnest($5::text[]) AS name WHERE name NOT IN (SELECT proname FROM functions)
 )
 
--- An object that lies in a schema without streams belongs to no other store. The detail moves it back.
+-- An object in a schema that has no streams table can't belong to another store, so the detail moves it back.
 SELECT 'missing', string_agg(m.name, ', ' ORDER BY m.name), coalesce(string_agg((
     SELECT format('ALTER %s %s.%I SET SCHEMA %I;', m.kind, s::regnamespace, m.name, home.nspname) FROM unnest(m.schemas) AS s
     WHERE NOT EXISTS (SELECT FROM pg_class c WHERE c.relnamespace = s AND c.relname = ($2::text || 'streams')::name) LIMIT 1
@@ -65,7 +63,7 @@ WHERE r.relname = $2::text || 'rejected' AND 3 > (
     WHERE t.tgrelid = r.oid AND t.tgenabled IN ('O', 'A')
       AND t.tgname IN ($2::text || 'count_added', $2::text || 'count_removed', $2::text || 'count_truncated'))
 
--- If a table is renamed and replaced, a view stays with the old one.
+-- If a table is renamed and replaced, views keep reading the old one.
 UNION ALL
 SELECT 'view', name, ''
 FROM unnest($4::text[]) AS name LEFT JOIN relations v ON v.relname = name
@@ -78,8 +76,8 @@ SELECT 'cached serials', s.seqrelid::regclass::text, s.seqcache::text
 FROM pending JOIN pg_sequence s ON s.seqrelid = pg_get_serial_sequence(pending.oid::regclass::text, 'serial')::regclass
 WHERE s.seqcache > 1
 
--- A function has no list of privileges if nobody has granted or revoked any since the restore. If a function of yours calls it, the callers
--- of that function may need the privilege. The detail does what the migration did.
+-- A function's proacl is null if no privilege has been granted or revoked since a restore. If a user's function calls
+-- it, that function's callers may need the privilege. The detail repeats what the migration did.
 UNION ALL
 SELECT CASE WHEN f.proacl IS NULL AND NOT EXISTS (
                 SELECT FROM pg_proc caller WHERE strpos(caller.prosrc, f.proname) > 0 AND caller.proname <> ALL ($5::text[]::name[]))

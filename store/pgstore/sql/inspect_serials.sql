@@ -1,5 +1,5 @@
--- Returns a row if the sequence of the table pending ($1) is behind a serial that is in use. repair_serials.sql repairs
--- that. Each row is a defectRow, whose first column chooses the text and the repair in describeDefect.
+-- Returns a defectRow if the sequence of the pending table ($1) is behind a serial that is in use. repair_serials.sql
+-- fixes that.
 -- Callers: queryDefects in schema_inspect.go.
 
 WITH sequence AS MATERIALIZED (

@@ -1,6 +1,6 @@
--- Finds the rights of the roles of web requests: their own, and those of PUBLIC and of roles that they inherit from.
--- The detail revokes them. $1 is the table of streams. $2 and $3 are the names of the relations and of the functions.
--- Each row is a defectRow, whose first column chooses the text and the repair in describeDefect.
+-- Returns a defectRow if the roles used for web requests have privileges on Rheo's objects, whether directly, through
+-- PUBLIC or by inheritance. The detail revokes them. $1 is the streams table, and $2 and $3 list the relations and
+-- functions.
 -- Callers: queryDefects in schema_inspect.go.
 
 WITH home AS (
@@ -9,10 +9,11 @@ WITH home AS (
     SELECT c.oid FROM pg_class c WHERE c.relnamespace = (SELECT oid FROM home) AND c.relname = ANY ($2::text[]::name[])
 ), objects(kind, name, owner, acl, is_harmless) AS (
     SELECT 'TABLE', c.oid::regclass::text, c.relowner, c.relacl, false FROM pg_class c
-    WHERE c.oid IN (TABLE relations UNION SELECT d.objid FROM pg_depend d -- with their sequences
+    WHERE c.oid IN (TABLE relations UNION SELECT d.objid FROM pg_depend d -- include their sequences
                     WHERE d.refobjid IN (TABLE relations) AND d.deptype IN ('a', 'i') AND d.classid = 'pg_class'::regclass)
     UNION ALL
-    -- Without SECURITY DEFINER, a function can do nothing that its caller cannot do. One that only reads needs a token; see count_for_view.
+    -- A function without SECURITY DEFINER can do nothing that its caller can't. The read-only function that has it
+    -- demands a secret token; see count_for_view.
     SELECT 'ROUTINE', p.oid::regproc::text, p.proowner, p.proacl, NOT p.prosecdef OR p.provolatile <> 'v' FROM pg_proc p
     WHERE p.pronamespace = (SELECT oid FROM home) AND p.proname = ANY ($3::text[]::name[])
 ), rights AS (

@@ -1,5 +1,5 @@
--- Notes that some groups have a consumer now. GroupInfo.Idle follows from seen_at, and so does the decision of a trim
--- that a group is abandoned. Each process repeats it once a minute, so it skips locked groups.
+-- Records that the groups currently have a consumer. seen_at determines GroupInfo.Idle, and whether a trim treats a
+-- group as abandoned. Locked groups can be skipped, because every process repeats this once a minute.
 -- Callers: KeepAlive in groups.go.
 
 UPDATE {groups} SET seen_at = coalesce(to_timestamp($3::bigint / 1000000) + ($3::bigint % 1000000) * interval '1 microsecond', clock_timestamp())

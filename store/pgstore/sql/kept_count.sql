@@ -1,5 +1,5 @@
--- Counts the kept events of a stream, without a lock. The trimmer computes from the count how many pages of
--- kept_remove.sql check them all.
+-- Counts a stream's retained copies, so that the trimmer knows how many pages of kept_remove.sql it takes to check them
+-- all.
 -- Callers: CountKept in kept.go.
 
 SELECT count(*) FROM {kept} k WHERE k.stream_id = $1::bigint

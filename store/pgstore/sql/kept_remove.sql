@@ -1,6 +1,6 @@
--- Checks a page of kept events after a trim, and removes each that no group has open or as a dead letter. It must look
--- wherever trim_keep.sql does, and in one statement, or it could miss an event that changes its state. runPage gives
--- each page a transaction, and needs these four parameters, and the last place of the page as the result.
+-- Checks a page of retained copies after a trim, and removes those that are neither open nor dead-lettered in any
+-- group. It must look in the same places as trim_keep.sql, and must remain a single statement, or it could miss an
+-- event that is changing state. See runPage for the parameters and result.
 -- Callers: removeKept in kept.go.
 
 WITH page AS MATERIALIZED (
@@ -28,7 +28,7 @@ WITH page AS MATERIALIZED (
 ), open AS MATERIALIZED (
     SELECT l.partition, r.from_sequence, r.to_sequence FROM progress l CROSS JOIN LATERAL {ledger_runs}(l.runs) r
 ), finished AS MATERIALIZED (
-    -- Apart from the DELETE, where a plan from stale statistics could repeat these checks for every kept event.
+    -- This is separate from the DELETE, where stale statistics could make the plan repeat it for every kept event.
     SELECT c.partition, c.sequence FROM candidates c
     WHERE NOT EXISTS (
         SELECT FROM open o WHERE o.partition = c.partition AND c.sequence BETWEEN o.from_sequence AND o.to_sequence

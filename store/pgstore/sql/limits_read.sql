@@ -1,7 +1,5 @@
--- Returns the records of a group that have the IDs $2, each as a store.LimitRecord. It takes no lock, because
--- limits_swap.sql compares the versions.
---
--- Each search begins at the newest version of its record, as find_cursor does.
+-- Returns a group's records with the IDs in $2, each as a store.LimitRecord. It needs no lock, because limits_swap.sql
+-- checks the versions. Like find_cursor, each lookup starts at the row's newest version.
 -- Callers: ReadLimits in limits.go.
 
 SELECT l.id, l.version, l.expires, l.value

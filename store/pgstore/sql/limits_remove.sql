@@ -1,7 +1,6 @@
--- Removes up to $3 records of a group that have expired by the time $2, and returns their number. It also serves
--- heartbeats, and deleted groups, for which $2 is the largest number.
---
--- A record that is locked is about to be replaced or removed.
+-- Removes up to $3 of a group's records that have expired by the time $2, and counts them. It also handles heartbeats,
+-- and deleted groups, for which $2 is the maximum bigint. Locked records are skipped, because another process is
+-- already replacing or removing them.
 -- Callers: SaveHeartbeat in heartbeats.go; removeLimits in limits.go.
 
 WITH page AS MATERIALIZED (

@@ -1,8 +1,8 @@
--- The compare-and-swap of store.LimitKeeper: it stores each record that is new, or still has its version in $6. Returns
--- whether the group exists, and the IDs that it has stored.
+-- Stores each record that is new or still has one of the versions in $6 (compare-and-swap). It returns whether the
+-- group exists, and the IDs that it stored.
 --
--- Versions are random, so a version among the replaced ones can only be that of its own record. The IDs are ascending,
--- and so are the locks.
+-- Versions are random, so a version in $6 can match only its own record. The IDs arrive in ascending order, which gives
+-- a consistent lock order.
 -- Callers: SwapLimits in limits.go.
 
 WITH found AS MATERIALIZED (

@@ -1,6 +1,6 @@
--- Removes the low-water mark of a stream (the table moved) if it hides a staged event from the mover. That happens
--- after the sequence of the serials was set back, as on a logical replica. Removing a mark is always safe. It runs in a
--- transaction of its own, because it can be slow beside an old snapshot.
+-- Removes a stream's low-water mark from the moved table if it hides a staged event from the mover. That can happen
+-- after the serial sequence has been set back, for example on a logical replica. Removing a mark is always safe. The
+-- statement has its own transaction, because it can be slow while an old snapshot is open.
 -- Callers: KeepAlive in groups.go.
 
 DELETE FROM {moved} m

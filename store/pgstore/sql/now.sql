@@ -1,5 +1,5 @@
--- Returns the time of the database, from which storekit.DatabaseClock counts on. It must be the clock and the unit of
--- the function store_time, because processes compare it with stored times.
+-- Returns the database's time, as a sample for storekit.DatabaseClock. It must use the same clock and unit as the
+-- function store_time, because processes compare the result with stored times.
 -- Callers: askForTime in clock.go.
 
 SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint

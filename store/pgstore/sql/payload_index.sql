@@ -1,5 +1,6 @@
--- Creates the index of Options.PayloadIndex in a transaction: at an installation, or as the last item of Migrations.
--- payload_index_concurrently.sql must create the same index. It serves the conditions with @> in query_where.go.
+-- Creates the index for Options.PayloadIndex inside a transaction, either at installation or as the last item of
+-- Migrations. The index serves the @> conditions in query_where.go, and payload_index_concurrently.sql must define it
+-- identically.
 -- Callers: Migrations and planInstallation in schema.go.
 
 -- Appends wait while the index is built, so this is only for a small table.

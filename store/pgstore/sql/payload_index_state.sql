@@ -1,5 +1,5 @@
--- Returns the indexState of the payload index $1 on the table $2. EnsureSchema builds the index if it is missing or
--- abandoned. An index is invalid both during its build and after that has failed. Only a running build has the lock.
+-- Returns the indexState of the payload index $1 on the table $2. An index is invalid both while it is being built and
+-- after the build has failed, but only a running build holds the lock.
 -- Callers: queryIndexState in schema_index.go.
 
 SELECT CASE WHEN i.indisvalid THEN 'valid'

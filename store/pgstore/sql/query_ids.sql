@@ -1,6 +1,5 @@
--- The beginning of a query for some IDs in one partition. With "id = ANY" and old statistics, PostgreSQL would read the
--- whole partition. The caller numbers the named parameters. queueStatement adds WHERE, ORDER BY and LIMIT, whose
--- conditions (query_where.go) need the alias e.
+-- Like query.sql, for a list of IDs in one partition. With "id = ANY" and stale statistics, PostgreSQL would read the
+-- whole partition instead. The caller replaces the named parameters with numbered ones.
 -- Callers: chooseSpanSource in query.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload

@@ -1,5 +1,5 @@
--- The beginning of a query by time, in one range of each of some partitions. The caller numbers the named parameters.
--- queueStatement adds WHERE, ORDER BY and LIMIT, whose conditions (query_where.go) need the alias e.
+-- Like query.sql, for a query by time that is limited to one range per partition. The caller replaces the named
+-- parameters with numbered ones.
 -- Callers: chooseSource in query.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload

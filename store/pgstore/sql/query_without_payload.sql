@@ -1,6 +1,5 @@
--- The beginning of the query with which a group in ledgers applies a filter that needs no payloads. The payload is
--- JSON's null, because that of SQL marks an erased event. queueStatement adds WHERE, ORDER BY and LIMIT, whose
--- conditions (query_where.go) need the alias e.
+-- Like query.sql, for a group in ledgers whose filter doesn't need payloads. It returns a JSON null as the payload,
+-- because SQL's NULL would mark the event as erased.
 -- Callers: chooseSpanSource in query.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, 'null'::jsonb FROM {events} e

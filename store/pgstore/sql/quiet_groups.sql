@@ -1,5 +1,5 @@
--- Returns the groups that have finished all events, in both layouts. The poller then asks about them only rarely, so if
--- in doubt, leave a group out. It follows lookups_begin.sql.
+-- Returns the groups that have finished all their events. Those groups are then rarely polled, so when in doubt, leave
+-- a group out. Run lookups_begin.sql first.
 -- Callers: FindQuiet in quiet.go.
 
 SELECT n.stream, n.name

@@ -1,5 +1,5 @@
--- Returns a page of a partition, with its kept events and without the erased ones. It must stay one statement, so that
--- it cannot miss an event that a trim moves to kept.
+-- Returns a page of a partition, including retained copies but not erased events. It must remain a single statement, so
+-- that it can't miss an event that a trim is moving to the kept table.
 -- Callers: Read in query.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload

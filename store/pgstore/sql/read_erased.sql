@@ -1,5 +1,4 @@
--- Returns the erased events in a range of a partition, which read.sql leaves out. Copies and exports need them, so that
--- their target refuses these IDs, too.
+-- Returns the erased events in a range of a partition, which read.sql leaves out.
 -- Callers: ReadErased in erased.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload FROM {events} e

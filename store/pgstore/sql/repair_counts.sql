@@ -1,9 +1,9 @@
--- Restores the triggers that count dead letters, and counts anew. EnsureSchema runs it in one transaction, if
--- inspect_schema.sql finds one missing or disabled. The definitions must be those of the migrations. prependLocks finds
--- the tables to lock by the lines with CREATE.
+-- Restores the triggers that count dead letters, and recounts. EnsureSchema runs it in one transaction when
+-- inspect_schema.sql finds a trigger missing or disabled. The definitions must match the migrations, and prependLocks
+-- finds the tables to lock from the CREATE lines.
 -- Callers: describeDefect in schema_inspect.go.
 
--- The first statement keeps others from changing dead letters until the commit.
+-- The first statement's lock stops others from changing dead letters until the commit.
 CREATE OR REPLACE TRIGGER {=count_added} AFTER INSERT ON {rejected} REFERENCING NEW TABLE AS changed EXECUTE FUNCTION {count_rejected}();
 CREATE OR REPLACE TRIGGER {=count_removed} AFTER DELETE ON {rejected} REFERENCING OLD TABLE AS changed EXECUTE FUNCTION {count_rejected}();
 CREATE OR REPLACE TRIGGER {=count_truncated} AFTER TRUNCATE ON {rejected} EXECUTE FUNCTION {count_rejected}();

@@ -1,10 +1,10 @@
--- Moves the sequence of the table pending past all serials in use, so that staged events keep their order. EnsureSchema
--- runs it in one transaction, if inspect_serials.sql has found that defect.
+-- Advances the pending table's sequence past all serials in use, so that staged events keep their order. EnsureSchema
+-- runs it in one transaction when inspect_serials.sql reports the defect.
 -- Callers: describeDefect in schema_inspect.go.
 
--- Other transactions take serials meanwhile. The gap makes sure that this never sets the sequence back.
+-- Other transactions keep taking serials meanwhile, so leave a gap to be sure of never moving the sequence back.
 SELECT setval(name, greatest(nextval(name), (SELECT max(candidate) FROM {moved}), (SELECT max(serial) FROM {pending})) + 1000000)
 FROM pg_get_serial_sequence($n${pending}$n$, 'serial') AS name;
 
--- The marks may hide events that have got their serials already.
+-- The low-water marks may be hiding events that already have their serials.
 DELETE FROM {moved};

@@ -1,9 +1,9 @@
--- Restores the triggers that fence the commits of groups in ledgers (ledger_notes.go). EnsureSchema runs it in one
--- transaction, if inspect_schema.sql finds one missing or disabled. The definitions must be those of the migrations.
--- prependLocks finds the tables to lock by the lines with CREATE.
+-- Restores the triggers that fence commits for groups in ledgers (ledger_notes.go). EnsureSchema runs it in one
+-- transaction when inspect_schema.sql finds a trigger missing or disabled. The definitions must match the migrations,
+-- and prependLocks finds the tables to lock from the CREATE lines.
 -- Callers: describeDefect in schema_inspect.go.
 
--- DROP TRIGGER would wait for a dump.
+-- Create only the missing triggers, because DROP TRIGGER would wait for a running dump.
 DO $do$
 DECLARE
     present name[] := ARRAY(SELECT t.tgname FROM pg_trigger t WHERE t.tgrelid IN ($n${ledgers}$n$::regclass, $n${acked}$n$::regclass));

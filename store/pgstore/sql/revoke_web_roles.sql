@@ -1,5 +1,5 @@
--- A template for the end of each migration that creates objects. The caller replaces CREATED with their names. Users
--- get the text below from Migrations, too.
+-- A template for the end of every migration that creates objects. The caller replaces CREATED with their names. The
+-- text below is part of the output of Migrations.
 -- Callers: revokeFromWebRoles in schema_objects.go.
 
 -- Default privileges may have given the new objects to the roles of web requests, as on Supabase and with PostgREST.

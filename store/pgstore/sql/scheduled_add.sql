@@ -1,6 +1,5 @@
--- Stores scheduled events; functions/schedule.sql does the work. It may run in your transaction. callWithRows passes
--- the stream, its expected number of partitions or 0, and a JSON list of scheduledRow. No row means that there is no
--- such stream.
+-- Stores scheduled events through functions/schedule.sql, possibly in the user's transaction. See callWithRows for the
+-- parameters.
 -- Callers: schedule in schedule.go.
 
 SELECT {schedule}(s.id, $3::text::jsonb)::text FROM {streams} s WHERE s.name = $1::text AND $2::integer IN (0, s.partitions)

@@ -1,6 +1,5 @@
--- Precedes scheduled_page.sql in its transaction, and checks the cached ID of the stream.
---
--- Leaves only the plans that follow an index, whatever the statistics say. It returns no row if the stream was deleted.
+-- Forces index scans for scheduled_page.sql, and checks the stream's cached ID. No row means that the stream was
+-- deleted.
 -- Callers: Scheduled in schedule.go.
 
 SELECT {set_local}('enable_seqscan', 'off') || {set_local}('enable_sort', 'off') || {set_local}('jit', 'off')

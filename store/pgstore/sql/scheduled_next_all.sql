@@ -1,8 +1,7 @@
--- Returns the first due time of up to $1 streams that have scheduled events. If it reaches that limit, the caller falls
--- back on scheduled_next.sql.
+-- Returns the earliest due time for up to $1 streams that have scheduled events. If it reaches that limit, the caller
+-- falls back to scheduled_next.sql. The name is null for a deleted stream.
 --
--- It jumps through the index from one stream to the next, so streams without scheduled events cost nothing. A deleted
--- stream has no name.
+-- It is a skip scan of the index, so streams without scheduled events cost nothing.
 -- Callers: findAllScheduled in schedule.go.
 
 WITH RECURSIVE firsts AS (

@@ -1,5 +1,5 @@
--- Returns the scheduled events after ($2, $3) that are due by $4: up to $5, and up to the event that reaches $6 bytes.
--- $7 is Go's zero time. It follows scheduled_begin.sql. append_scheduled.sql relies on the order.
+-- Returns the scheduled events after ($2, $3) that are due by $4. The page ends after $5 events, or with the event that
+-- reaches $6 bytes. $7 is Go's zero time. Run scheduled_begin.sql first. append_scheduled.sql relies on the order.
 -- Callers: Scheduled in schedule.go.
 
 SELECT 0::bigint, coalesce(w.ts, $7::timestamptz), w.partition, w.id, w.key, w.type, w.metadata, w.payload, w.name, w.due, w.version

@@ -1,6 +1,5 @@
--- Cancels scheduled events, and returns their IDs as JSON; functions/unschedule.sql does the work. It may run in your
--- transaction. callWithRows passes the stream, its expected number of partitions or 0, and a JSON list of scheduledRow.
--- No row means that there is no such stream.
+-- Cancels scheduled events through functions/unschedule.sql, possibly in the user's transaction, and returns their IDs
+-- as JSON. See callWithRows for the parameters.
 -- Callers: unschedule in schedule.go.
 
 SELECT {unschedule}(s.id, $3::text::jsonb)::text FROM {streams} s WHERE s.name = $1::text AND $2::integer IN (0, s.partitions)

@@ -1,6 +1,6 @@
 -- A template for the transaction that adds one column during an upgrade. The caller replaces TABLE, COLUMN and
--- STATEMENTS, which are the lock and the migration's ALTER TABLE. It must be idempotent, because a failed migration
--- begins again. Users get the text below from Migrations, too.
+-- STATEMENTS, which stands for the lock and the migration's ALTER TABLE. It must be idempotent, because a failed
+-- migration starts over. The text below is part of the output of Migrations.
 -- Callers: splitIntoTransactions in schema_locks.go.
 
 DO $column$ BEGIN

@@ -1,8 +1,8 @@
--- Prepares each transaction in which EnsureSchema migrates or repairs. $1 is the table of streams, which may not exist
+-- Prepares each transaction in which EnsureSchema migrates or repairs. $1 is the streams table, which may not exist
 -- yet.
 --
--- If this process freezes while it holds locks, the server ends its transaction. A name without a schema is created in
--- the first schema of search_path, so that must be the schema of the tables.
+-- The timeout ends the transaction if this process freezes while holding locks. The tables' schema is moved to the
+-- front of search_path, because that is where objects with unqualified names are created.
 -- Callers: attemptPlan in schema_change.go.
 
 SELECT set_config('idle_in_transaction_session_timeout', '10s', true),

@@ -1,6 +1,6 @@
--- A template for the end of each upgrade from firstArranged on. The caller replaces OLDER and CREATED with the names of
--- the objects of earlier migrations, and of this one. TestUpgradeKeepsRights checks it. Users get the text below from
--- Migrations, too.
+-- A template for the end of every upgrade from firstArranged on. The caller replaces OLDER with the names of the
+-- earlier migrations' objects, and CREATED with those of this migration. TestUpgradeKeepsRights covers it. The text
+-- below is part of the output of Migrations.
 -- Callers: grantFunctions in schema_objects.go.
 
 -- Default privileges may keep new functions from PUBLIC. So each role that has a right on an older table, view or

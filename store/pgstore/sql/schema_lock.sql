@@ -1,6 +1,6 @@
--- A template for the beginning of a transaction that changes tables in use. The caller replaces TABLES with their
--- names, and COMMANDS with the statements that lock. After lock_not_available, changeSchema waits and begins again.
--- Users get the text below from Migrations, too.
+-- A template for the start of a transaction that changes tables while they are in use. The caller replaces TABLES with
+-- their names, and COMMANDS with the locking statements. After lock_not_available, changeSchema waits and retries. The
+-- text below is part of the output of Migrations.
 -- Callers: formatLocks in schema_locks.go.
 
 -- Takes all locks of the following statements, or none. No statement on a table waits for that longer than lock_timeout.

@@ -1,6 +1,6 @@
--- The other transactions that have locked one of the tables or views in $2, the oldest first. $1 is the table of
--- streams. Each row is a lockHolder. A migration that has not got its locks logs the descriptions, and tries again when
--- one of these transactions has ended.
+-- Returns a lockHolder for every other transaction that has locked one of the tables or views in $2, oldest first. $1
+-- is the streams table. A migration that couldn't get its locks logs these transactions, and retries once one of them
+-- has ended.
 -- Callers: readLockHolders in schema_change.go.
 
 SELECT l.virtualtransaction,

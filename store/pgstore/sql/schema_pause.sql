@@ -1,10 +1,10 @@
--- A template for the first transaction of a migration that adds a column or replaces a key, whose lock busy consumers
--- would never leave free. The caller replaces ALTERED with the tables of these changes. TABLES also has the tables that
--- get an index or a trigger.
+-- A template for the first transaction of a migration that adds a column or replaces a key. It pauses all groups,
+-- because busy consumers would never let the migration get its lock. The caller replaces ALTERED with the tables being
+-- altered, and TABLES with those plus the tables that get an index or trigger.
 --
--- It writes the fields of storekit.Pause, which each fetch obeys. schema_resume.sql recognizes the pause by its reason,
--- so change both together. It must be idempotent: after lock_not_available, changeSchema waits and begins again. Users
--- get the text below from Migrations, too.
+-- It writes the fields of storekit.Pause, which every fetch obeys. schema_resume.sql recognizes the pause by its
+-- reason, so change both together. It must be idempotent, because changeSchema starts over after lock_not_available.
+-- The text below is part of the output of Migrations.
 -- Callers: splitIntoTransactions in schema_locks.go.
 
 -- Pauses all groups until the end of this migration, and for at most 10 seconds. If a long transaction such as a dump

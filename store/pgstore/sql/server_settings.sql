@@ -1,5 +1,5 @@
--- Returns the settings that can break a promise without an error. The caller judges each by its name, so a new one
--- needs a check there. It runs before the migrations, so it can use nothing of the schema.
+-- Returns the server settings that can silently break a guarantee. A new setting also needs a check in the caller. This
+-- runs before the migrations, so it can't use anything in Rheo's schema.
 -- Callers: findBadSettings in settings.go.
 
 SELECT name, current_setting(name)

@@ -1,5 +1,4 @@
--- Gives the setting $1 the value $2 until the transaction ends. Nobody reads the result. Use it in place of SET LOCAL,
--- at which RDS Proxy would pin the connection.
+-- Sets $1 to $2 for the rest of the transaction. Use it instead of SET LOCAL, which makes RDS Proxy pin the connection.
 -- Callers: appendMissing in append.go; queueWrite in append_write.go; Erase in erase.go; queueStatement in query.go.
 
 SELECT {set_local}($1::text, $2::text)

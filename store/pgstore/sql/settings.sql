@@ -1,5 +1,5 @@
--- Applies txSettings until the transaction ends. With $1, the commit does not wait for the disk, so a crash may lose
--- it. With $2, the server reuses its plans. Nobody reads the result.
+-- Applies txSettings for the rest of the transaction. If $1 is true, the commit doesn't wait for the disk, so a crash
+-- may lose it. If $2 is true, the server reuses query plans.
 -- Callers: queueSettings in conn.go.
 
 SELECT CASE WHEN $1::boolean THEN {set_local}('synchronous_commit', 'off') END,

@@ -1,6 +1,6 @@
--- Replaces the document of a stream by compare-and-swap: $2 is the document that was read, and $3 the new one. If it
--- returns no row, the caller begins again. It shares the trim lock, and so waits for a trim that has read the old
--- retention. changeConfig runs group_change.sql with the same parameters and result.
+-- Replaces a stream's document by compare-and-swap, from $2 to $3. No row means a conflict. Taking the trim lock in
+-- shared mode makes it wait for any trim that has read the old retention settings. changeConfig also runs
+-- group_change.sql, so both must have the same parameters and result.
 -- Callers: EnsureStream in streams.go.
 
 WITH locked AS MATERIALIZED (

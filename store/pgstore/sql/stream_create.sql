@@ -1,5 +1,5 @@
--- Creates the stream with the random ID $5, and its partitions. The caller counts the inserted rows: none means that
--- the name or the ID is taken. Appends copy indexed_stream to each event, which puts it into the index by key.
+-- Creates a stream with the random ID $5, and its partitions. If no rows are inserted, the name or ID is taken. Appends
+-- copy indexed_stream to each event, and a non-null value adds the event to the key index.
 -- Callers: EnsureStream in streams.go.
 
 WITH created AS (

@@ -1,5 +1,4 @@
--- Reads a stream by its name, without a lock. No row means that it does not exist. The process caches the result, and
--- makes StreamInfo.ID from id and created_at, as it does for streams.sql.
+-- Reads a stream by name, without a lock. As with streams.sql, the caller derives StreamInfo.ID from id and created_at.
 -- Callers: EnsureStream and findStream in streams.go.
 
 SELECT s.id, s.partitions, s.config, s.created_at FROM {streams} s WHERE s.name = $1::text

@@ -1,5 +1,5 @@
--- Describes the streams $1, or all if that is null, for readStreamInfos. A deleted stream has no partitions, and so no
--- row here. If a stream has staged events, the caller moves them and reads again.
+-- Describes the streams in $1, or all streams if $1 is null. Deleted streams don't appear, because they have no
+-- partitions. If a stream has staged events, the caller moves them and reads again.
 -- Callers: Streams in streams.go.
 
 SELECT s.id, s.name, s.config, s.created_at, array_agg(p.first ORDER BY p.partition), array_agg(p.high ORDER BY p.partition),

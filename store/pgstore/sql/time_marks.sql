@@ -1,5 +1,5 @@
--- Returns the stored time marks of some blocks (store.TimeMark). A block without a mark has no row, and the search
--- measures it. queryMarks runs time_marks_measure.sql with the same parameters and columns.
+-- Returns the stored time marks (store.TimeMark) of the given blocks. A block without a mark has no row, and the search
+-- measures it with time_marks_measure.sql, which must have the same parameters and columns.
 -- Callers: ReadMarks in search.go.
 
 SELECT b.partition, b.first, b.last, m.oldest, m.newest

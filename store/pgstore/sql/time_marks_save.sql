@@ -1,5 +1,6 @@
--- Saves time marks (store.TimeMark), except for blocks beyond the end of the log. A lost mark is measured again, so the
--- commit is asynchronous. ORDER BY keeps two processes that save the same marks from deadlocking.
+-- Saves time marks (store.TimeMark), except for blocks that extend past the end of the log. The commit can be
+-- asynchronous, because a lost mark is simply measured again. ORDER BY prevents deadlocks between processes that save
+-- the same marks.
 -- Callers: SaveMarks in search.go.
 
 INSERT INTO {time_marks} (stream_id, partition, first, last, oldest, newest)

@@ -1,5 +1,5 @@
--- Removes the time marks (store.TimeMark) of blocks that retention has removed. It follows time_marks_save.sql in its
--- transaction, and only frees space: a search measures a missing mark again.
+-- Removes the time marks of blocks that have been trimmed from the log, purely to free space. It follows
+-- time_marks_save.sql in the same transaction.
 -- Callers: SaveMarks in search.go.
 
 DELETE FROM {time_marks} m

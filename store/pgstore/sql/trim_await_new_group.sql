@@ -1,5 +1,6 @@
--- Shares the trim lock before group_create.sql, so that no trim removes the events at which a new group begins. A
--- process that starts with an existing group does not wait. The key must be that of trim_lock.sql.
+-- Takes the trim lock in shared mode before group_create.sql, so that no trim removes the events at which a new group
+-- starts. If the group already exists, it takes no lock, so that starting processes don't wait. The key must match
+-- trim_lock.sql.
 -- Callers: ensureGroup in groups.go.
 
 SELECT pg_advisory_xact_lock_shared(s.tableoid::integer, s.id::integer) FROM {streams} s

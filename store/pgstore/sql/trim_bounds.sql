@@ -1,5 +1,5 @@
--- Returns the document of a stream and the bounds of each partition, from which Trim decides what it may remove. It
--- must follow trim_lock.sql. The caller takes the nth row for the nth partition, and no row for a deleted stream.
+-- Returns a stream's document and the bounds of each partition, from which Trim decides what to remove. It must follow
+-- trim_lock.sql. The caller expects one row per partition in order, and none for a deleted stream.
 -- Callers: queueTrimState in trim.go.
 
 SELECT s.config, p.first, p.high

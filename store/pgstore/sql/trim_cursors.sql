@@ -1,6 +1,6 @@
--- Returns the cursors that are before $2, the last event to remove in each partition, for storeparts.LimitTrim. If one
--- is left out, its group loses events. It must follow trim_lock.sql, so that no cursor moves back. A group without a
--- row in cursors has ledgers.
+-- Returns the groups' cursors that are below $2, the last sequence to remove in each partition, for
+-- storeparts.LimitTrim. Omitting a cursor would make its group lose events. It must follow trim_lock.sql, so that no
+-- cursor can move back. For a group in ledgers, the cursor comes from the ledger.
 -- Callers: queueTrimState in trim.go.
 
 SELECT l.partition, coalesce(c.cursor, l.cursor), g.seen_at, {store_time}($3::bigint)

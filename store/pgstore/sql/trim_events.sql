@@ -1,5 +1,5 @@
 -- Removes a range of old events from the log, under the trim lock. In the same transaction, trim_keep.sql must first
--- copy the events that a group still needs, and trim_first.sql then records where the log begins.
+-- copy the events that groups still need, and trim_first.sql must then record the new start of the log.
 -- Callers: queueTrim in trim.go.
 
 DELETE FROM {events} e

@@ -1,5 +1,5 @@
--- Records that the partitions $2 begin after the sequences $3, and returns how many events each has lost. It is the
--- last statement of a trim's transaction, because appends wait for its locks.
+-- Records that the partitions $2 now start after the sequences $3, and returns how many events each lost. It is the
+-- last statement of a trim, because appends wait for its locks.
 -- Callers: queueTrim in trim.go.
 
 WITH before AS MATERIALIZED (

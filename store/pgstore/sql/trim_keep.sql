@@ -1,6 +1,6 @@
--- Copies the events that a group still needs to kept, under the trim lock, before trim_events.sql removes the ranges.
--- These are dead letters, and the open events of both layouts. It must stay one statement, or it could miss an event
--- that changes its state. kept_remove.sql must look in the same places.
+-- Copies the events that groups still need to the kept table, before trim_events.sql removes them from the log. Those
+-- are the dead letters, and the open events of both layouts. It runs under the trim lock, and must remain a single
+-- statement, or it could miss an event that is changing state. kept_remove.sql must look in the same places.
 -- Callers: queueTrim in trim.go.
 
 WITH ranges AS MATERIALIZED (

@@ -1,5 +1,5 @@
--- Takes the trim lock of a stream until the commit, before a trim reads what the groups need. trim_await.sql,
--- trim_await_new_group.sql and stream_change.sql share the lock, and must have the same key.
+-- Takes a stream's trim lock exclusively, before a trim reads what the groups need. trim_await.sql,
+-- trim_await_new_group.sql and stream_change.sql take it in shared mode, and must use the same key.
 -- Callers: queueTrimState in trim.go.
 
 SELECT pg_advisory_xact_lock(s.tableoid::integer, s.id::integer) FROM {streams} s WHERE s.id = $1::bigint

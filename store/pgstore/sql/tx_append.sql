@@ -1,8 +1,8 @@
--- Stages events in your transaction. $1 is a txAppend as JSON. If an ID exists with different content, it stages
--- nothing, and returns that ID. No row means that the stream is missing. The process keeps the location for
--- tx_append_one.sql. It must lock no row that others need.
+-- Stages events in the user's transaction, without locking any row that others need. $1 is a txAppend as JSON. If an ID
+-- already exists with different content, it stages nothing and returns that ID. No row means that the stream doesn't
+-- exist. The caller caches the location for tx_append_one.sql.
 --
--- The transaction must have its ID before the events get their serials; see raise_moved.
+-- The transaction must be assigned its ID before the events get their serials; see raise_moved.
 -- Callers: appendAll in tx_append.go.
 
 WITH request AS MATERIALIZED (

@@ -1,8 +1,7 @@
--- Like tx_append_one.sql, with the same parameters, for an ID that Rheo has just made: stages one event in your
--- transaction. It is a statement of its own, because PostgreSQL prepares a call of has_conflict even if it is never
--- reached. If it inserts nothing, the caller falls back on tx_append.sql.
+-- Like tx_append_one.sql, with the same parameters, for an ID that Rheo has just generated and that therefore can't
+-- conflict. It is a separate statement because PostgreSQL prepares a call to has_conflict even if it is never reached.
 --
--- The transaction must have its ID before the event gets its serial; see raise_moved.
+-- The transaction must be assigned its ID before the event gets its serial; see raise_moved.
 -- Callers: appendOne in tx_append.go.
 
 INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload, new_id)

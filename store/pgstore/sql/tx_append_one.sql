@@ -1,7 +1,8 @@
--- Stages one event in your transaction, without a notification. $1 is where tx_append.sql has last found the row of the
--- stream. If it inserts nothing, the caller falls back on that statement. tx_append_new.sql has the same parameters.
+-- Stages one event in the user's transaction, without a notification. $1 is the ctid at which tx_append.sql last found
+-- the stream's row. If nothing is inserted, the caller falls back to that statement. tx_append_new.sql has the same
+-- parameters.
 --
--- The transaction must have its ID before the event gets its serial; see raise_moved.
+-- The transaction must be assigned its ID before the event gets its serial; see raise_moved.
 -- Callers: appendOne in tx_append.go.
 
 INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload)

@@ -1,5 +1,5 @@
--- Returns the number of partitions of the streams in the JSON list $1, so that AppendTx can choose one. It runs in your
--- transaction, which may have the last connection of the pool.
+-- Returns the number of partitions of each stream in the JSON list $1, so that AppendTx can choose a partition. It runs
+-- in the user's transaction, which may hold the pool's last connection.
 -- Callers: Streams in tx_store.go.
 
 SELECT s.name, s.partitions

@@ -1,10 +1,10 @@
--- append adds an event to a stream when the present transaction commits, as AppendTx does, and returns its ID. It runs
--- with the rights of its owner, so the caller needs only the right to call it. With a time, it schedules the event, as
--- ScheduleTx does.
+-- append is the SQL equivalent of AppendTx: it adds an event to a stream when the current transaction commits, and
+-- returns the event's ID. Given a time, it schedules the event like ScheduleTx. It runs with its owner's privileges, so
+-- callers need only EXECUTE.
 --
--- Users call it from SQL and from triggers, so its parameters are public. It must check events and choose partitions as
--- Go does (sql_append_test.go). The transaction must have its ID before the event gets its serial; see raise_moved.
--- sql/channel.sql must compute the same channel.
+-- Users call it from SQL and from triggers, so its parameters are public API. It must validate events and choose
+-- partitions exactly as Go does (sql_append_test.go), and notify the same channel as sql/channel.sql. The transaction
+-- must be assigned its ID before the event gets its serial; see raise_moved.
 CREATE OR REPLACE FUNCTION {append}(
     stream text, type text DEFAULT NULL, key text DEFAULT NULL, payload jsonb DEFAULT NULL, id text DEFAULT NULL, metadata jsonb DEFAULT NULL,
     at timestamptz DEFAULT '-infinity', name text DEFAULT NULL

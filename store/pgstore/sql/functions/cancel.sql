@@ -1,7 +1,7 @@
--- cancel removes the scheduled event with a key and a name when the present transaction commits, as CancelTx does. If
--- it returns true, the event is never appended. Like append, it runs with the rights of its owner. Users call it from
--- SQL, so its parameters are public (TestCancelWithSQL). CancelTx does not call it: Stream.cancelIn of package rheo has
--- the same steps, so change both.
+-- cancel is the SQL equivalent of CancelTx: it removes the scheduled event with a key and name when the current
+-- transaction commits. If it returns true, the event will never be appended. Like append, it runs with its owner's
+-- privileges, and its parameters are public API (TestCancelWithSQL). Stream.cancelIn in package rheo implements the
+-- same steps for CancelTx, so change both together.
 CREATE OR REPLACE FUNCTION {cancel}(stream text, key text DEFAULT NULL, name text DEFAULT NULL) RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER AS $$
 DECLARE
     failure constant text := format('rheo: cancel an event of stream "%s": ', stream);

@@ -1,5 +1,5 @@
--- checksum returns the CRC-32C of the data in 4 bytes, little endian, as a ledger ends with it. write_stand_in and
--- add_leases call it. Go refuses a ledger whose checksum differs from that of store/ledger/format.go.
+-- checksum returns the little-endian CRC-32C with which a ledger ends. It must match store/ledger/format.go, or Go will
+-- reject the ledger.
 CREATE OR REPLACE FUNCTION {checksum}(data bytea) RETURNS bytea LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     of_byte CONSTANT bigint[] := '[0:255]={

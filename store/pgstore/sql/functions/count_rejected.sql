@@ -1,6 +1,5 @@
--- count_rejected keeps the number of dead letters of each group and partition. Its triggers call the rows of their
--- statement "changed". sql/groups.sql reports the numbers, and no fetch depends on them. sql/repair_counts.sql has the
--- triggers.
+-- count_rejected is a trigger function that maintains the number of dead letters per group and partition, which
+-- sql/groups.sql reports. Its triggers (sql/repair_counts.sql) name their transition table "changed".
 CREATE OR REPLACE FUNCTION {count_rejected}() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 BEGIN
     IF TG_OP = 'TRUNCATE' THEN

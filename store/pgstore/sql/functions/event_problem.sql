@@ -1,5 +1,5 @@
--- event_problem says which limit an event exceeds, in the words that Go uses, or returns null. The functions append and
--- cancel raise the text as their error. Change it together with the checks of package rheo (TestSQLHasTheLimitsOfGo).
+-- event_problem describes the limit that an event exceeds, or returns null. The limits and wording must match the
+-- checks in package rheo (TestSQLHasTheLimitsOfGo).
 CREATE OR REPLACE FUNCTION {event_problem}(id text, key text, type text, metadata jsonb, payload jsonb) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     problem text := coalesce({name_problem}('id', id), {name_problem}('type', nullif(type, '')));

@@ -1,4 +1,4 @@
--- find_conflict returns one of the given events for which has_conflict is true. Only processes of older versions call it.
+-- find_conflict returns one of the given events for which has_conflict is true. Only earlier releases call it.
 CREATE OR REPLACE FUNCTION {find_conflict}(of_stream bigint, partitions integer[], ids text[], keys text[], types text[], payloads text[])
 RETURNS TABLE (in_partition integer, with_id text) LANGUAGE sql STABLE AS $$
     SELECT i.partition, i.id FROM unnest(partitions, ids, keys, types, payloads) AS i(partition, id, key, type, payload)

@@ -1,6 +1,5 @@
--- find_ids returns the events with these partitions and IDs that are in the log, or pending. It searches as
--- has_conflict does. A staged event has the sequence -1. findIDs in schedule.go reads the JSON by its names, and the
--- functions append and cancel call it, too.
+-- find_ids returns the stored or staged events with the given partitions and IDs, searching the same way as
+-- has_conflict. A staged event has the sequence -1. findIDs in schedule.go relies on the JSON field names.
 CREATE OR REPLACE FUNCTION {find_ids}(of_stream bigint, events jsonb) RETURNS json LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

@@ -1,6 +1,7 @@
--- find_repeated returns the ID of a scheduled event, if the present transaction has already scheduled the same for the same time. A trigger for
--- each row does that. To replace the event would leave an old version of the row, and each later call would have to read past all of them.
--- with_id is null if append makes the ID. At SERIALIZABLE, the search would conflict with others that schedule events, so it is left out.
+-- find_repeated returns the ID of an identical event that the current transaction has already scheduled for the same
+-- time, as row-level triggers often do. Replacing that event would leave a dead row version each time, and every later
+-- call would have to read past them all. with_id is null if append generates the ID. The search is skipped at
+-- SERIALIZABLE, where it would conflict with other transactions that schedule events.
 CREATE OR REPLACE FUNCTION {find_repeated}(
     of_stream bigint, with_key text, with_name text, with_id text, with_due timestamptz, with_type text, with_metadata jsonb, with_payload jsonb
 ) RETURNS text LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -1,8 +1,8 @@
--- has_conflict reports whether the partition has the ID with another content: in the log, or pending, or in the present
--- transaction. Nobody knows what the content of an erased event was. BETWEEN and ORDER BY leave only the index of IDs,
--- even with old statistics.
+-- has_conflict reports whether the partition already has an event with this ID but different content, either in the log
+-- or staged, possibly by the current transaction. An erased event never conflicts, because its content is unknown.
+-- BETWEEN and ORDER BY force the ID index, even with stale statistics.
 --
--- Appends in your transaction call it, so it must lock nothing. move_events uses it to report the events that it drops.
+-- It runs in users' transactions, so it must not take locks.
 CREATE OR REPLACE FUNCTION {has_conflict}(of_stream bigint, in_partition integer, with_id text, with_key text, with_type text, with_payload jsonb)
 RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

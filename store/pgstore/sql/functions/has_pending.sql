@@ -1,6 +1,7 @@
--- has_pending reports whether committed events of the stream have no sequence yet. It ignores a copied mark; see
--- move_events. Appends, fetches and reads call it, so it must stay one lookup. After a wrong "false", they overtake or
--- miss these events. sql/append_one.sql has a copy of the condition.
+-- has_pending reports whether the stream has committed events that are still waiting for a sequence. Appends, fetches
+-- and reads all call it, so it must remain a single lookup, and a false negative would make them overtake or miss those
+-- events. It ignores a low-water mark that was copied from another server; see move_events. sql/append_one.sql has a
+-- copy of the condition.
 CREATE OR REPLACE FUNCTION {has_pending}(of_stream bigint) RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

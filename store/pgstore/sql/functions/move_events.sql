@@ -1,17 +1,22 @@
--- move_events gives sequences to the oldest pending events of the stream. It needs a transaction of its own, at the level READ COMMITTED.
--- It drops events whose ID the partition has already, and returns those of them that have another content. If events are left, newest_serial
--- is that of the newest one. If waits is false and another transaction moves events of the stream, it returns null.
--- Otherwise last_serial is that of the last event that it took, or 0. Types has the type of each event.
+-- move_events moves the stream's oldest staged events into the log and assigns their sequences. It needs its own READ
+-- COMMITTED transaction. If waits is false and another transaction is already moving the stream's events, it returns
+-- nulls.
 --
--- It finds rows again by their ctid, which is fast even with wrong statistics. In a partitioned table several rows have the same ctid, so it also
--- compares the primary key. "+ 0" keeps PostgreSQL from using an index for that.
+--     last_serial    the serial of the last event taken, or 0
+--     newest_serial  the serial of the newest staged event, which is higher if events are left
+--     dropped        the events dropped because their ID exists with different content (exact duplicates aren't listed)
+--     types          each event's type
 --
--- The mark of a stream, its row in "moved", is a low-water mark: only serials above its column through are searched,
--- and candidate is the next value for through. For raise_moved, nothing may write or lock a row before last_serial is
--- read. has_pending and sql/append_one.sql repeat the lookup of the mark. A mark holds only on the server that has
--- written it. Logical replication and dumps copy the row, but not the transaction IDs, and perhaps not the sequence of
--- the serials. A copy has another xmin than its writer. It is ignored, and removed when all events have moved, because
--- until then serials may come from the other server.
+-- It finds rows again by ctid, which is fast even with bad statistics. ctids aren't unique in a partitioned table, so
+-- it also compares the primary key, adding 0 to stop the planner from using that index.
+--
+-- The stream's row in the moved table is a low-water mark: only serials above its through column are searched, and
+-- candidate is the next value for through. raise_moved requires that nothing writes or locks a row before last_serial
+-- is read. has_pending and sql/append_one.sql repeat the lookup of the mark.
+--
+-- A mark is valid only on the server that wrote it, because logical replication and dumps copy the row but not the
+-- transaction IDs, and possibly not the serial sequence. A copied mark, whose xmin differs from its writer, is ignored.
+-- It is removed only once all events have been moved, because until then some serials may come from the other server.
 CREATE OR REPLACE FUNCTION {move_events}(
     of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json,
     OUT types text[]

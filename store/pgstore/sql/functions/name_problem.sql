@@ -1,6 +1,5 @@
--- name_problem says what is wrong with an ID, a type or the name of a metadata entry, or returns null. Go has the same
--- list of characters, in validation.go. The functions append, cancel and event_problem call it.
--- TestSQLAndGoAcceptTheSameNames compares both.
+-- name_problem describes what is wrong with an ID, type or other name, or returns null. validation.go has the same list
+-- of forbidden characters (TestSQLAndGoAcceptTheSameNames).
 CREATE OR REPLACE FUNCTION {name_problem}(field text, name text) RETURNS text LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     hidden text;

@@ -1,5 +1,5 @@
--- next_due returns when the first scheduled event of the stream is due, or null. sql/scheduled_next.sql polls it for
--- each stream, so it must stay one lookup. A time that is too late delays the event.
+-- next_due returns the earliest due time of the stream's scheduled events, or null. It is polled for every stream, so
+-- it must remain a single lookup.
 CREATE OR REPLACE FUNCTION {next_due}(of_stream bigint) RETURNS timestamptz LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

@@ -1,6 +1,5 @@
--- partition_of returns the partition of a key in UTF-8, as Go chooses it: Erlang's phash2, which is Bob Jenkins'
--- lookup2. The functions append and cancel call it. It must agree with internal/phash2, or the events of a key lose
--- their order (TestSQLChoosesThePartitionsOfErlang).
+-- partition_of returns the partition for a UTF-8 key, using Erlang's phash2 (Bob Jenkins' lookup2). It must agree with
+-- internal/phash2, or a key's events would lose their order (TestSQLChoosesThePartitionsOfErlang).
 CREATE OR REPLACE FUNCTION {partition_of}(bytes bytea, partitions bigint) RETURNS bigint LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     mask  constant bigint := 4294967295;

@@ -1,12 +1,13 @@
--- raise_moved replaces the row of the stream, if no open transaction can have a serial up to its candidate. This relies
--- on two things: who inserts a pending event has a transaction ID before the event gets its serial, and the caller has
--- none before it has read last_serial.
+-- raise_moved advances the stream's low-water mark in the moved table. Staged events are searched only above the mark's
+-- through column, so a mark that is too high would hide events. The mark therefore advances to its candidate only when
+-- no open transaction can hold a serial at or below that value.
 --
--- That row, in the table moved, is a low-water mark: has_pending, move_events and sql/append_one.sql look for staged
--- events only above its column through. So a mark that is too high hides events. The candidate is the next value for
--- through. The writer is the transaction that wrote the row; readers compare it with xmin to detect a copied row.
--- move_events calls the function under its advisory lock. The argument events is the size of its batch, and sets the
--- chance that pg_locks is read.
+-- This relies on two rules: a transaction that stages an event is assigned its ID before the event gets its serial, and
+-- the caller has no ID until it has read last_serial.
+--
+-- The writer column is the transaction that wrote the mark, which readers compare with xmin to detect a copied row.
+-- move_events calls this function under its advisory lock. events is the size of its batch, and determines the
+-- probability of reading pg_locks.
 CREATE OR REPLACE FUNCTION {raise_moved}(of_stream bigint, mark {moved}, last_serial bigint, events integer) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     IF mark.writer >= pg_snapshot_xmin(pg_current_snapshot()) AND mark.writer < pg_snapshot_xmax(pg_current_snapshot()) THEN

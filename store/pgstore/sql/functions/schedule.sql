@@ -1,6 +1,5 @@
--- schedule stores events, and replaces those with the same key and name. It locks them in the same order as unschedule.
--- sql/scheduled_add.sql and the function append call it, perhaps in your transaction. Events is a list of scheduledRow
--- (schedule.go).
+-- schedule stores scheduled events, replacing any with the same key and name. events is a JSON list of scheduledRow
+-- (schedule.go). It may run in a user's transaction, and must lock rows in the same order as unschedule.
 CREATE OR REPLACE FUNCTION {schedule}(of_stream bigint, events jsonb) RETURNS json LANGUAGE plpgsql AS $$
 BEGIN
     INSERT INTO {scheduled} (stream_id, due, ts, partition, bytes, version, name, id, key, type, metadata, payload)

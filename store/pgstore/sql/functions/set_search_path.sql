@@ -1,5 +1,5 @@
--- set_search_path makes functions find Rheo's tables and each other, even if the caller has another search_path. A migration must call it for each
--- such function that it creates or replaces.
+-- set_search_path pins the search_path of functions, so that they find Rheo's tables and each other whatever the
+-- caller's path is. A migration must call it again whenever it creates or replaces such a function.
 CREATE OR REPLACE PROCEDURE {set_search_path}(VARIADIC functions regproc[]) LANGUAGE plpgsql AS $$
 DECLARE
     found_one record;

@@ -1,5 +1,5 @@
--- to_uvarint is the opposite of uvarint. It writes a number that is not negative in base 128, low groups first.
--- write_stand_in and add_leases encode ledgers with it, so the bytes must follow store/ledger/format.go.
+-- to_uvarint encodes a non-negative number as a varint, and is the inverse of uvarint. It is used to encode ledgers, so
+-- it must follow store/ledger/format.go.
 CREATE OR REPLACE FUNCTION {to_uvarint}(value bigint) RETURNS bytea LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     one_byte CONSTANT bytea := decode('00', 'hex');

@@ -1,6 +1,6 @@
--- unschedule removes events by their key and name, and by their version unless that is empty. It returns their IDs.
--- sql/scheduled_remove.sql and the function cancel call it, perhaps in your transaction. Events is a list of
--- scheduledRow (schedule.go). It must lock in the same order as schedule.
+-- unschedule removes scheduled events by key and name, and returns their IDs. A non-empty version must match too.
+-- events is a JSON list of scheduledRow (schedule.go). It may run in a user's transaction, and must lock rows in the
+-- same order as schedule.
 CREATE OR REPLACE FUNCTION {unschedule}(of_stream bigint, events jsonb) RETURNS json LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
     given   record;

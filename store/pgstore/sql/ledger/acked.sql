@@ -1,6 +1,6 @@
--- Returns the notes of a group in some ranges, so that package delivery finishes their events. A call that takes leases
--- away must run it after take.sql. A call without locks must run it before it reads the ledgers. The location is for
--- acked_remove.sql.
+-- Returns a group's acknowledgement notes in the given ranges, so that package delivery can finish their events. A call
+-- that revokes leases must run it after take.sql, and a call without locks must run it before reading the ledgers. The
+-- location is for acked_remove.sql.
 -- Callers: queueNotes in ledger_notes.go.
 
 SELECT a.partition, a.sequence, a.claim, a.location

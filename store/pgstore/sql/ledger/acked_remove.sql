@@ -1,6 +1,6 @@
--- Removes notes, in the transaction that has locked their ledger and finished their events. $1 has their locations from
--- acked.sql. Only the trigger take_with_note reads the setting. It is for older processes, and would make the commits
--- of other handlers fail under a snapshot.
+-- Removes acknowledgement notes, in the transaction that has locked their ledger and finished their events. $1 has
+-- their locations from acked.sql. The setting disables the trigger take_with_note, which is meant for older processes
+-- and would make other handlers' commits fail at REPEATABLE READ and above.
 -- Callers: queueRemoveNotes in ledger_notes.go.
 
 DELETE FROM {acked} a

@@ -1,5 +1,5 @@
--- Chooses the layout of new groups, for Store.Switch: rows if $1 is true and no group has ledgers, and ledgers if $1 is
--- false. rows/start.sql reads the choice: a row in use_ledgers means ledgers.
+-- Sets the layout for new groups: ledgers if $1 is false, and rows if $1 is true and no group still uses ledgers. A row
+-- in use_ledgers selects ledgers; see rows/start.sql.
 -- Callers: chooseLayout in switch.go.
 
 WITH to_rows AS (

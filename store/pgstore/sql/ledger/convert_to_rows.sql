@@ -1,8 +1,8 @@
--- The last statement of a switch to rows: replaces the ledgers of a group with stand-ins. The same transaction must
--- have copied the open events, and taken the locks of queueLocks and take.sql.
+-- Completes a switch to rows by replacing a group's ledgers with stand-ins. The transaction must already have copied
+-- the open events, and taken the locks in queueLocks and take.sql.
 --
--- The group has no leases, so its notes finish nothing. To remove them must not change the counter taken again; see
--- take_with_note.
+-- The group has no leases, so its remaining notes are obsolete. The setting stops the trigger take_with_note from
+-- incrementing the taken counter again when they are removed.
 -- Callers: copyToRows in ledger_to_rows.go.
 
 WITH removed AS (

@@ -1,5 +1,6 @@
--- Returns a text that changes with all that a switch copies. The switch reads it before the copy, and again under its
--- locks. A change that the text misses is lost. In rows, each change of a queued event also writes its cursor.
+-- Returns a fingerprint of everything that a switch copies. The switch reads it before copying and again under its
+-- locks, so any change that doesn't alter the fingerprint would be lost. In the row layout, every change to a queued
+-- event also updates its cursor.
 -- Callers: queueVersion in ledger_convert.go.
 
 SELECT concat_ws(' ', g.in_rows, g.config ->> 'ordering',

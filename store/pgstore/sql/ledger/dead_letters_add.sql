@@ -1,5 +1,5 @@
--- Writes a dead letter for each event in some ranges. It follows the write of their ledger in the same round trip. So
--- it must do nothing unless that compare-and-swap has won, and the ledger has the new version $3.
+-- Writes a dead letter for each event in the given ranges. It is sent in the same round trip as the ledger's
+-- compare-and-swap, so it must do nothing unless the ledger now has the new version $3.
 -- Callers: queueBesideLedger in ledger_write.go.
 
 INSERT INTO {rejected} (group_id, partition, sequence, attempts, reason, rejected_at)

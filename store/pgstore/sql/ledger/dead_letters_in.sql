@@ -1,5 +1,5 @@
--- Returns which events of some ranges are dead letters, for a repair such as a redrive (delivery.Query.Dead). The
--- transaction has locked their ledgers. The caller joins the rows into ranges, and so relies on their order.
+-- Returns which events in the given ranges are dead letters, for a repair such as a redrive (delivery.Query.Dead). The
+-- ledgers are already locked. The caller merges the rows into ranges, and relies on their order.
 -- Callers: queueAfterLock in ledger_lock.go.
 
 SELECT r.partition, d.sequence

@@ -1,5 +1,5 @@
--- Removes the dead letters in some ranges (delivery.Change.Revived), as for a redrive. It checks no version, so the
--- transaction must have locked their ledger. IS TRUE rules out an index, as "+ 0" does.
+-- Removes the dead letters in the given ranges (delivery.Change.Revived), for example in a redrive. It checks no
+-- version, so the ledger must be locked. Like "+ 0", IS TRUE stops the planner from using an index.
 -- Callers: queueBesideLedger in ledger_write.go.
 
 WITH found AS MATERIALIZED (

@@ -1,6 +1,5 @@
--- Returns one row for each stream in $1, partition in $2 and sequence in $3, in that order. The time is NULL if the log
--- does not have the event. It corrects OldestUnfinished of groups.sql, if notes have finished the oldest events. No
--- fetch depends on it.
+-- Returns the timestamp of each event identified by a stream in $1, a partition in $2 and a sequence in $3, in input
+-- order. The timestamp is NULL if the log doesn't have the event. It is used only to correct OldestUnfinished.
 -- Callers: readOldestUnfinished in ledger_describe.go.
 
 SELECT e.ts

@@ -1,6 +1,6 @@
--- Returns what package delivery needs beside the ledgers: the time, whether the stream has staged events, and the
--- group's document. No row means that the group was deleted or switched to rows, and the process looks it up again. The
--- planner setting is for the statements that follow.
+-- Returns what package delivery needs besides the ledgers: the time, whether the stream has staged events, and the
+-- group's document. No row means that the group was deleted or switched to rows. The planner setting is for the
+-- statements that follow.
 -- Callers: queueGroup in ledger_storage.go.
 
 SELECT {set_local}('enable_seqscan', 'off'),

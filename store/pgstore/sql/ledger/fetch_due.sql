@@ -1,8 +1,8 @@
--- The poll of a fetch: returns up to $7 ledgers that have work, from the partition $6 on, without a lock. It omits the
--- bytes of the versions $8, which the process has cached. $5 is delivery.Due.Ahead.
+-- Returns up to $7 ledgers that have work for a fetch, starting at the partition $6, without a lock. It omits the bytes
+-- of ledgers whose version is in $8, because the process has them cached. $5 is delivery.Due.Ahead.
 --
--- The statements fetch_due, fetch_due_few, fetch_unlocked and fetch_wait must agree in their first five parameters,
--- their columns (reply.readRows), and their condition for work.
+-- fetch_due, fetch_due_few, fetch_unlocked and fetch_wait must agree on their first five parameters, their columns
+-- (reply.readRows) and their definition of work.
 -- Callers: queueLoad in ledger_storage.go.
 
 SELECT l.partition, l.version, l.cursor, p.first, p.high, CASE WHEN l.version = ANY ($8::bigint[]) THEN NULL ELSE l.ledger END

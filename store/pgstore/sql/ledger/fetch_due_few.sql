@@ -1,9 +1,5 @@
--- The poll of a fetch in a few partitions: returns up to $7 ledgers that have work, from the partition $6 on, without a
--- lock. It omits the bytes of the versions $8, which the process has cached. It looks each row up from the end of the
--- index, where it is while an old snapshot keeps its versions. $5 is delivery.Due.Ahead.
---
--- The statements fetch_due, fetch_due_few, fetch_unlocked and fetch_wait must agree in their first five parameters,
--- their columns (reply.readRows), and their condition for work.
+-- Like fetch_due.sql, and must be kept consistent with it, but faster for a few partitions. It looks up each row from
+-- the end of its index entries, because that is where the current version is while an old snapshot keeps dead ones.
 -- Callers: queueLoad in ledger_storage.go.
 
 SELECT l.partition, l.version, l.cursor, p.first, p.high, CASE WHEN l.version = ANY ($8::bigint[]) THEN NULL ELSE l.ledger END

@@ -1,8 +1,5 @@
--- Locks and returns the ledgers that have work and that no other process has locked, for a fetch. If there are none,
--- fetch_wait.sql follows. $5 is delivery.Due.Ahead.
---
--- The statements fetch_due, fetch_due_few, fetch_unlocked and fetch_wait must agree in their first five parameters,
--- their columns (reply.readRows), and their condition for work.
+-- Locks and returns the ledgers that have work for a fetch, skipping those that are already locked. If there are none,
+-- fetch_wait.sql follows. Keep it consistent with fetch_due.sql.
 -- Callers: lockLedgers in ledger_lock.go.
 
 SELECT l.partition, l.version, l.cursor, p.first, p.high, l.ledger

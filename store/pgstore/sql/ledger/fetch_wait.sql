@@ -1,8 +1,5 @@
--- Waits for the lock of one ledger that has work, and returns it. A fetch runs it if fetch_unlocked.sql has found none
--- free. $5 is delivery.Due.Ahead.
---
--- The statements fetch_due, fetch_due_few, fetch_unlocked and fetch_wait must agree in their first five parameters,
--- their columns (reply.readRows), and their condition for work.
+-- Waits to lock one ledger that has work, and returns it. A fetch runs this when fetch_unlocked.sql has found none.
+-- Keep it consistent with fetch_due.sql.
 -- Callers: lockLedgers in ledger_lock.go.
 
 SELECT l.partition, l.version, l.cursor, p.first, p.high, l.ledger

@@ -1,5 +1,4 @@
--- Returns the groups that are not in the wanted layout, each as a store.GroupName. $1 is true for rows. Store.Switch
--- repeats it until none is left, and Inspect names the first in its advice.
+-- Returns the groups that don't have the wanted layout, each as a store.GroupName. $1 is true for rows.
 -- Callers: listGroupsToSwitch in switch.go.
 
 SELECT s.name, g.name FROM {groups} g JOIN {streams} s ON s.id = g.stream_id

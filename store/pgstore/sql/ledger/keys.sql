@@ -1,8 +1,7 @@
--- Returns the events of some ranges without their type and content, so that package delivery can keep the order of
--- their keys. It must read the log and kept in one statement, because a trim moves events between them.
+-- Returns the events in the given ranges without their type and content, so that package delivery can keep each key in
+-- order. It must read the log and the kept table in one statement, because a trim moves events between them.
 --
--- Without ORDER BY and with old statistics, PostgreSQL reads the whole partition through the index of IDs, once for
--- each range.
+-- Without ORDER BY, stale statistics make PostgreSQL read the whole partition through the ID index, once per range.
 -- Callers: Read in ledger_events.go.
 
 SELECT e.sequence, e.ts, r.partition, e.id, e.key, ''::text, NULL::jsonb, NULL::jsonb

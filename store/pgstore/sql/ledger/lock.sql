@@ -1,6 +1,5 @@
--- Locks and returns the ledgers of a group in the partitions $3, with the bounds of their logs. Other processes wait
--- until the commit. It must not lock the partitions, or appends would wait, too. reply.readRows scans the columns, for
--- several statements.
+-- Locks and returns a group's ledgers in the partitions $3, with the bounds of each log. It must not lock the
+-- partitions' rows, or appends would wait too. The columns must match reply.readRows.
 -- Callers: queueLocks in ledger_convert.go; lockLedgers in ledger_lock.go.
 
 SELECT l.partition, l.version, l.cursor, p.first, p.high, l.ledger

@@ -1,5 +1,5 @@
--- Returns the ledgers of a group in the partitions $3, with the bounds of their logs. It takes no lock, so a write that
--- relies on it must compare the version. reply.readRows scans the columns, for several statements.
+-- Returns a group's ledgers in the partitions $3, with the bounds of each log. It takes no lock, so any write based on
+-- the result must check the version. The columns must match reply.readRows.
 -- Callers: queueState in ledger_convert.go; queueLoad in ledger_storage.go.
 
 SELECT l.partition, l.version, l.cursor, p.first, p.high, l.ledger

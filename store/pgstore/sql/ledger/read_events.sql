@@ -1,6 +1,6 @@
--- Returns the events that a fetch has leased, up to the event that reaches $5 bytes. Package delivery may finish an
--- event that it cannot find, so this must read the log and kept in one statement. "#>" makes pg_column_size measure a
--- value uncompressed.
+-- Returns the events that a fetch has leased, ending with the event that reaches $5 bytes. Package delivery may finish
+-- an event that it can't find, so this must read the log and the kept table in one statement. "#>" makes pg_column_size
+-- measure the uncompressed value.
 -- Callers: queueEvents in ledger_events.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload

@@ -1,7 +1,6 @@
--- Fences the transactions of handlers before a call takes leases away; ledger_notes.go has the protocol. The ledgers
--- must be locked. The trigger check_acked shares the advisory lock at each commit, and compares the counter taken. $3
--- is the name of the table acked. The update fires reset_survivors, so tx_survivors.sql must follow for the leases that
--- remain.
+-- Fences handlers' transactions before a call revokes leases; see ledger_notes.go. The ledgers must be locked. At each
+-- commit, the trigger check_acked takes the same advisory lock in shared mode and checks the taken counter. $3 is the
+-- name of the acked table. The update fires reset_survivors, so tx_survivors.sql must follow for the remaining leases.
 -- Callers: queueTake in ledger_notes.go.
 
 WITH taken AS (

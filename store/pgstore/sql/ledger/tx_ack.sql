@@ -1,5 +1,6 @@
--- Notes acknowledgements in your transaction. $1 is a txAck as JSON. Returns the earlier events that may have a note,
--- and a txAcked with the ledgers. The notes must be read first: once a note is gone, its ledger has finished the event.
+-- Inserts acknowledgement notes in the user's transaction. $1 is a txAck as JSON. It returns the earlier events that
+-- may have a note, and a txAcked with the ledgers. The notes must be read first, because a note is removed only once
+-- its ledger has finished the event.
 -- Callers: noteAll in ledger_tx.go.
 
 SELECT (

@@ -1,6 +1,5 @@
--- Like tx_ack_one.sql: notes one acknowledgement in your transaction, by group, partition, sequence and claim. It also
--- returns whether the event $5, which must be finished first, may have a note. That must be read first: once a note is
--- gone, its ledger has finished the event.
+-- Like tx_ack_one.sql, but also returns whether the event $5, which must be finished first, may have a note. That must
+-- be read before the ledger, because a note is removed only once its ledger has finished the event.
 -- Callers: noteOne in ledger_tx.go.
 
 SELECT {may_have_note}($1::bigint, $2::integer, $5::bigint, $4::bigint), {ack_event}($1::bigint, $2::integer, $3::bigint, $4::bigint)

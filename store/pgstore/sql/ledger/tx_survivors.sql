@@ -1,5 +1,5 @@
--- Lists the leases that remain after take.sql, in the same transaction. A handler with an old snapshot may commit only
--- if its lease is listed. A missing row costs another delivery, but a row too many lets two handlers commit.
+-- Records the leases that remain after take.sql, in the same transaction. A handler with an old snapshot can commit
+-- only if its lease is listed. A missing row causes a redelivery, but an extra row would let two handlers commit.
 -- Callers: queueSurvivors in ledger_survivors.go.
 
 INSERT INTO {survivors} (group_id, partition, sequence, claim)

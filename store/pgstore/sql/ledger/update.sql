@@ -1,5 +1,5 @@
--- Writes a ledger if it still has the version $3. No row means that another process was faster. listUpdateArguments
--- makes the parameters, and update_unlocked.sql must set the same columns. Only earlier releases use the column tail.
+-- Writes a ledger if it still has the version $3, and returns no row after a conflict. The parameters come from
+-- listUpdateArguments, and update_unlocked.sql must set the same columns. Only earlier releases use the tail column.
 -- Callers: queueWrite in ledger_write.go, also for an erasure and a switch.
 
 UPDATE {ledgers} SET version = $4::bigint, cursor = $5::bigint, frontier = $6::bigint, due = $7::bigint, held = $8::bigint,

@@ -1,6 +1,5 @@
--- Like update.sql, and with the same columns: writes a ledger if it still has the version $3. It never waits for a
--- lock, and checks what the caller has assumed: the group's document is $11, and the log reaches the sequence $12. No
--- row means a conflict. Only earlier releases use the column tail.
+-- Like update.sql, but never waits for a lock. It also checks the caller's assumptions: that the group's document is
+-- $11, and that the log reaches the sequence $12. No row means a conflict.
 -- Callers: Swap in ledger_write.go.
 
 UPDATE {ledgers} SET version = $4::bigint, cursor = $5::bigint, frontier = $6::bigint, due = $7::bigint, held = $8::bigint,
@@ -11,6 +10,6 @@ WHERE version = $3::bigint AND group_id + 0 = $1::bigint AND partition + 0 = $2:
     WHERE l.group_id = $1::bigint AND l.partition BETWEEN $2::integer AND $2::integer AND l.version = $3::bigint
     ORDER BY l.partition DESC LIMIT 1 FOR UPDATE SKIP LOCKED)
   AND (SELECT g.config::text FROM {groups} g WHERE g.id = $1::bigint) = $11::text
-  -- Without the first SELECT, a plan for one value would look cheaper, and PostgreSQL would plan each call.
+  -- The first SELECT hides $12 from the planner, which would otherwise prefer a custom plan and replan every call.
   AND ((SELECT $12::bigint) = 0 OR $12::bigint <= (SELECT p.high FROM {partitions} p WHERE p.stream_id = $13::bigint AND p.partition = $2::integer))
 RETURNING partition

@@ -1,6 +1,6 @@
--- Stores a waiting.Write: removes the rows of the set $4 that end at $5, and adds the rows in the arrays. It follows
--- the write of the ledger (group $1, partition $2) in the same transaction, and does nothing unless that has the new
--- version $3.
+-- Applies a waiting.Write to the set $4: it removes the rows whose last sequence is in $5, and adds those in the other
+-- arrays. It follows the write of the ledger (group $1, partition $2), and does nothing unless the ledger now has the
+-- new version $3.
 -- Callers: queueWaiting in ledger_waiting.go.
 
 SELECT {change_waiting}($1::bigint, $2::integer, $3::bigint, $4::bigint, $5::bigint[],

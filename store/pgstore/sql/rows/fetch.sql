@@ -1,7 +1,8 @@
 -- Leases events for the group $1 in the partitions $2, for $5 microseconds. $3 is the hash of the cached document, and
--- $4 a fetchRequest as JSON. functions/rows/lease_events.sql has the rules and the results. The caller commits at once,
--- which unlocks the cursors, and then runs fetched.sql in the same round trip.
--- Unless $6 is null, it reports whether that stream had staged events when the statement began.
+-- $4 is a fetchRequest as JSON. Unless $6 is null, it also reports whether that stream had staged events when the
+-- statement started. See functions/rows/lease_events.sql for the other results.
+--
+-- The caller commits immediately to unlock the cursors, and then runs fetched.sql in the same round trip.
 -- Callers: queueLease in rows_fetch.go.
 
 SELECT is_in_rows, new_config, new_hash, $6::bigint IS NOT NULL AND {has_pending}($6::bigint),

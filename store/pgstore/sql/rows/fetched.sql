@@ -1,9 +1,8 @@
--- Returns the events of the stream $1 that fetch.sql has just leased with the claim $2, in a second transaction.
--- rows_leased.go relies on their order, and releases each that has no payload. If a row is missing, a fetch for a group
--- with an ordering delivers nothing.
+-- Returns the events of the stream $1 that fetch.sql has just leased with the claim $2. rows_leased.go relies on their
+-- order. If a row is missing, an ordered group's fetch delivers nothing.
 --
--- The events after the first $3 bytes come without their content. "#>" makes pg_column_size measure a value
--- uncompressed.
+-- Events after the first $3 bytes are returned without content, and the caller releases them. "#>" makes pg_column_size
+-- measure the uncompressed value.
 -- Callers: queueReadLeased in rows_fetch.go.
 
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, CASE WHEN e.fits THEN e.metadata END, CASE WHEN e.fits THEN e.payload END,

@@ -1,5 +1,5 @@
--- Returns all leases of a group, valid or expired, without a lock. A switch waits for them or releases them before it
--- copies. A group with ledgers has no cursors, and so no rows here.
+-- Returns all of a group's leases, including expired ones, so that a layout switch can wait for them or release them. A
+-- group in ledgers has no cursors, and therefore no rows here.
 -- Callers: listLeases in switch_leases.go.
 
 SELECT c.partition, lease.sequence, lease.claim, lease.expires

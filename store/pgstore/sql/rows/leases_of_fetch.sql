@@ -1,5 +1,5 @@
--- Returns the events that are leased with the claim $2, without a lock. If a fetch could not return its events, the
--- next one releases them with this list. An event that it misses waits until its lease expires.
+-- Returns the events leased with the claim $2, so that the next fetch can release the leases of a fetch that couldn't
+-- return its events. It takes no lock, and an event that it misses simply waits for its lease to expire.
 -- Callers: noteUnreturned in rows_leased.go.
 
 SELECT progress.partition, lease.sequence FROM {cursors} progress CROSS JOIN LATERAL {leases_in}(progress) lease

@@ -1,6 +1,6 @@
--- Returns up to $5 open events of the group $1, after the sequence $3 of the partition $2, and up to the partition $4.
--- Each row is an openEvent. Pending and a switch to ledgers page through them, and so rely on the order by partition
--- and sequence.
+-- Returns up to $5 open events of the group $1, each as an openEvent. It starts after the sequence $3 in the partition
+-- $2, and ends with the partition $4. Callers page through the events, and rely on their order by partition and
+-- sequence.
 -- Callers: queueOpenEvents in rows_open.go.
 
 SELECT n, o.*, (SELECT {store_time}($6::bigint))

@@ -1,6 +1,5 @@
--- One step of a repair, such as a replay. The parameters are the stream, the group, the partition, the test time, the
--- store.RepairAction, its sequences and its keys. It locks the stand-in and the cursor. The result is a repairStep,
--- like that of open_keys.sql: how many events it has changed, and where the next step begins.
+-- Runs one step of a repair, such as a replay. The parameters are the stream, group, partition, test time,
+-- store.RepairAction, sequences and keys. It locks the stand-in ledger and the cursor, and returns a repairStep.
 -- Callers: queueRepair in rows_repair.go.
 
 SELECT changed, through + 1

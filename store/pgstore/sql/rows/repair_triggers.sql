@@ -1,6 +1,6 @@
--- Restores the triggers of groups in rows. EnsureSchema runs it in one transaction, if inspect_schema.sql finds one
--- missing or disabled. The definitions must be those of the migrations. prependLocks finds the tables to lock by the
--- lines with CREATE.
+-- Restores the triggers for groups in rows. EnsureSchema runs it in one transaction when inspect_schema.sql finds a
+-- trigger missing or disabled. The definitions must match the migrations, and prependLocks finds the tables to lock
+-- from the CREATE lines.
 -- Callers: describeDefect in schema_inspect.go.
 
 -- OR REPLACE also enables a trigger. A constraint trigger cannot be replaced, and DROP TRIGGER would wait for a dump.

@@ -1,5 +1,5 @@
--- Moves the group $2 of the stream $1 in the partition $3 to after the sequence $5. $4 is the test time. One
--- transaction runs it for each partition, ascending, after trim_await.sql. False means that the group is gone, or has
+-- Moves the cursor of the group $2 (stream $1, partition $3) to the sequence $5. $4 is the test time. One transaction
+-- runs it for every partition in ascending order, after trim_await.sql. It returns false if the group is gone or uses
 -- ledgers.
 -- Callers: seek in rows_repair.go.
 

@@ -1,5 +1,5 @@
--- Puts a new group into rows, unless ledger/choose_layout.sql has chosen ledgers. It follows group_create.sql, and must
--- leave an existing group alone: xmin shows whether this transaction has created the row. Nobody reads the result.
+-- Gives a new group the row layout, unless ledger/choose_layout.sql has selected ledgers. It follows group_create.sql,
+-- and must leave an existing group alone, so it uses xmin to check that this transaction created the row.
 -- Callers: ensureGroup in groups.go.
 
 SELECT {start_rows}(g.id) FROM {groups} g

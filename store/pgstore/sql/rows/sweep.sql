@@ -1,5 +1,5 @@
--- Cleans up after the ended leases of some groups, once a minute. Fetches do the same, but an idle group has none. It
--- has a transaction of its own, because sweep_group makes the commit asynchronous. Nobody reads the result.
+-- Cleans up after the given groups' ended leases, once a minute. Fetches normally do this, but an idle group has no
+-- fetches. It needs its own transaction, because sweep_group makes the commit asynchronous.
 -- Callers: KeepAlive in groups.go.
 
 SELECT {sweep_group}(g.id, {store_time}($3::bigint))

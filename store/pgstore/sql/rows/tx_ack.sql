@@ -1,8 +1,8 @@
--- Notes acknowledgements in your transaction. $1 is a rowsAck as JSON, and functions/rows/note_acks.sql has the rules.
--- For a group with ledgers it notes nothing, and Settle goes on in ledger_tx.go.
+-- Records acknowledgements in the user's transaction; see functions/rows/note_acks.sql. $1 is a rowsAck as JSON. For a
+-- group in ledgers it records nothing, and Settle continues in ledger_tx.go.
 --
--- Returns no row if the group is missing, and otherwise at least one: whether the group is in rows, and a lease that
--- was refused.
+-- It returns no row if the group doesn't exist, and otherwise at least one. Each row says whether the group is in rows,
+-- and names a refused lease if there is one.
 -- Callers: noteInRows in rows_tx.go.
 
 SELECT g.in_rows, coalesce(n.refused_partition, 0), coalesce(n.refused, 0), coalesce(n.refused_claim, 0), coalesce(n.problem, '')

@@ -1,13 +1,13 @@
--- ack_event inserts the note of one event. It repeats ack_events for this usual case, at half the cost, so change both.
--- It returns the cursor in 8 bytes, and then the ledger, in which the caller must check the lease. If the group is
--- missing or the event was noted before, it changes nothing and returns null.
+-- ack_event inserts the acknowledgement note for one event. It duplicates ack_events for this common case at half the
+-- cost, so change both together. It returns the cursor as 8 bytes followed by the ledger, in which the caller (noteOne
+-- in ledger_tx.go) must check the lease. If the group is missing or the event already has a note, it changes nothing
+-- and returns null.
 --
--- While an old snapshot is open, the index has many versions of a ledger, and the present one is usually last. BETWEEN
--- and ORDER BY make the search begin there.
+-- It runs in the user's transaction, so it must not lock the ledger. Instead, the note copies the ledger's taken
+-- counter, which is incremented whenever leases may be revoked, and check_acked compares the two at commit.
 --
--- It runs in your transaction, so it must not lock the ledger. noteOne in ledger_tx.go decodes the result. The note
--- copies the ledger's counter taken, which rises when leases may be taken away. check_acked compares the two at the
--- commit.
+-- While an old snapshot is open, the index has many versions of a ledger, and the current one is usually last. BETWEEN
+-- and ORDER BY make the search start there.
 CREATE OR REPLACE FUNCTION {ack_event}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint) RETURNS bytea LANGUAGE plpgsql
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

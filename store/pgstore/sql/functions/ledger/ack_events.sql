@@ -1,9 +1,10 @@
--- ack_events notes events that the present transaction acknowledges. It returns the ledgers, in which the caller checks
--- the leases, and the events that were noted before. The ledgers must be read last: if another transaction has
--- acknowledged an event, either its note is still there, or the ledger no longer has the lease.
+-- ack_events inserts notes for the events that the current transaction acknowledges. It returns a txAcked
+-- (ledger_tx.go) with the events that already had a note, and the ledgers in which the caller checks the leases. The
+-- ledgers must be read last, so that another transaction's acknowledgement shows up either as a note or as a missing
+-- lease.
 --
--- It runs in your transaction, so it must not lock a ledger. The result is a txAcked (ledger_tx.go). ack_event repeats
--- these steps for a single event, so change both.
+-- It runs in the user's transaction, so it must not lock a ledger. ack_event duplicates it for a single event, so
+-- change both together.
 CREATE OR REPLACE FUNCTION {ack_events}(of_stream text, of_group text, events jsonb) RETURNS json LANGUAGE plpgsql
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

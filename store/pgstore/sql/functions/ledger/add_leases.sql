@@ -1,11 +1,8 @@
--- add_leases adds first attempts behind the last run of a ledger, and moves its cursor to the end of the last one. The
--- result is the encoding that package ledger would write. Its file format.go defines the format and its versions, and
--- ledger.Tail explains the tail.
+-- add_leases appends first-attempt leases after a ledger's last run, and moves the cursor to the end of the last lease.
+-- The result must be exactly what package ledger would encode; see its format.go, and ledger.Tail for the tail. Only
+-- earlier releases use it, through lease_new and merge_ledger.
 --
--- Each lease is an object such as {"from": 21, "to": 30, "expires": 1700000000000000, "claim": "HEX", "consumer":
--- "HEX"}.
---
--- Only earlier releases reach it, through lease_new and merge_ledger.
+-- A lease looks like {"from": 21, "to": 30, "expires": 1700000000000000, "claim": "HEX", "consumer": "HEX"}.
 CREATE OR REPLACE FUNCTION {add_leases}(INOUT ledger bytea, INOUT tail jsonb, leases jsonb) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     format      CONSTANT integer := get_byte(ledger, 0);

@@ -1,6 +1,6 @@
--- change_waiting removes and adds rows, if the ledger has got this version. queueWaiting sends it after the write of
--- the ledger, in the same transaction. So waiting rows change only if that compare-and-swap has won. Removed has the
--- last sequence of each row to remove.
+-- change_waiting removes and adds waiting rows, provided that the ledger has with_version. It runs after the ledger's
+-- compare-and-swap in the same transaction, so the rows change only if that swap succeeded. removed has the last
+-- sequence of each row to remove.
 CREATE OR REPLACE FUNCTION {change_waiting}(
     of_group bigint, in_partition integer, with_version bigint, of_set bigint, removed bigint[],
     firsts bigint[], lasts bigint[], lanes bigint[], ranks bigint[], turns bigint[], dues bigint[], attempts integer[], reasons text[]

@@ -1,15 +1,16 @@
--- check_acked makes a commit fail unless the ledger has the lease of a note. Until the commit is complete, the advisory lock keeps others from
--- taking leases away. It does not keep out other commits. The column taken of the note says what is known about the lease:
+-- check_acked is a deferred trigger that fails a commit unless the ledger still has the lease that a note acknowledges.
+-- Its shared advisory lock stops leases from being revoked until the commit completes, without blocking other commits.
+-- The note's taken column says what is already known about the lease:
 --
---     0 or more  the ledger had the lease when its counter had this value
---     -1         nothing, and a process of an older version has written the note
+--     0 or more  the ledger had the lease when its taken counter had this value
+--     -1         nothing; an earlier release wrote the note
 --     -2         nothing
---     -3         the ledger has the lease in the snapshot of the transaction; see note_in_snapshot
+--     -3         the ledger has the lease in the transaction's snapshot; see note_in_snapshot
 --
--- To set search_path at each call would take long, so format gives the names their schema.
+-- The counter is incremented whenever leases may be revoked (ledger_notes.go). has_lease explains the formula for the
+-- leases column.
 --
--- The counter is ledgers.taken, which rises when leases may be taken away (ledger_notes.go). The column leases has a
--- number for each leased event. has_lease explains its formula, which is also here, in is_early and in listLeases.
+-- Setting search_path on every call would be slow, so the function is built with schema-qualified names instead.
 DO $do$
 DECLARE
     ledgers    text := (pg_identify_object('pg_class'::regclass, $n${ledgers}$n$::regclass, 0)).identity;

@@ -1,6 +1,6 @@
--- count_ledger counts the open events of a ledger as storekit.PartitionInfo does. It reads none of its waiting rows: if
--- the first one has just become due, one counts as due, and if it has been due for ten seconds, all do. Only the view
--- lag calls it. TestLagViewHasTheCountsOfInfo compares the counts with those of Go.
+-- count_ledger counts a ledger's open events for the lag view, the same way as storekit.PartitionInfo
+-- (TestLagViewHasTheCountsOfInfo). It doesn't read the waiting rows. If the first of them has just become due, one
+-- event counts as due, and if it has been due for ten seconds, all of them do.
 --
 --     in_flight         events with a lease that has not expired
 --     retrying          all other open events, whether they have failed or not. The next three are parts of it
@@ -9,10 +9,10 @@
 --     waiting_for_key   the waiting rows that count neither as due nor as waiting for a time
 --     estimated         the last two counts may be inexact
 --
--- If the last fetch has found idle keys, no event counts as behind or as waiting for its key, because the view would
+-- If the last fetch found idle keys, no event counts as behind or as waiting for its key, because the view would
 -- otherwise assume that the keys are busy.
 --
--- The first byte is the version of the format (store/ledger/format.go). It is 4 if the ledger has waiting rows.
+-- A ledger's first byte is its format version (store/ledger/format.go), which is 4 if it has waiting rows.
 CREATE OR REPLACE FUNCTION {count_ledger}(
     ledger bytea, now bigint, OUT in_flight bigint, OUT retrying bigint, OUT behind bigint, OUT waiting_for_time bigint,
     OUT waiting_for_key bigint, OUT estimated boolean)

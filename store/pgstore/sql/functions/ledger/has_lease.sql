@@ -1,7 +1,9 @@
--- has_lease reports whether the ledger has a lease, as far as the transaction can see. To decode a ledger is slow, so
--- it tries the column leases first. That is null, or has the number ((version # claim) >> 2) + sequence for each leased
--- event. listLeases in ledger_notes.go must compute the same, and both callers have a copy of the formula. check_acked
--- and is_early call it in your transaction, which a wrong "true" lets commit without its lease.
+-- has_lease reports whether the ledger has a lease, as far as the current transaction can see. A false positive would
+-- let a user's transaction commit without its lease.
+--
+-- Decoding a ledger is slow, so it first tries the leases column, which is either null or has the number ((version #
+-- claim) >> 2) + sequence for each leased event. listLeases in ledger_notes.go, check_acked and is_early must use the
+-- same formula.
 CREATE OR REPLACE FUNCTION {has_lease}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
 RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

@@ -1,6 +1,6 @@
--- has_survivor reports whether the table survivors has a row now, even if the snapshot of the transaction is older. It
--- changes nothing. is_untaken calls it in your transaction. It tries an insert and undoes it, because only a unique
--- index sees beyond the snapshot (ledger_survivors.go).
+-- has_survivor reports whether a row exists in the survivors table right now, even if the transaction's snapshot is
+-- older. Only a unique index can see past the snapshot, so it attempts an insert and then undoes it
+-- (ledger_survivors.go).
 CREATE OR REPLACE FUNCTION {has_survivor}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,6 +1,6 @@
--- is_early reports whether an event follows one that the same fetch has leased, and that is neither finished nor noted.
--- It reads the ledger last, because a note is deleted only when the ledger has finished its event. commitWithNote calls
--- it in the commit of HandlePgxTx, which then fails, so that the events keep their order.
+-- is_early reports whether the preceding event after_sequence is still leased by the same fetch and has no
+-- acknowledgement note. HandlePgxTx's commit then fails, so that events keep their order. The ledger must be read last,
+-- because a note is removed only once the ledger has finished its event.
 CREATE OR REPLACE FUNCTION {is_early}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint, after_sequence bigint)
 RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

@@ -1,7 +1,6 @@
--- is_untaken reports whether nobody has taken a lease away since the snapshot of the transaction. Either the counter of
--- the ledger still has the value of the snapshot, or the lease has survived the last change of the counter. check_acked
--- and note_in_snapshot call it in your transaction (ledger_survivors.go). A wrong "true" lets two handlers commit the
--- same event.
+-- is_untaken reports whether a lease hasn't been revoked since the transaction's snapshot. That is the case if the
+-- ledger's taken counter still has the snapshot's value, or if the lease survived the counter's last change
+-- (ledger_survivors.go). A false positive would let two handlers commit the same event.
 CREATE OR REPLACE FUNCTION {is_untaken}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
 RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

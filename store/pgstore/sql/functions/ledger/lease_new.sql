@@ -1,12 +1,11 @@
--- lease_new leases the events after the cursor, in one partition after the other, until it has as many as are wanted.
--- It stops if a partition needs a decision in Go: something is due, events are missed, or the ledger has no tail for
--- its version. A tail says how the encoding ends (ledger.Tail). With passes_due, open events that are due do not stop
--- it.
+-- lease_new leases up to wanted events after the cursor, one partition at a time. Only earlier releases call it, as
+-- their usual fetch, so its behaviour must not change.
 --
--- The holder is a lease for add_leases, without the numbers. The setting rheo.leased gets the ranges, so that the next
--- statement can read the events.
+-- It stops at a partition that needs a decision in Go: open events are due (unless passes_due is set), events have been
+-- missed, or the ledger has no tail for its version (see ledger.Tail).
 --
--- Only earlier releases call it, as their usual fetch, so its behaviour must stay.
+-- holder is a lease for add_leases, without the numbers. The leased ranges are stored in the setting rheo.leased, so
+-- that the next statement can read the events.
 CREATE OR REPLACE FUNCTION {lease_new}(
     of_stream bigint, of_group bigint, in_partitions integer[], with_config text, test_time bigint,
     wanted bigint, holder jsonb, duration bigint, new_version bigint, passes_due boolean

@@ -1,7 +1,6 @@
--- ledger_runs decodes a ledger. It returns a row for each range of deliveries that are open and alike. Package ledger
--- describes the encoding. It refuses a ledger with waiting rows, so pass each ledger through split_ledger first. It
--- must follow store/ledger/format.go: a trim removes the events of a run that it misses. Commits and views depend on
--- it, too.
+-- ledger_runs decodes a ledger into one row per range of open events in the same state. It rejects a ledger with
+-- waiting rows, so pass every ledger through split_ledger first. It must follow store/ledger/format.go, because a trim
+-- would delete the events of any run that it misses. Commits and views depend on it too.
 CREATE OR REPLACE FUNCTION {ledger_runs}(ledger bytea)
 RETURNS TABLE (from_sequence bigint, to_sequence bigint, state text, attempt integer, at_micros bigint, claim text, consumer text, reason text)
 LANGUAGE plpgsql IMMUTABLE STRICT AS $$

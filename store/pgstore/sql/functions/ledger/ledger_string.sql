@@ -1,6 +1,5 @@
--- ledger_string reads a string of a ledger. The number 0 is the empty string, and a known number stands for an earlier
--- string. After a new number, the size and the bytes follow. Only ledger_runs calls it. It must follow
--- store/ledger/format.go.
+-- ledger_string decodes a string in a ledger, following store/ledger/format.go. The index 0 is the empty string, a
+-- known index refers to an earlier string, and a new index is followed by the length and the bytes.
 CREATE OR REPLACE FUNCTION {ledger_string}(ledger bytea, INOUT pos integer, INOUT strings text[], OUT value text) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     place bigint;

@@ -1,7 +1,6 @@
--- may_have_note reports whether a transaction has acknowledged an event, and its note is still there. At SERIALIZABLE
--- it returns true without looking: if handlers read the table that they all write, they would make each other fail.
--- is_early and the statements ledger/tx_ack*.sql ask it whether the event before an acknowledged one counts as
--- finished.
+-- may_have_note reports whether an event has an acknowledgement note, so that callers can treat the event before an
+-- acknowledged one as finished. At SERIALIZABLE it returns true without checking, because handlers that read the table
+-- that they all write to would make each other fail.
 CREATE OR REPLACE FUNCTION {may_have_note}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
 RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

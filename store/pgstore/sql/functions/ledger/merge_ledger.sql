@@ -1,10 +1,10 @@
--- merge_ledger is for a settlement or renewal whose ledger no longer has the version that the process has read. If
--- lease_new has made all changes since, it adds these leases to the new ledger, and writes that. In any case it returns
--- the ledger that the row has now. The column tail says how the encoding ends (ledger.Tail), and is valid only if its
--- "version" is that of the row. Its list "added" has the leases of lease_new: "expires" is the expiry of each, and
--- "after" the version to which it was added.
+-- merge_ledger rescues a settlement or renewal whose compare-and-swap has failed. If all the intervening changes came
+-- from lease_new, it adds those leases to new_ledger and writes the result. Either way, it returns the row's current
+-- ledger. Only earlier releases call it, so its behaviour must not change.
 --
--- Only earlier releases call it, so its behaviour must stay.
+-- The tail column describes how the encoding ends (ledger.Tail), and is valid only if its "version" matches the row's.
+-- Its "added" list has lease_new's leases, each with its expiry in "expires" and the version that it was added to in
+-- "after".
 CREATE OR REPLACE FUNCTION {merge_ledger}(
     of_group bigint, in_partition integer, old_version bigint, new_version bigint, new_frontier bigint, new_due bigint, new_ledger bytea, new_tail jsonb,
     OUT version bigint, OUT cursor bigint, OUT ledger bytea

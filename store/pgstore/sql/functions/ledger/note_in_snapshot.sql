@@ -1,12 +1,12 @@
--- note_in_snapshot notes events for a transaction at REPEATABLE READ or SERIALIZABLE. If one was noted before, or has
--- lost its lease since the snapshot, it notes none and returns false. The caller checks that the leases are in the
--- snapshot.
+-- note_in_snapshot inserts acknowledgement notes for a REPEATABLE READ or SERIALIZABLE transaction. If any event
+-- already has a note or has lost its lease since the snapshot, it inserts none and returns false. The caller checks
+-- that the leases are in the snapshot, and check_acked checks again at commit.
 --
--- It does not read the notes: at SERIALIZABLE, transactions that read and write the same page of an index make each
+-- It avoids reading the notes, because SERIALIZABLE transactions that read and write the same index page make each
 -- other fail.
 --
--- ack_event and ack_events call it, and check_acked checks its notes again at the commit. The -3 in taken tells it that
--- the ledger has the lease in the snapshot. The trigger take_with_note needs a value below -1, too.
+-- Setting taken to -3 tells check_acked that the lease is in the snapshot. The trigger take_with_note also needs a
+-- value below -1.
 CREATE OR REPLACE FUNCTION {note_in_snapshot}(of_group bigint, events jsonb) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
     IF EXISTS (SELECT FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)

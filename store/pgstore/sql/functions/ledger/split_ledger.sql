@@ -1,7 +1,7 @@
--- split_ledger returns the set of a ledger's rows, the number of their events, and the rest of the ledger for
--- ledger_runs. That function still refuses a whole ledger with rows, so an older release cannot overlook them. It must
--- follow store/ledger/format.go. Trims, commits and views depend on it. count_ledger also decodes the header on its
--- own.
+-- split_ledger returns the set ID of a ledger's waiting rows, their number of events, and the rest of the ledger for
+-- ledger_runs. That function deliberately rejects an unsplit ledger with waiting rows, so that an older release can't
+-- overlook them. Trims, commits and views depend on this function following store/ledger/format.go. count_ledger
+-- decodes the same header separately.
 CREATE OR REPLACE FUNCTION {split_ledger}(ledger bytea, OUT set_id bigint, OUT events bigint, OUT runs bytea) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     pos    integer := 1;

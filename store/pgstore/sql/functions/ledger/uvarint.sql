@@ -1,5 +1,5 @@
--- uvarint reads a number in base 128, low groups first, and moves pos behind it. The functions that decode a ledger
--- call it, so it must follow store/ledger/format.go. Pos counts from 0.
+-- uvarint decodes the varint at the zero-based position pos, and advances pos past it. It must follow
+-- store/ledger/format.go.
 CREATE OR REPLACE FUNCTION {uvarint}(data bytea, INOUT pos integer, OUT value bigint) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     byte  integer;

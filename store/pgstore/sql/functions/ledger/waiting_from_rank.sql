@@ -1,5 +1,5 @@
--- waiting_from_rank returns the first rows of each lane that have at least this rank. ">= 0" selects the partial index.
--- It implements Lanes and LanesFrom of waiting.Source for sql/ledger/waiting_lanes.sql, and must keep its order.
+-- waiting_from_rank returns each lane's first rows from from_rank on, in the order that waiting.Source.Lanes requires.
+-- ">= 0" selects the partial index.
 CREATE OR REPLACE FUNCTION {waiting_from_rank}(of_set bigint, lanes bigint[], from_rank bigint, most bigint)
 RETURNS SETOF {waiting} LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

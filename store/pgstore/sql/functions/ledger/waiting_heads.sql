@@ -1,5 +1,5 @@
--- waiting_heads returns the first rows of those lanes whose turn is next. It implements waiting.Source.Heads for
--- sql/ledger/waiting_heads.sql, and must keep its order. Only the head of a lane has a turn above 0.
+-- waiting_heads returns the first row of each lane whose turn is next, in the order that waiting.Source.Heads requires.
+-- Only a lane's first row has a turn above 0.
 CREATE OR REPLACE FUNCTION {waiting_heads}(of_set bigint, start bigint, most bigint) RETURNS SETOF {waiting} LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

@@ -1,5 +1,5 @@
--- waiting_in_lanes returns the first rows of each lane. Only earlier releases call it, so its behaviour must stay. This
--- release uses waiting_from_rank instead.
+-- waiting_in_lanes returns each lane's first rows. Only earlier releases call it, so its behaviour must not change.
+-- This release uses waiting_from_rank.
 CREATE OR REPLACE FUNCTION {waiting_in_lanes}(of_set bigint, lanes bigint[], most bigint) RETURNS SETOF {waiting} LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

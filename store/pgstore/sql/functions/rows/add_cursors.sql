@@ -1,5 +1,5 @@
--- add_cursors copies the cursor of each ledger of a group into the table cursors, unless that has it already.
--- start_rows calls it, and a switch to rows does so earlier in the same transaction. So it must stay idempotent.
+-- add_cursors creates a row in cursors for each of a group's ledgers. It must remain idempotent, because a switch to
+-- rows calls it once directly and again through start_rows.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {add_cursors}(of_group bigint) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,8 +1,8 @@
--- add_expired_lanes adds to lanes, the keys that next_by_lane will serve, up to max_lanes that have events whose lease
--- has expired. These events are not in the table queued, so due_lanes does not find them.
+-- add_expired_lanes extends lanes, the keys that next_by_lane will serve, with up to max_lanes keys that have expired
+-- leases. due_lanes can't find those keys, because their events aren't in the queued table.
 --
--- Such a lane gets the earliest turn, so it is served before the others. A lane that its valid leases block is left out. Each lane is in the result once,
--- or a fetch would lease its events twice.
+-- The added lanes get the earliest turn, so that they are served first. Lanes blocked by valid leases are left out.
+-- Each lane must appear only once, or the fetch would lease its events twice.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {add_expired_lanes}(

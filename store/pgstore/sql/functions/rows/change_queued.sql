@@ -1,9 +1,9 @@
--- change_queued deletes and inserts rows of the table queued, which has the unfinished events without a lease, such as retries. It also updates the
--- summaries that spare a fetch from reading them all: the row in queues for each lane (the events with one key hash), and the counts in the argument
--- "progress", which is the group's row in cursors. So change single queued events only through this function.
+-- change_queued deletes and inserts rows in queued, the table of open events without a lease. It also updates the
+-- summaries that spare fetches from reading that table: each lane's row in queues, and the counts in progress. Always
+-- use this function to change individual queued events.
 --
--- Removed has sequences; one that is not queued is ignored. Served_lanes are the lanes that a fetch has just taken events from. Those whose rows change
--- go behind the other lanes, so that keys are served round-robin.
+-- removed lists sequences, and any that aren't queued are ignored. served_lanes lists the lanes that a fetch has just
+-- taken events from. If their rows change, they move to the back of the line, so that keys are served round-robin.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {change_queued}(

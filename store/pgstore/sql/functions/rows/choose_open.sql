@@ -1,25 +1,26 @@
--- choose_open is the part of a fetch that decides about events which the group has reached before: queued ones, such as retries, and those whose lease
--- has expired. It changes nothing; lease_open carries out the result. For an event that is due, the first line that fits applies:
+-- choose_open decides what a fetch does with queued events and with events whose lease has expired. It changes nothing;
+-- lease_open carries out the result. Each due event goes into the first list that applies:
 --
---     dead     an operator has given it up, it has too many strikes, or it has no attempts left: it becomes a dead letter
---     gone     neither the log nor the table kept (copies that outlive retention) has it
---     hidden   it is a suspect, and the fetch has not asked for one: it stays queued for suspect_delay
---     leased   otherwise, up to wanted events. But a fetch that asks for a suspect leases only suspects
+--     dead     an operator has given it up, it has too many strikes, or it has no attempts left
+--     gone     neither the log nor the kept table has it any more
+--     hidden   it is a suspect and the fetch didn't ask for one, so it stays queued for suspect_delay
+--     leased   any other event, up to wanted; but a fetch that asks for a suspect leases only suspects
 --
--- Each expired lease gives its event a strike. A suspect has so many that it may be a poison message; see store.FetchReport.
+-- An event gets strikes when its lease expires. A suspect has enough strikes to be a possible poison message; see
+-- store.FetchReport.
 --
--- A chain is a set of events that must come in order: the partition, or one key. Once an event stays queued, no later one of its chain may be leased. So
--- each of the three sources of candidates must list a chain by ascending sequence. A suspect is hidden only if it is the first of its chain:
--- the consumer could not fetch a later one, and would forget it.
+-- A chain is a set of events that must be delivered in order: a partition or one key. Once an event stays queued, no
+-- later event in its chain may be leased, so all three sources of candidates must list each chain in ascending order. A
+-- suspect is hidden only if it is first in its chain, because the consumer couldn't fetch a later one and would forget
+-- about it.
 --
--- Once an event is dead, gone or hidden, no later candidate is leased. That event may have kept an earlier one off the list, so
--- lease_open asks again.
+-- After a dead, gone or hidden event, no further candidates are leased. That event may have kept an earlier one off the
+-- list, so lease_open asks again.
 --
--- If with_delayed is false, keys whose next event had a due time may be left out.
+-- If with_delayed is false, keys whose next event had a due time may be left out. When is_simple_scan is true, one scan
+-- by sequence replaces a lookup per lane (BenchmarkTuning/retries).
 --
--- If is_simple_scan holds, one scan by sequence takes the place of a lookup for each lane. BenchmarkTuning/retries needs that.
---
--- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
+-- "given up by hand" must match ledger.ReasonGivenUp and its other copies in SQL, Lua and Go.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {choose_open}(

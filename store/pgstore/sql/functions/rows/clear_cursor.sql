@@ -1,6 +1,5 @@
--- clear_cursor deletes all leases of a group in a partition, for a seek, a switch to ledgers or a deletion. With
--- with_queued, it also deletes the queued events. It leaves progress with outdated counts, so the caller must replace
--- or delete that row.
+-- clear_cursor deletes all of a group's leases in a partition, and with with_queued its queued events too. It doesn't
+-- update the counts in progress, so the caller must replace or delete that row.
 -- Locks: the caller has locked the cursor; this function locks the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {clear_cursor}(progress {cursors}, with_queued boolean) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

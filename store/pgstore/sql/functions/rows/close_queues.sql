@@ -1,6 +1,6 @@
--- close_queues makes fetches skip the queued events of some keys for a while, for example because of a rate limit;
--- reopen_queues undoes that. Closed maps each key to the end of that time; see store.Turns. Only a queue that is due is
--- changed.
+-- close_queues makes fetches skip some keys' queued events for a while, for example because of a rate limit. closed
+-- maps each key to the end of its wait; see store.Turns. Only queues that are due are changed. reopen_queues ends the
+-- wait early.
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {close_queues}(INOUT progress {cursors}, now bigint, closed jsonb) LANGUAGE plpgsql AS $$
 DECLARE

@@ -1,12 +1,13 @@
--- commit_event acknowledges an event inside your transaction, by deleting its lease. It makes the transaction fail if
--- the lease is lost or given up, or if after names an earlier event that is still unfinished (0 names none). The
--- trigger commit_noted and HandlePgxTx (rows_tx.go) call it just before the commit. If that trigger would not fire,
--- note_acks calls it at once, and the lease stays locked for the rest of the transaction.
+-- commit_event acknowledges an event inside the user's transaction by deleting its lease. It fails the transaction if
+-- the lease is lost or given up, or if the earlier event named by after (0 for none) is still unfinished. The trigger
+-- commit_noted and HandlePgxTx call it just before the commit. If that trigger wouldn't fire, note_acks calls it
+-- immediately, and the lease stays locked for the rest of the transaction.
 --
--- The DELETE fences at each isolation level: under a snapshot, PostgreSQL refuses it if somebody has changed the row since. At SERIALIZABLE the function
--- does not check the earlier event, because handlers would then make each other fail.
+-- The DELETE provides fencing at every isolation level, because PostgreSQL refuses to delete a row that has changed
+-- since the snapshot. The earlier event isn't checked at SERIALIZABLE, where that read would make handlers fail each
+-- other.
 --
--- The error names the constraint check_acked, as that for a group with ledgers does. By that name, Go recognizes a lost lease in both layouts.
+-- The error names the constraint check_acked, so that Go recognizes a lost lease the same way in both layouts.
 --
 -- Locks: the lease.
 CREATE OR REPLACE FUNCTION {commit_event}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint, after bigint)

@@ -1,7 +1,9 @@
--- commit_noted is a deferred trigger. At the commit of your transaction, it finishes an event that note_acks has noted, and removes the note.
+-- commit_noted is a deferred trigger. When the user's transaction commits, it finishes an event that note_acks
+-- recorded, and removes the note.
 --
--- It must find the note by its ctid: at SERIALIZABLE, transactions that read and write the same page of an index make each other fail. A partitioned
--- table repeats ctids, so the claim is compared, too; "+ 0" rules out its index.
+-- It must find the note by ctid, because SERIALIZABLE transactions that read and write the same index page make each
+-- other fail. ctids aren't unique in a partitioned table, so it also compares the claim, adding 0 to avoid that
+-- column's index.
 --
 -- Locks: the lease.
 CREATE OR REPLACE FUNCTION {commit_noted}() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$

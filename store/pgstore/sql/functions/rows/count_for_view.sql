@@ -1,9 +1,9 @@
--- count_for_view is count_open for the view lag. A view reads tables with the rights of its owner, but calls functions
--- with those of its reader, who may have no right on any table. So this function runs as its owner.
+-- count_for_view wraps count_open for the lag view. A view reads tables with its owner's privileges but calls functions
+-- with the reader's, and the reader may have no access to any table. This function therefore runs as its owner.
 --
--- Each role may call it, so the caller must prove that it can read the table ledgers, as the view can. The token is the
--- present version of the ledger, a random number; see write_stand_in. No view, lock or notification may ever show it.
--- A check of the session's role would instead refuse the readers of your own views and functions on top of lag.
+-- Any role may call it, so the caller must prove that it can read the ledgers table, as the view can. The proof is
+-- token, the ledger's current random version (see write_stand_in), which no view, lock or notification may ever reveal.
+-- Checking the session's role instead would lock out the readers of users' own views and functions on top of lag.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {count_for_view}(of_group bigint, in_partition integer, token bigint, config jsonb, now bigint)

@@ -1,12 +1,11 @@
--- count_idle_backlog serves the statistics of count_open; no fetch depends on it. While count_queued counts the events
--- that a fetch could lease now, this function estimates how many more are queued behind them. Those events are waiting
--- for a handler rather than for their key. Slots is how many events of one key may be handled at once, and each queue
--- counts with the share of its slots that is free.
+-- count_idle_backlog estimates, for count_open's statistics, how many events are queued behind those that a fetch could
+-- lease now. Those events are waiting for a handler rather than for their key. slots is how many events of one key may
+-- be handled at once, and each queue counts in proportion to its free slots.
 --
--- More processes cannot speed up one hot key, which is also idle for a moment between an acknowledgement and the next
--- fetch. A queue therefore counts with no more events than the second longest has, or than its spare slots can use.
+-- More processes can't speed up a single hot key, even though it looks idle between an acknowledgement and the next
+-- fetch. A queue therefore counts no more events than the second longest queue has, or than its spare slots can use.
 --
--- It reads the queues that count_queued samples.
+-- It reads the same queues that count_queued samples.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {count_idle_backlog}(progress {cursors}, slots integer) RETURNS bigint

@@ -1,10 +1,9 @@
--- count_in_queue serves the statistics of count_queued; no fetch depends on it. In the queue of one key, it counts the
--- events that a fetch could lease now, and those that wait for a time. The queue's turn is the time from which a fetch
--- may serve it.
+-- count_in_queue counts, for count_queued's statistics, how many events in one key's queue could be leased now and how
+-- many are waiting for a due time. The queue's turn is the time from which a fetch may serve it.
 --
--- It reads up to max_events that are due, and if there are more, as many that are not. If either side ends, the counts
--- are exact. Otherwise they are partial: it assumes that the queue has the partition's share of delayed events, and
--- that their due times are spread evenly.
+-- It reads up to max_events due events and, if there are more, up to max_events that aren't due. If either scan reaches
+-- its end, the counts are exact. Otherwise is_partial is true, and it assumes that the queue has the same proportion of
+-- delayed events as the partition, with evenly spread due times.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {count_in_queue}(progress {cursors}, queue {queues}, now bigint, max_per_key integer, max_events integer)

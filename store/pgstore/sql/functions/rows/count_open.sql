@@ -1,16 +1,16 @@
 -- count_open returns the numbers behind rheo.PartitionInfo for a group in one partition, or no row if the group has no
--- cursor there. Config has the group's settings. An event whose lease has expired counts as ready, because the next
+-- cursor there. config is the group's settings. An event whose lease has expired counts as ready, because the next
 -- fetch may take it over.
 --
 --     cursor     the last event that the group has reached
---     missed     events that the log lost before the group had them
+--     missed     events that were removed from the log before the group read them
 --     lowest     the lowest open event, or null
 --     in_flight  events with a valid lease
---     retrying   all other open events. They are split into ready, waiting_for_time and waiting_for_key, which may be estimates
---     behind     the part of retrying that is queued without a failure or a due time, for example behind an event with the same key
---     put_off    the part of retrying that is queued with a due time but has not failed, as after a release with a delay
+--     retrying   all other open events, split (perhaps by estimate) into ready, waiting_for_time and waiting_for_key
+--     behind     the retrying events queued with no failure or due time, such as behind an event with the same key
+--     put_off    the retrying events queued with a due time but no failure, such as after a release with a delay
 --
--- Both rowsCounts in Go and the view lag read the results by name. The view calls it through count_for_view.
+-- rowsCounts in Go and the lag view (through count_for_view) read the columns by name.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {count_open}(of_group bigint, in_partition integer, config jsonb, now bigint)

@@ -1,12 +1,13 @@
--- count_queued serves the statistics of count_open; no fetch depends on it. Of the queued events, it counts those that
--- a fetch could lease now, and those that wait for a time. The rest wait for earlier events of their key. Max_per_key
--- limits the leases of a key.
+-- count_queued counts, for count_open's statistics, how many queued events could be leased now and how many are waiting
+-- for a due time. The rest are waiting for earlier events with their key. max_per_key limits a key's leases.
 --
--- A queue is due unless it is delayed and its turn is still to come.
--- To keep the cost flat, the function counts only a sample of the queues. It estimates the events outside the sample:
+-- To keep its cost constant, it reads only a sample of the queues. A queue is due unless it is delayed until a future
+-- turn. Events outside the sample are estimated:
 --
---   - Those that have failed or have a due time count as waiting for a time, unless 100 or more delayed queues are due.
---   - All that remain count as ready if 100 or more queues of one kind, delayed or not, are due. Otherwise they count as waiting for their key.
+--   - Events that have failed or have a due time count as waiting for a time, unless 100 or more delayed queues are
+--     due.
+--   - The remaining events count as ready if 100 or more delayed queues, or 100 or more undelayed queues, are due.
+--     Otherwise they count as waiting for their key.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {count_queued}(

@@ -1,6 +1,7 @@
--- cover_trim protects the copies that a trim makes of unfinished events (the table kept) from an earlier release of Rheo. That release removes each copy
--- that is not unfinished in a ledger, and for a group in rows it sees only a summary that may lag; see write_stand_in. So this function rewrites each
--- summary whose cursor is below throughs, the last sequence to trim in each partition.
+-- cover_trim stops earlier releases from removing the copies that a trim retains of unfinished events. Those releases
+-- remove every copy that no ledger shows as unfinished, and for a group in rows they see only a stand-in ledger that
+-- may be out of date (see write_stand_in). This function therefore rewrites each stand-in whose cursor is below
+-- throughs, the last sequence to trim in each partition.
 -- Locks: the ledgers that it rewrites, by group and partition.
 CREATE OR REPLACE FUNCTION {cover_trim}(of_stream bigint, partitions integer[], throughs bigint[]) RETURNS void
 LANGUAGE plpgsql

@@ -1,9 +1,10 @@
--- cursors_with_work returns those of the partitions in which a fetch may find something: events that are due by the time until, or leases that may have
--- expired. For each it returns the group's row in cursors, and the end of the log. It keeps the given order, so that no partition is always served last.
+-- cursors_with_work returns the partitions in which a fetch may find something: events that are due by until, or leases
+-- that may have expired. Each row has the group's cursor row and the end of the log. The given order is preserved, so
+-- that no partition is always served last.
 --
--- With the ordering "partition", a lease blocks all other events. So these do not count while the partition has one.
+-- With order per partition, a lease blocks all other events, so they don't count while the partition has a lease.
 --
--- Locks: none. A fetch must look again after it has locked the cursor.
+-- Locks: none, so a fetch must check again after locking the cursor.
 CREATE OR REPLACE FUNCTION {cursors_with_work}(of_stream bigint, of_group bigint, ordering text, partitions integer[], now bigint, until bigint)
 RETURNS TABLE (progress {cursors}, last_sequence bigint) LANGUAGE sql STABLE AS $$
     SELECT progress, log.last_sequence

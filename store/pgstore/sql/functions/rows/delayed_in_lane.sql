@@ -1,6 +1,6 @@
--- delayed_in_lane returns the queued events of a lane by their due time, from from_due on, which must be above 0. "due
--- >= 0" selects the partial index, and "+ 0" rules out the primary key. next_by_lane, update_queues and count_in_queue
--- read the front of a queue with it, and so rely on its order.
+-- delayed_in_lane returns a lane's queued events in order of due time, starting at from_due, which must be positive.
+-- Callers read the front of a queue with it, and rely on the order. "due >= 0" selects the partial index, and "+ 0"
+-- keeps the planner off the primary key.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {delayed_in_lane}(progress {cursors}, in_lane bigint, from_due bigint) RETURNS SETOF {queued}
 LANGUAGE sql STABLE AS $$

@@ -1,7 +1,8 @@
--- delete_dead_letters deletes the dead letters of these sequences, as far as they have one.
+-- delete_dead_letters deletes any dead letters with these sequences.
 --
--- It finds the rows by ctid, which is fast even with wrong statistics. A partitioned table repeats ctids, so it also compares the primary key; "+ 0" and
--- IS TRUE keep that from using an index. TestPartitionedTablesKeepOtherRows needs the comparison, and TestRedriveManyDeadLetters the speed.
+-- It finds the rows by ctid, which is fast even with bad statistics (TestRedriveManyDeadLetters). ctids aren't unique
+-- in a partitioned table, so it also compares the primary key (TestPartitionedTablesKeepOtherRows), using "+ 0" and IS
+-- TRUE to keep the planner off that index.
 --
 -- Locks: the caller has locked the cursor; a trigger then locks the count of dead letters.
 CREATE OR REPLACE FUNCTION {delete_dead_letters}(of_group bigint, in_partition integer, sequences bigint[]) RETURNS void LANGUAGE plpgsql AS $$

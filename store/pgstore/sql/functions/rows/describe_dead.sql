@@ -1,5 +1,6 @@
--- describe_dead returns the JSON for store.FetchReport.Dead: the events that a fetch has made dead letters, in order. Consecutive events with the same
--- attempts and reason form one range, such as {"partition": 0, "from": 5, "to": 7, "attempts": 3, "reason": "no attempts left"}.
+-- describe_dead returns the events that a fetch has dead-lettered, in order, as JSON for store.FetchReport.Dead.
+-- Consecutive events with the same attempts and reason form one range, such as {"partition": 0, "from": 5, "to": 7,
+-- "attempts": 3, "reason": "no attempts left"}.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {describe_dead}(dead {queued}[]) RETURNS text LANGUAGE plpgsql STABLE AS $$
 BEGIN

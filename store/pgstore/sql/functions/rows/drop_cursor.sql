@@ -1,6 +1,7 @@
--- drop_cursor is a trigger for the deletion of a group. Each release of Rheo begins that by deleting the group's ledgers, but earlier ones know nothing of
--- rows. So this trigger deletes the cursor and the leases with the ledger, and no handler's transaction can commit with such a lease afterwards. The
--- queued events may be millions, and are left for later; see drop_queued.
+-- drop_cursor is a trigger that deletes a group's cursor and leases along with its ledger, so that no handler's
+-- transaction can commit with those leases afterwards. It is a trigger because every release starts a group's deletion
+-- by deleting its ledgers, but earlier releases know nothing about the row layout. There may be millions of queued
+-- events, so they are left for later; see drop_queued.
 -- Locks: the deletion has locked the ledger; this function locks the cursor, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {drop_cursor}() RETURNS trigger LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

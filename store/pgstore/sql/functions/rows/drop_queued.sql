@@ -1,5 +1,5 @@
--- drop_queued is a trigger that removes the queued events of a deleted group. It finds some only if an earlier release, which knows nothing of these
--- tables, has deleted the group. This release removes them before, in small steps.
+-- drop_queued is a trigger that removes a deleted group's queued events. It finds any only when the group was deleted
+-- by an earlier release that doesn't know these tables. This release removes them beforehand, in small steps.
 -- Locks: none that others need.
 CREATE OR REPLACE FUNCTION {drop_queued}() RETURNS trigger LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

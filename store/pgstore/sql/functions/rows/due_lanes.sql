@@ -1,13 +1,12 @@
--- due_lanes returns the keys whose queued events a fetch may lease now, each as its lane: the hash of the key. Each
--- comes with its first sequence, its turn and its room (see lane_room). next_by_lane decides their order.
+-- due_lanes returns the lanes (key hashes) whose queued events a fetch may lease now, each with its first sequence, its
+-- turn and its room (see lane_room). next_by_lane decides their order.
 --
--- It returns up to max_lanes whose queue is ready, and picks the keys with the longest wait. With with_delayed, it adds
--- as many delayed ones. So neither kind can crowd out the other. A queue that is not delayed can have its turn in the
--- future, after the clock was set back. Up to max_lanes of these are added with the turn 0, so that round-robin serves
--- them first, and they get a new turn.
+-- It returns up to max_lanes ready queues, longest wait first. With with_delayed, it adds up to max_lanes delayed
+-- queues, so that neither kind can crowd out the other. After the clock has been set back, a ready queue can have its
+-- turn in the future. Up to max_lanes of those are added with turn 0, so that they are served first and get a new turn.
 --
--- It skips the lanes that their leases block. There are at most as many of these as leases, so a million events behind a busy key cost nothing;
--- TestWaitingEventsCostOthersNoRows checks that.
+-- It skips lanes that are blocked by their leases. There is at most one such lane per lease, so a million events behind
+-- a busy key cost nothing (TestWaitingEventsCostOthersNoRows).
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {due_lanes}(

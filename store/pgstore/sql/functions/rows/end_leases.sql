@@ -1,4 +1,4 @@
--- end_leases deletes the expired leases of the events in ended, and queues those of them that are in to_queue.
+-- end_leases deletes the expired leases of the events in ended, and queues the events in to_queue.
 -- Locks: the caller has locked the cursor and these leases, and saves the cursor.
 CREATE OR REPLACE FUNCTION {end_leases}(INOUT progress {cursors}, now bigint, ended {queued}[], to_queue {queued}[]) LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,6 +1,5 @@
--- events_in_lane returns the queued events of a lane by sequence, from from_sequence on. A caller's LIMIT ends the
--- scan. "attempts >= 0" selects the partial index, and "+ 0" rules out the primary key. next_by_lane, update_queues and
--- select_for_repair rely on that order.
+-- events_in_lane returns a lane's queued events from from_sequence on. Callers rely on the order by sequence, and their
+-- LIMIT ends the scan. "attempts >= 0" selects the partial index, and "+ 0" keeps the planner off the primary key.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {events_in_lane}(progress {cursors}, in_lane bigint, from_sequence bigint) RETURNS SETOF {queued}
 LANGUAGE sql STABLE AS $$

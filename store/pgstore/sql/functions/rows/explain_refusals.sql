@@ -1,10 +1,10 @@
--- explain_refusals says why settle_events has not ended some leases. Sequences and claims (the fencing tokens) are those of all its settlements, and ended
--- has the leases that it did end. leaseProblems in rows_leases.go turns the problems into errors:
+-- explain_refusals says why settle_events didn't end some leases. sequences and claims cover all its settlements, and
+-- ended has the leases that it did end. leaseProblems in rows_leases.go turns the problems into errors:
 --
 --     lost       no lease has this claim any more
---     given up   an operator has given up the event, so it cannot be acknowledged
---     early      an event that must be finished first is not; see find_early
---     no cursor  the group is gone, or has switched to ledgers. This one concerns the whole call
+--     given up   an operator has given up the event, so it can't be acknowledged
+--     early      an event that must be finished first is still open; see find_early
+--     no cursor  the group is gone or has been switched to ledgers; this applies to the whole call
 --
 -- Locks: the group, in the weakest mode and only if it is free.
 CREATE OR REPLACE FUNCTION {explain_refusals}(of_group bigint, in_partition integer, sequences bigint[], claims bigint[], ended {in_flight}[])

@@ -1,7 +1,9 @@
--- fetch_events wraps lease_events for processes of an earlier release (commit 8ec93c85). This release never calls it.
--- Keep its behaviour while UPGRADING.md supports upgrades from there. These processes read the results
--- by position, and take a null in now for a group that is not in rows. Skipped includes 1 for must_repeat, which makes
--- them fetch again at once. The notification tells their peers that they need not fetch.
+-- fetch_events wraps lease_events for processes built from commit 8ec93c85, and this release never calls it. Keep its
+-- behaviour as long as UPGRADING.md supports upgrades from that version.
+--
+-- Those processes read the results by position, and take a null now to mean that the group isn't in rows. must_repeat
+-- is added to skipped, which makes them fetch again immediately. The notification tells their peers not to fetch.
+--
 -- Locks: those of lease_events.
 CREATE OR REPLACE FUNCTION {fetch_events}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint, channel text, notification text,

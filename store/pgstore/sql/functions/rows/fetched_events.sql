@@ -1,12 +1,12 @@
--- fetched_events returns the events that lease_events has leased, by partition and sequence. With_claim is the random token that all leases of one fetch
--- share. It runs after the commit of the fetch, in the same round trip, so no lock is held while the payloads cross the network. rows_fetch.go reads the
--- columns by position, and rows_leased.go relies on the order of the rows.
+-- fetched_events returns the events that lease_events has leased with with_claim, the random token that all leases of
+-- one fetch share. It runs after the fetch has committed, so that no lock is held while the payloads cross the network.
+-- rows_fetch.go reads the columns by position, and rows_leased.go relies on the order by partition and sequence.
 --
--- Consecutive leases can form a run whose first row in in_flight has its end in run_end, so one index scan reads their
--- events. A lease that no run covers is not returned. An erased event is left out.
+-- Consecutive leases can form a run, whose events are read with one index scan. The run's first row in in_flight has
+-- its end in run_end, and the other rows have null, so run_end >= 0 selects both the first rows and the partial index
+-- on claim. Erased events and leases that no run covers aren't returned.
 --
--- The later rows of a run have a null run_end, so run_end >= 0 selects the first rows, and the partial index on claim. OFFSET 0 keeps PostgreSQL from
--- merging the subqueries into a join, which could change the order.
+-- OFFSET 0 stops PostgreSQL from merging the subqueries into a join, which could change the order.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {fetched_events}(of_stream bigint, with_claim bigint)

@@ -1,8 +1,8 @@
--- find_blocked returns those of the new events that a fetch must queue and not lease: order per key or the limit per key blocks them. For example,
--- without order, with a limit of 2 and one lease of alice, all her new events but the first are blocked. With order, all of them are if she has older
--- events in a queue.
+-- find_blocked returns the new events that a fetch must queue instead of leasing, because per-key order or a per-key
+-- limit blocks them. For example, in an unordered group with a limit of 2 and one lease for Alice, all her new events
+-- but the first are blocked. In an ordered group, all of them are blocked if she has older events queued.
 --
--- Lanes has the hash of each event's key, and is negative if there is no key.
+-- lanes has the hash of each event's key, or a negative number if it has no key.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {find_blocked}(progress {cursors}, request {fetch_request}, sequences bigint[], lanes bigint[]) RETURNS bigint[]

@@ -1,8 +1,10 @@
--- find_cursor reads a group's row in cursors, which has its progress in one partition. Locks: none.
+-- find_cursor reads a group's row in cursors, which holds its progress in one partition.
 --
--- While an old snapshot is open, the index has many versions of the row, and the present one is usually last. BETWEEN and ORDER BY make the
--- search begin there; with "=", it would visit all the others first. Statements that lock or update the row repeat this
--- search.
+-- While an old snapshot is open, the index has many versions of the row, and the current one is usually last. BETWEEN
+-- and ORDER BY make the search start there, whereas "=" would visit all the dead versions first. Statements that lock
+-- or update the row use the same trick.
+--
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {find_cursor}(of_group bigint, in_partition integer) RETURNS SETOF {cursors} LANGUAGE sql STABLE AS $$
     SELECT * FROM {cursors} stored
     WHERE stored.group_id = of_group AND stored.partition BETWEEN in_partition AND in_partition ORDER BY stored.partition DESC LIMIT 1

@@ -1,14 +1,16 @@
--- find_early protects the order of events when settle_events ends leases. A settlement may name an earlier event that must be finished first (afters, or
--- 0; see store.Settlement.After). The function returns the sequences whose earlier event is still unfinished, and is not finished by the same request
--- either. settle_events refuses these. An event is finished (no longer open) once it is acknowledged, or rejected as a dead letter.
+-- find_early preserves the order of events when settle_events ends leases. A settlement may name an earlier event in
+-- afters that must be finished first, meaning acknowledged or dead-lettered; see store.Settlement.After. This function
+-- returns the sequences whose earlier event is still open and isn't finished by the same request either, and
+-- settle_events refuses them.
 --
--- For example, 6 follows 5. If the request acknowledges both, nothing is early. If it retries 5 and acknowledges 6, event 6 is early.
+-- For example, suppose that 6 follows 5. If the request acknowledges both, neither is early. If it retries 5 and
+-- acknowledges 6, then 6 is early.
 --
--- The arrays have one element for each settlement, by ascending sequence, so one pass meets each earlier event first.
--- Outcomes is null if all are acknowledgements. Settlements of lost leases are ignored.
+-- The arrays have one element per settlement in ascending order, so a single pass sees each earlier event first.
+-- outcomes is null if all are acknowledgements. Settlements of lost leases are ignored.
 --
--- An event that is given up is never early. settle_events refuses to acknowledge it, so an acknowledgement leaves it
--- unfinished. Any other outcome makes it a dead letter.
+-- An event that an operator has given up is never early. Acknowledging it is refused and leaves it unfinished, while
+-- any other outcome dead-letters it.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {find_early}(

@@ -1,11 +1,12 @@
 -- find_expired locks the expired leases that a fetch may take over, and returns their events, or null. Until the fetch
--- ends such a lease, its consumer can still renew or settle it. A lease that is not in the result counts as valid.
+-- ends such a lease, its consumer can still renew or settle it. Any lease that isn't in the result counts as valid.
 --
--- If few have expired, it returns all. So it does with the ordering "partition", which leases one batch at a time.
--- Otherwise it returns the first wanted ones, and sets has_more. With order per key, it adds the other expired leases
--- of their keys, which would block them.
+-- It returns all expired leases if there are only a few, or if the group is ordered by partition and so leases one
+-- batch at a time. Otherwise it returns the first wanted leases and sets has_more. With order per key, it adds those
+-- keys' other expired leases, which would otherwise block them.
 --
--- No index finds the suspects among many expired leases. So a fetch for a suspect queues them all, once.
+-- No index can find the suspects among many expired leases, so a fetch that asks for a suspect moves them all to
+-- queued, once.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {find_expired}(

@@ -1,6 +1,6 @@
--- find_expiry_floor returns the highest value that expiry_floor may have: the first expiry of a lease that searches
--- cannot find through renewals, or null. So it can be null although there are leases, if all were renewed. A renewal
--- that was written before migration 28 has no lane, and does not count.
+-- find_expiry_floor returns the highest safe value for expiry_floor: the earliest expiry among the leases that searches
+-- can't find through renewals. It is null if there are no leases, or if all have been renewed. Renewals written before
+-- migration 28 have no lane, and don't count.
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {find_expiry_floor}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 BEGIN

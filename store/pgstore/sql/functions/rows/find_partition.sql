@@ -1,5 +1,5 @@
--- find_partition reads the bounds of a partition's log. BETWEEN and ORDER BY make the search begin at the newest version of the row, which matters while
--- an old snapshot keeps many. Locks: none.
+-- find_partition reads the bounds of a partition's log. Like find_cursor, it starts at the row's newest version.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {find_partition}(of_stream bigint, in_partition integer) RETURNS TABLE (first_sequence bigint, last_sequence bigint)
 LANGUAGE sql STABLE AS $$
     SELECT log.first, log.high FROM {partitions} log

@@ -1,6 +1,7 @@
--- find_queue reads the queue of a lane. There is none if no event of the lane is queued. It searches each kind of queue
--- from its first turn, and so skips the dead versions of earlier turns. Within a turn, the newest version comes first.
--- Locks: none, but progress must be as new as the queues.
+-- find_queue reads a lane's queue, which exists only while the lane has queued events. It searches ready and delayed
+-- queues from their first turns, which skips the dead versions with earlier turns. Within a turn, the newest version
+-- comes first.
+-- Locks: none, but progress must be at least as recent as the queues.
 CREATE OR REPLACE FUNCTION {find_queue}(progress {cursors}, in_lane bigint) RETURNS SETOF {queues} LANGUAGE sql STABLE AS $$
     SELECT queue.*
     FROM (VALUES (false, progress.first_ready_turn), (true, progress.first_delayed_turn)) AS kind(is_delayed, first_turn)

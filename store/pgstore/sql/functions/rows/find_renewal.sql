@@ -1,4 +1,4 @@
--- find_renewal reads the renewal of a lease, if it has one. It begins at the newest version, as find_cursor does.
+-- find_renewal reads a lease's renewal, if it has one. Like find_cursor, it starts at the row's newest version.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {find_renewal}(progress {cursors}, with_sequence bigint, with_claim bigint) RETURNS SETOF {renewals}
 LANGUAGE sql STABLE AS $$

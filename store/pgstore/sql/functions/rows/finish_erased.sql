@@ -1,20 +1,18 @@
--- finish_erased is a trigger function. When events are erased (their payloads are cleared on request), it finishes them so that nobody gets them again:
--- it deletes their leases, and their rows in queued (events that wait, as for a retry).
+-- finish_erased is a trigger function that finishes erased events for groups in rows, by deleting their leases and
+-- their rows in queued. The erasing code itself handles groups in ledgers. It is a trigger so that it also runs for
+-- erasures by earlier releases, which know only ledgers.
 --
--- This function handles the groups in_rows, and the code that erases handles the ledgers. It is a trigger so that it
--- also runs if an earlier release erases, which knows only ledgers.
+-- An erasure fires it twice, with the affected rows in the transition table "changed":
 --
--- Two triggers call it, with the affected rows in the transition table changed. An erasure fires them in this order:
---   1. UPDATE of events. The function sets rheo.is_erasing for the transaction.
---   2. DELETE from kept (copies of events that outlive retention). This trigger needs that setting, so other deletions from kept finish nothing.
--- The setting also turns off guard_stand_in, the trigger that refuses changes to the ledgers of a group in_rows.
+--   - First for the UPDATE of events, when the function sets rheo.is_erasing for the transaction.
+--   - Then for the DELETE from kept. That trigger requires the setting, so other deletions from kept finish nothing.
 --
--- A statement cannot pass arguments to its triggers, so a store with a test clock puts its time into rheo.test_time.
+-- The setting also disables guard_stand_in, which would refuse the erasure's changes to stand-in ledgers. A statement
+-- can't pass arguments to its triggers, so a store with a test clock puts the time in rheo.test_time.
 --
--- The fixed order of the loop keeps two erasures from locking cursors in opposite orders. OFFSET 0 makes PostgreSQL
--- look up the groups by their stream, even with old statistics.
---
--- The DELETE follows the primary key of in_flight, which begins with the sequence. Only that gives its lock order.
+-- The loop's fixed order stops two erasures from locking cursors in opposite orders. OFFSET 0 makes PostgreSQL look the
+-- groups up by stream, even with stale statistics. The DELETE gets its lock order only from following the primary key
+-- of in_flight, which starts with the sequence.
 --
 -- Locks: the erasure has locked the ledgers; this function locks the cursors, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {finish_erased}() RETURNS trigger LANGUAGE plpgsql

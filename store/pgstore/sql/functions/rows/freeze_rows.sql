@@ -1,6 +1,6 @@
--- freeze_rows begins the switch of a group from rows back to ledgers in one partition (see Store.Switch), and returns its row in cursors. It locks all
--- leases, so no other transaction can finish an event until this one ends. It clears stand_in, so that the trigger guard_stand_in lets the caller write
--- the ledger.
+-- freeze_rows starts a switch from rows back to ledgers in one partition, and returns the group's cursor row. It locks
+-- all leases, so that no other transaction can finish an event until this one ends. It also clears stand_in, so that
+-- the trigger guard_stand_in lets the caller write the ledger.
 -- Locks: the caller has locked the ledger; this function locks the cursor, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {freeze_rows}(of_group bigint, in_partition integer) RETURNS {cursors} LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -1,8 +1,9 @@
--- give_up_leases is the part of store.GiveUpInFlight for leased events: an operator wants the sequences in ranges to
--- become dead letters. An event whose lease has expired becomes one at once. Any other is only flagged, and keeps its
--- lease until its handler has stopped, so that no later event of its key begins meanwhile. The result counts both
--- kinds.
--- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
+-- give_up_leases implements store.GiveUpInFlight for the leased events in ranges, and returns how many it affected. An
+-- event whose lease has expired is dead-lettered immediately. Any other is only flagged and keeps its lease until its
+-- handler stops, so that no later event with its key starts in the meantime.
+--
+-- "given up by hand" must match ledger.ReasonGivenUp and its other copies in SQL, Lua and Go.
+--
 -- Locks: the caller has locked the cursor; this function locks the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {give_up_leases}(progress {cursors}, now bigint, ranges int8multirange) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE

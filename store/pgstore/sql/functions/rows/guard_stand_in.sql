@@ -1,10 +1,10 @@
--- guard_stand_in is a trigger that keeps a process from consuming a group in rows as if it had ledgers. Its WHEN
--- (sql/rows/repair_triggers.sql) selects the updates of a ledger that leave the same number in the column stand_in.
--- write_stand_in passes by incrementing that number. A null, old or new, turns the trigger off: groups with ledgers
--- have one, and freeze_rows sets one.
+-- guard_stand_in is a trigger that stops a process from consuming a group in rows as if it used ledgers. Its WHEN
+-- clause (sql/rows/repair_triggers.sql) matches ledger updates that leave the stand_in column unchanged, so
+-- write_stand_in gets past it by incrementing that column. A null also disables the trigger, which covers groups in
+-- ledgers and freeze_rows.
 --
--- It lets an erasure pass (see finish_erased), and a change of the ordering, which writes the same ledger again. An earlier release shows the message to
--- its operator. This release knows the SQLSTATE as codeInRows, and looks the group up again.
+-- It allows erasures (see finish_erased), and changes of ordering, which rewrite the ledger unchanged. Earlier releases
+-- show the message to their operator. This release recognizes the SQLSTATE (codeInRows), and looks the group up again.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {guard_stand_in}() RETURNS trigger LANGUAGE plpgsql AS $$

@@ -1,6 +1,5 @@
--- has_due_open is is_due without the events beyond the cursor, for a group that notifications tell of these. The poll
--- sql/due_groups.sql calls it. A wrong "true" costs a fetch, but a wrong "false" leaves retries and expired leases
--- waiting.
+-- has_due_open is like is_due, but ignores the events after the cursor, for a group that learns of those through
+-- notifications. A false positive costs a fetch, but a false negative leaves retries and expired leases waiting.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {has_due_open}(of_stream bigint, of_group bigint, ordering text, partition_count integer, now bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE

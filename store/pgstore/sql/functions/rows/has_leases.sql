@@ -1,5 +1,4 @@
--- has_leases reports whether a group has a lease in a partition, valid or expired. The polls, and cursors_with_work,
--- decide with it whether a partition needs a fetch.
+-- has_leases reports whether a group has any lease in a partition, valid or expired.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {has_leases}(progress {cursors}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN

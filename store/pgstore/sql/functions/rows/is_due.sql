@@ -1,6 +1,6 @@
--- is_due reports whether a fetch of a group may find something in any partition: new events, queued ones that are due, or leases that may have expired.
--- due_groups.sql uses it to poll many groups in one statement. A partition that only needs a sweep, and has no lease left, does not count; sweep_group
--- serves that without a fetch.
+-- is_due reports whether a group's fetch may find something in any partition: new events, queued events that are due,
+-- or leases that may have expired. due_groups.sql uses it to poll many groups in one statement. A partition that needs
+-- a sweep but has no leases doesn't count, because sweep_group handles that without a fetch.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {is_due}(of_stream bigint, of_group bigint, ordering text, partition_count integer, now bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE

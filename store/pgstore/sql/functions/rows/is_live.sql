@@ -1,5 +1,7 @@
--- is_live reports whether a fetch may try lease_live in a partition whose log ends at log_end: a few events are new,
--- and no other rule applies. A new rule of delivery needs a condition here that excludes it. Locks: none.
+-- is_live reports whether a fetch may try the fast path, lease_live, in a partition whose log ends at log_end. That
+-- requires a few new events, and no other delivery rule in effect. Every new rule needs a condition here that excludes
+-- it.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {is_live}(progress {cursors}, log_end bigint, request {fetch_request}, wanted integer)
 RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
     SELECT progress.queued_count = 0 AND log_end - progress.cursor BETWEEN 1 AND least(wanted, 16)

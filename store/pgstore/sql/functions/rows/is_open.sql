@@ -1,6 +1,6 @@
--- is_open reports whether the group has reached an event and not finished it: the event is leased or queued. It must stay one statement, so that it cannot
--- miss an event that moves from one table to the other. Settlements check their order with it, and after a wrong
--- "false" a trim removes a kept event that is still needed.
+-- is_open reports whether an event is leased or queued. It must remain a single statement, so that it can't miss an
+-- event that is moving between the two tables. Settlements use it to check their order, and a false negative would also
+-- let a trim remove a retained copy that is still needed.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {is_open}(of_group bigint, in_partition integer, with_sequence bigint) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -1,9 +1,10 @@
--- lane_room returns how many more events of a lane a fetch may lease. It subtracts the lane's leases from the limits
--- per key, but not those in expired_sequences. The result can be negative. Events without a key have no such limit.
--- lease_live and the shortcut of find_blocked do not ask it, and count_in_queue repeats the limits for statistics.
+-- lane_room returns how many more of a lane's events a fetch may lease: the per-key limits minus the lane's leases, not
+-- counting those in expired_sequences. The result can be negative. Events without a key have no such limit. lease_live
+-- and the shortcut in find_blocked bypass this function, and count_in_queue repeats its limits for statistics.
 --
--- With order per key, the room is 0 if another fetch has leased an event of the lane. It is also 0 if a leased event is
--- held and not woken: that will probably fail again, so those behind it would be leased in vain.
+-- With order per key, the room is 0 if another fetch holds a lease in the lane. It is also 0 if a leased event was
+-- deferred by the circuit breaker and not woken, because that event will probably fail again and the events behind it
+-- would be leased in vain.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {lane_room}(progress {cursors}, request {fetch_request}, in_lane bigint, expired_sequences int8multirange)

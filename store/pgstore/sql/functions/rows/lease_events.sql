@@ -1,18 +1,18 @@
 -- lease_events is the entry point of a fetch; docs/design/postgres.md defines the terms. It visits the partitions in
--- the given order, locks the cursor of each that has work, and adds up the results of lease_live or else of
--- lease_in_partition. Leases last for duration microseconds. After the commit, fetched_events returns the events.
+-- the given order, locks the cursor of each that has work, and adds up the results of lease_live or lease_in_partition.
+-- Leases last for duration microseconds. After the commit, fetched_events returns the events.
 --
---     is_in_rows      the group exists, and keeps its progress in rows
---     new_config      the group's settings, if their hash (new_hash) is not config_hash. Then nothing is leased
---     leased          the number of new leases
---     must_repeat     it has stopped before it has seen all that is due, so the consumer must fetch again at once
---     left_over       about how many events are left; 0 only if another fetch would find nothing
---     visited         the partitions that had work, and in last_sequences the ends of their logs
+--     is_in_rows   the group exists and uses the row layout
+--     new_config   the group's settings, if their hash (new_hash) differs from config_hash; nothing is leased then
+--     leased       the number of new leases
+--     must_repeat  the fetch stopped before seeing everything that is due, so the consumer must fetch again at once
+--     left_over    roughly how many events are left; 0 only if another fetch would find nothing
+--     visited      the partitions that had work; last_sequences has the ends of their logs
 --
--- The other results are the fields of store.FetchReport. Processes of an earlier release (commit 8ec93c85) call it,
--- too, through fetch_events, so request_json may lack a new field. The SET clauses also hold for all that it calls.
+-- The other results are fields of store.FetchReport. Processes built from commit 8ec93c85 also call it, through
+-- fetch_events, so request_json may lack newer fields. The SET clauses apply to every function that it calls.
 --
--- Locks: an advisory lock, then cursors in any order. So it waits only in one partition, or two fetches could deadlock.
+-- Locks: an advisory lock, then cursors in any order. To avoid deadlocks, it waits only in the first partition.
 CREATE OR REPLACE FUNCTION {lease_events}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
     OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint,

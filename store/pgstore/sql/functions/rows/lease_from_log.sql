@@ -1,6 +1,6 @@
--- lease_from_log leases up to wanted new events, with one lease_page after the other. To keep the lock short, it ends
--- once the cursor has passed max_passed events, or the filter has used up the time until the deadline. The result
--- deleted counts the passed events that somebody has deleted by hand, and last_sequence is the end of the log.
+-- lease_from_log leases up to wanted new events by calling lease_page repeatedly. To keep the lock short, it stops once
+-- the cursor has advanced by max_passed events, or filtering has run past the deadline. deleted counts the events that
+-- someone deleted by hand, and last_sequence is the end of the log.
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {lease_from_log}(
     INOUT progress {cursors}, request {fetch_request}, wanted integer, deadline timestamptz,

@@ -1,6 +1,6 @@
--- lease_in_partition leases up to wanted events in one partition, whose log ends at last_sequence. Its results are
--- those of lease_events, for this partition. Each step takes progress and returns it changed, and step 5 writes it.
--- A fetch that lease_live serves does not come here, so a new rule also needs a condition in is_live.
+-- lease_in_partition leases up to wanted events in one partition, whose log ends at last_sequence, and returns that
+-- partition's share of lease_events' results. Each step takes progress and returns a changed copy, which step 5 saves.
+-- Fetches on the fast path (lease_live) don't come here, so a new rule also needs a condition in is_live.
 -- Locks: the caller has locked the cursor; this function locks a page of expired leases.
 CREATE OR REPLACE FUNCTION {lease_in_partition}(
     before {cursors}, last_sequence bigint, request {fetch_request}, wanted integer, deadline timestamptz,

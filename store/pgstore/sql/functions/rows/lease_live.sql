@@ -1,8 +1,10 @@
--- lease_live is a shortcut for the usual fetch of a group that keeps up. Call it only if is_live is true. It has the
--- effect of lease_in_partition, and leaves nothing over. If anything is unusual, such as a busy key, a gap in the log
--- or a lease that may have expired, it changes nothing and returns nulls. The leases last until expiry.
+-- lease_live is the fast path for a group that is keeping up, and may be called only if is_live is true. It has the
+-- same effect as lease_in_partition, with leases that last until expiry, and leaves no events behind. If it finds
+-- anything unusual, such as a busy key, a gap in the log or a lease that may have expired, it changes nothing and
+-- returns nulls.
 --
--- PL/pgSQL prepares each expression anew in each transaction. For one event, that costs more than the reads and writes.
+-- It exists because PL/pgSQL prepares every expression again in each transaction, which for a single event costs more
+-- than the reads and writes.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {lease_live}(

@@ -1,17 +1,16 @@
--- lease_open leases up to wanted open events: queued ones that are due, and those in expired (see find_expired).
--- choose_open has the rules, and this function carries out its four lists. An event that is dead or gone may unblock
--- others of its key, so it works in rounds until one has unblocked nothing.
+-- lease_open leases up to wanted open events: queued events that are due, and those in expired (see find_expired).
+-- choose_open sorts the events into four lists, and this function acts on them. A dead or gone event may unblock others
+-- with its key, so it repeats until a round unblocks nothing.
 --
---     expired      the events whose expired lease it has not ended, or null
+--     expired      the events whose expired lease it hasn't ended, or null
 --     leased       the number of new leases
---     gone         the number of events that it has dropped, because they no longer exist
---     deleted      those of them that lie within the bounds of the log, so somebody has deleted them by hand
---     dead         the events that it has made dead letters
---     suspect_due  it has hidden a suspect
---     has_more     it has stopped early, so that the lock is short
+--     gone         the number of events dropped because they no longer exist
+--     deleted      how many of those were within the log's bounds, and so must have been deleted by hand
+--     dead         the events that it dead-lettered
+--     suspect_due  it has hidden a suspect, which stays queued for suspect_delay unless a fetch asks for it
+--     has_more     it stopped early to keep the lock short
 --
--- A hidden suspect stays queued for suspect_delay, unless a fetch asks for a suspect. If with_delayed is false, delayed
--- queues may be left out. Events without a key have a negative lane.
+-- If with_delayed is false, delayed queues may be left out. Events without a key have a negative lane.
 --
 -- Locks: the caller has locked the cursor and the expired leases, and saves the cursor.
 CREATE OR REPLACE FUNCTION {lease_open}(

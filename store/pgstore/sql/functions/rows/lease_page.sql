@@ -1,19 +1,19 @@
--- lease_page reads up to max_read new events, and moves the cursor past them. It leases each, unless order per key or
--- the limit per key blocks it: then it queues the event. It stops at the last event that it may lease. With a
--- max_leased of 0, it queues all.
+-- lease_page reads up to max_read new events and moves the cursor past them. It leases each event, or queues it if
+-- per-key order or a per-key limit blocks it. The page ends early once max_leased is reached. If max_leased is 0, it
+-- queues every event.
 --
 --     leased         the number of new leases
---     deleted        gaps in the sequences. The log has none of its own, so somebody has deleted these events by hand
+--     deleted        gaps in the sequences, which can only be events that someone deleted by hand
 --     last_sequence  the end of the log
 --
--- It adds the deleted events to progress.missed, and those that retention has removed before the group reached them.
+-- Deleted events, and events that were trimmed before the group reached them, are added to progress.missed.
 --
--- The rule that a change must keep: each selected event that the cursor passes gets a row in in_flight or in queued,
--- unless it is erased. Any other counts as finished. And no new lease may expire before expiry_floor. lease_live does
--- the same job for a few events, without this function.
+-- Two invariants must hold here, and in lease_live, which does the same job for a few events. Every matching event that
+-- the cursor moves past gets a row in in_flight or queued unless it is erased, because an event without a row counts as
+-- finished. And no new lease may expire before expiry_floor.
 --
--- In the result of read_page, a null lane marks an event that is erased, or that the filter has not checked. The
--- sequences may go beyond read_through, but the cursor must not.
+-- In read_page's result, a null lane marks an event that is erased or that the filter hasn't checked. The sequences may
+-- go beyond read_through, but the cursor must not.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {lease_page}(

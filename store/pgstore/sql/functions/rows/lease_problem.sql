@@ -1,9 +1,10 @@
--- lease_problem returns why your transaction cannot acknowledge an event, or null if it can. The reason is "lost" if no lease has the fencing token
--- with_claim any more, and "given up" if an operator wants the event to become a dead letter. note_acks calls it, so that AckTx fails before the commit
--- does. leaseProblems in rows_leases.go turns the reasons into errors.
+-- lease_problem returns why the user's transaction can't acknowledge an event, or null if it can, so that AckTx fails
+-- early rather than at commit. The reason is "lost" if no lease has with_claim any more, or "given up" if an operator
+-- has asked to dead-letter the event.
 --
--- At REPEATABLE READ and SERIALIZABLE, the snapshot still shows a lease that has ended since. But PostgreSQL refuses to lock such a row. So the function
--- tries to lock it, and then raises an exception of its own to release the lock.
+-- At REPEATABLE READ and SERIALIZABLE, the snapshot may still show a lease that has ended, but PostgreSQL refuses to
+-- lock such a row. The function therefore tries to lock the lease, and then raises and catches an exception to release
+-- the lock.
 --
 -- Locks: none that last.
 CREATE OR REPLACE FUNCTION {lease_problem}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint) RETURNS text

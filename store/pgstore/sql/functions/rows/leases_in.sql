@@ -1,6 +1,6 @@
--- leases_in returns the leases of a group in one partition, valid or expired: first those without a renewal, and then
--- the others, each by their expiry. A caller's condition on expires ends both scans. Original_expiry is the time before
--- any renewal. The view leases repeats this search.
+-- leases_in returns a group's leases in one partition, valid or expired: first the unrenewed leases and then the
+-- renewed ones, each ordered by expiry. A caller's condition on expires ends both scans. original_expiry is the expiry
+-- before any renewal. The leases view repeats this search.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {leases_in}(progress {cursors})
 RETURNS TABLE (

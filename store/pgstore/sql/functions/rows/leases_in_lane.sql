@@ -1,5 +1,5 @@
--- leases_in_lane returns the leases of a key, valid or expired. It finds those below expiry_floor through their
--- renewals. "lane >= 0" selects the partial indexes, and "+ 0" rules out the others. For speed, find_blocked and
+-- leases_in_lane returns a key's leases, valid or expired. Leases below expiry_floor are found through their renewals.
+-- "lane >= 0" selects the partial indexes, and "+ 0" keeps the planner off the others. For speed, find_blocked and
 -- lease_live have copies of both searches.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {leases_in_lane}(progress {cursors}, in_lane bigint)

@@ -1,6 +1,6 @@
--- leaves_queued reports whether a fetch has left queued events that another one could lease at once. If in doubt it
--- must return true, which costs only a needless fetch. Queued_before is how many events were queued when the fetch
--- began, and is_full says that it has leased all that it wanted.
+-- leaves_queued reports whether a fetch has left queued events that another fetch could lease right away. When in doubt
+-- it must return true, which costs only a needless fetch. queued_before is how many events were queued when the fetch
+-- started, and is_full means that it leased as many as it wanted.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {leaves_queued}(progress {cursors}, request {fetch_request}, queued_before bigint, is_full boolean)
 RETURNS boolean LANGUAGE plpgsql STABLE AS $$

@@ -1,7 +1,7 @@
--- lock_cursor locks and returns a group's row in cursors, which guards all changes in its partition except acknowledgements. The fields are null if the
--- group has no such row, or if may_wait is false and somebody else has the lock. It searches as find_cursor does.
--- lease_events and sweep_group also lock the row directly.
--- Locks: the cursor. A caller that also needs the ledger must lock that first, and leases afterwards.
+-- lock_cursor locks and returns a group's row in cursors. That lock guards every change in the partition except
+-- acknowledgements. The fields are null if the row doesn't exist, or if it is locked and may_wait is false. It searches
+-- the same way as find_cursor. lease_events and sweep_group also lock the row directly.
+-- Locks: the cursor. A caller must lock the ledger before the cursor, and leases after it.
 CREATE OR REPLACE FUNCTION {lock_cursor}(of_group bigint, in_partition integer, may_wait boolean, OUT progress {cursors}) LANGUAGE plpgsql AS $$
 BEGIN
     IF may_wait THEN

@@ -1,5 +1,5 @@
--- lock_expired locks the lease of an event if it has expired, and returns the event as a row for the table queued. An
--- expired lease suggests a crash, so the event gets strikes. They find poison messages; see store.FetchReport.
+-- lock_expired locks an event's lease if it has expired, and returns the event as a row for the queued table. An
+-- expired lease suggests a crash, so the event gets strikes, which identify poison messages; see store.FetchReport.
 -- Locks: the caller has locked the cursor. This function skips a lease that is being settled, which counts as valid.
 CREATE OR REPLACE FUNCTION {lock_expired}(progress {cursors}, with_sequence bigint, now bigint) RETURNS SETOF {queued}
 LANGUAGE plpgsql ROWS 1 AS $$

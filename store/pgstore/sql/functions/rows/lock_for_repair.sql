@@ -1,5 +1,6 @@
--- lock_for_repair locks and returns a group's row in cursors, for a call that may make finished events unfinished again, such as a replay. The fields are
--- null if the group has no cursor. In the same transaction, such a call must update the ledger, the summary that earlier releases read; see write_stand_in.
+-- lock_for_repair locks and returns a group's row in cursors, or nulls if there is none. It is for calls that can make
+-- finished events unfinished again, such as a replay. Such a call must update the stand-in ledger in the same
+-- transaction; see write_stand_in.
 -- Locks: the ledger, then the cursor. All calls that wait for both keep this order.
 CREATE OR REPLACE FUNCTION {lock_for_repair}(of_group bigint, in_partition integer) RETURNS {cursors} LANGUAGE plpgsql AS $$
 BEGIN

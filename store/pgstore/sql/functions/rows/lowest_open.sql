@@ -1,6 +1,6 @@
--- lowest_open returns the lowest sequence in a partition that the group has reached and not finished, or null. The row
--- in progress must be locked, or come from the same statement, or an event that moves between its queue and a lease
--- could be missed. The stand-in would then show it as finished. count_open computes the same on its own.
+-- lowest_open returns the lowest open sequence in a partition, or null. progress must be locked or read in the same
+-- statement. Otherwise an event that is moving between queued and in_flight could be missed, and the stand-in ledger
+-- would show it as finished. count_open computes the same value separately.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {lowest_open}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -1,13 +1,14 @@
--- meets_filter reports whether an event meets all conditions of a group's filter, so that a fetch can skip other events on the server. It must agree
--- with the Go package match, which defines the conditions: change both together.
+-- meets_filter reports whether an event meets all conditions of a group's filter, so that a fetch can skip the others
+-- on the server. It must agree with the Go package match, so change both together.
 --
--- Conditions is a JSON array that rows_filter.go writes. For example, payload.items[0].price > 10 has the field "payload", the path ["items", "0",
--- "price"], the op ">" and the values [10]. A timestamp is in microseconds since 1970. Only two numbers or two strings have an order, and strings are
--- compared by their bytes.
+-- conditions is a JSON array from rows_filter.go. For example, payload.items[0].price > 10 has the field "payload", the
+-- path ["items", "0", "price"], the op ">" and the values [10]. Timestamps are in microseconds since 1970. Only two
+-- numbers or two strings can be ordered, and strings are compared bytewise.
 --
--- A missing value meets only "!=". An empty key or type can be compared, but does not meet "exists". Objects and arrays equal nothing: without that test,
--- @> would match parts of them. An array index must be plain digits, because PostgreSQL counts negative ones from the end, and at most nine, so that it
--- fits an integer.
+-- A missing value meets only "!=". An empty key or type can be compared, but doesn't meet "exists". Objects and arrays
+-- never equal anything, which needs its own test because @> would match parts of them. An array index must be plain
+-- digits, because PostgreSQL counts negative indexes from the end, and at most nine of them, so that it fits an
+-- integer.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {meets_filter}(

@@ -1,21 +1,26 @@
--- next_by_lane lists waiting events key by key, in the order in which a fetch should lease them. It changes nothing; choose_open decides about each.
+-- next_by_lane lists waiting events key by key, in the order in which a fetch should lease them. It changes nothing;
+-- choose_open decides about each event.
 --
--- The events that wait in a lane are its rows in the table queued, and those in expired, whose lease has expired. A
--- lane is ordered if the group has order per key and the events have a key. Wanted is how many events the fetch wants.
--- If with_delayed is false, due_lanes leaves out the lanes whose next event had a due time.
+-- A lane's waiting events are its rows in queued, plus its events in expired. A lane is ordered if the group has order
+-- per key and the events have a key. If with_delayed is false, due_lanes leaves out lanes whose next event had a due
+-- time.
 --
--- Usually it lists all events that may be leased, by sequence. But with rate limits or more than 64 queued events (is_round_robin), the lanes take
--- turns, so that one key cannot starve the others: first comes one event of each lane, then a second one of each.
--- If 30 are wanted, a lane with 5,000 events and one with 50 get 15 each.
--- In a lane without an order, events whose due time has come then alternate with those that have none. So a retry does not
--- wait for the backlog of its key, and endless retries do not starve that. The random claim decides which kind begins.
+-- Normally it lists all events that may be leased, by sequence. With rate limits or more than 64 queued events
+-- (is_round_robin), the lanes take turns instead, so that one key can't starve the others: first one event from each
+-- lane, then a second from each, and so on. If 30 events are wanted, a lane with 5,000 and a lane with 50 get 15 each.
 --
--- A change may alter how lanes share the fetch. It must keep these rules:
+-- In that mode, an unordered lane also alternates between events whose due time has come and events without one, so
+-- that a retry doesn't wait for its key's backlog and endless retries don't starve the backlog. The random claim
+-- decides which kind goes first.
 --
---   - An ordered lane is listed from its lowest sequence on, without gaps, even if an event is not due. So choose_open sees what blocks the later ones.
---   - No lane lists more events than its room, which is what the limits per key still allow.
+-- You can change how lanes share a fetch, as long as these rules hold:
+--
+--   - An ordered lane is listed from its lowest sequence without gaps, even if an event isn't due, so that choose_open
+--     sees what blocks the later events.
+--   - No lane lists more events than its room, which is what the per-key limits still allow.
 --   - Without round-robin, no event that may be leased is left out. leaves_queued relies on that.
---   - It reads no more rows of each kind than the lane may list. TestWaitingEventsCostOthersNoRows checks that long queues cost nothing.
+--   - No more rows of each kind are read than the lane may list, so that long queues cost nothing
+--     (TestWaitingEventsCostOthersNoRows).
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {next_by_lane}(

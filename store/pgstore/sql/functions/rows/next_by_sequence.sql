@@ -1,7 +1,6 @@
--- next_by_sequence lists up to max_events candidates for choose_open, lowest sequence first: queued events, and those
--- whose lease has expired. It serves groups that keep the order of a partition, and groups without any rule for keys
--- while few of their events are delayed. Only the former also get events that are not due, because these block the
--- later ones.
+-- next_by_sequence lists up to max_events queued or expired events for choose_open, in sequence order. It serves groups
+-- ordered by partition, and groups with no per-key rules as long as few of their events are delayed. Groups ordered by
+-- partition also get events that aren't due yet, because those block the later ones.
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {next_by_sequence}(progress {cursors}, request {fetch_request}, expired {queued}[], max_events integer)
 RETURNS SETOF {queued} LANGUAGE plpgsql STABLE AS $$

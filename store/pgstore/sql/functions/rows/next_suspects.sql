@@ -1,9 +1,9 @@
--- next_suspects lists the candidates for choose_open if a fetch asks for a suspect: an event with two strikes, which
--- may be a poison message (see store.FetchReport). It returns the queued suspects that are due by the time due_by, and
--- the events whose lease has expired, lowest sequence first. It leaves out those that must wait for their key, whose
--- hash is their lane.
+-- next_suspects lists the candidates for choose_open when a fetch asks for a suspect, an event with two strikes that
+-- may be a poison message (see store.FetchReport). It returns the queued suspects that are due by due_by and the events
+-- with expired leases, in sequence order, except those that must wait for their key.
 --
--- "strikes >= 2", in the WHERE and in the ORDER BY, must stay as the index queued_suspects has it. "+ 0" rules out the index on due times.
+-- "strikes >= 2" in WHERE and ORDER BY must match the index queued_suspects. "+ 0" keeps the planner off the index on
+-- due times.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {next_suspects}(

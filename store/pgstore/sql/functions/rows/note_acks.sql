@@ -1,18 +1,21 @@
--- note_acks is the server's part of AckTx, which acknowledges events in your transaction. It checks each lease, and inserts a row into the table noted.
--- At the commit, the deferred trigger commit_noted deletes the lease. So a transaction that stays open locks no lease, and does not block expiry, a replay
--- or an erasure. Only a second transaction with the same lease waits, because its insert conflicts with that row.
+-- note_acks is the server side of AckTx. It checks each lease and inserts a row into the noted table, whose deferred
+-- trigger commit_noted deletes the lease at commit. An open transaction therefore locks no lease, and doesn't block
+-- takeovers, replays or erasures. Only a second transaction with the same lease waits, because its insert conflicts
+-- with the note.
 --
--- An item's claim is the fencing token of its lease, and after is an event that must be finished first, or 0. The result has only the refused items, with
--- the problem "lost", "given up" (by an operator) or "early" (after is unfinished). An earlier event that this transaction has noted counts as finished.
--- It comes from the same fetch, so it has the same claim. A lease that this transaction has already noted is "lost".
+-- Each item has its lease's claim, and in after an event that must be finished first, or 0. The result lists only the
+-- refused items, with the problem "lost", "given up" (by an operator) or "early" (after is unfinished). An earlier
+-- event that this transaction has already noted counts as finished; it comes from the same fetch, so it has the same
+-- claim. Noting the same lease twice gives "lost".
 --
--- At SERIALIZABLE, it checks only the first lease of a transaction, and leaves the others to the commit; the setting rheo.has_acked remembers that check
--- until the transaction ends. It ignores the field after. With more reads, PostgreSQL would widen its predicate locks to whole pages, and handlers would
--- cause each other serialization failures.
+-- At SERIALIZABLE, more reads would make PostgreSQL widen its predicate locks to whole pages, and handlers would cause
+-- each other serialization failures. At that level the function therefore ignores after, checks only the transaction's
+-- first lease (remembered in rheo.has_acked), and leaves the others to the commit.
 --
--- If the trigger would not fire, because the transaction has turned triggers off, it deletes the lease at once.
+-- If the trigger wouldn't fire, for example because the transaction has disabled triggers, it deletes the lease
+-- immediately.
 --
--- Locks: none, or without the trigger the lease.
+-- Locks: none, except for the lease when the trigger is disabled.
 CREATE OR REPLACE FUNCTION {note_acks}(of_group bigint, items jsonb)
 RETURNS TABLE (refused_partition integer, refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -1,6 +1,6 @@
--- open_between returns the sequences from low to high that a group has reached and not finished, in any order: the
--- leased and the queued events. A trim or a seek loses an event that it misses. "+ 0" keeps the leases on the index
--- that leases_in chooses. Locks: none.
+-- open_between returns the leased and queued sequences from low to high, in no particular order. A trim or seek would
+-- lose any event that it misses. "+ 0" keeps the lease search on the index that leases_in uses.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {open_between}(progress {cursors}, low bigint, high bigint) RETURNS TABLE (sequence bigint) LANGUAGE sql STABLE AS $$
     SELECT lease.sequence FROM {leases_in}(progress) lease WHERE lease.sequence + 0 BETWEEN low AND high
     UNION ALL

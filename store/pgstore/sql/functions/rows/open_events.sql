@@ -1,9 +1,9 @@
--- open_events returns a page of the events that a group has reached and not finished in one partition: up to max_events, with sequences above after, in
--- order. For a leased event, until is the end of the lease. For a queued one it is the due time, and claim (the lease's
--- fencing token) is null. Is_held is false once the event is woken or leased. A switch to ledgers copies these rows,
--- and loses what they leave out.
+-- open_events returns up to max_events of a group's open events in one partition, in order, starting after the sequence
+-- after. For a leased event, until is the lease's expiry. For a queued event it is the due time, and claim is null.
+-- is_held is false once the event has been woken or leased. A switch to ledgers copies these rows, and loses anything
+-- that they omit.
 --
--- openEvent in Go reads the columns by position. "+ 0" keeps the leases on the index that leases_in chooses.
+-- openEvent in Go reads the columns by position. "+ 0" keeps the lease search on the index that leases_in uses.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {open_events}(of_group bigint, in_partition integer, after bigint, max_events bigint)

@@ -1,7 +1,10 @@
--- queue_runs carries over the unfinished events of a partition when its group switches from ledgers to rows; see Store.Switch. Each run is a range of
--- sequences with the same state (queuedRun in Go), and becomes one row in queued for each event. Missed counts the events that the log lost before the
--- group read them. The group has no lease yet, so its first queued event is the lowest unfinished one, which write_stand_in needs.
--- Call it between add_cursors and start_rows. An earlier release calls it after start_rows, so it writes the ledger then.
+-- queue_runs carries over a partition's unfinished events when its group switches from ledgers to rows. Each run is a
+-- range of events in the same state (queuedRun in Go), and becomes one row in queued per event. missed counts the
+-- events that were trimmed before the group read them.
+--
+-- Call it between add_cursors and start_rows. An earlier release calls it after start_rows instead, in which case it
+-- also writes the stand-in ledger. The group has no leases yet, so its first queued event is its lowest unfinished one.
+--
 -- Locks: the cursor, which no other transaction sees yet.
 CREATE OR REPLACE FUNCTION {queue_runs}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, missed bigint, runs jsonb)
 RETURNS void LANGUAGE plpgsql

@@ -1,6 +1,6 @@
--- queued_from_log builds rows for the table queued, as for events before their first attempt. It reads their keys from
--- the log, or from kept, the copies that outlive retention. It leaves out erased events. An event that no longer exists
--- gets a row, and the fetch that comes to it drops it.
+-- queued_from_log builds rows for the queued table, for events that haven't been attempted yet. It reads their keys
+-- from the log or the retained copies, and leaves out erased events. An event that no longer exists still gets a row,
+-- which the fetch that reaches it will drop.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {queued_from_log}(of_stream bigint, progress {cursors}, sequences bigint[]) RETURNS {queued}[] LANGUAGE plpgsql STABLE AS $$
 BEGIN

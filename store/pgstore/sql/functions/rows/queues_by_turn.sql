@@ -1,8 +1,8 @@
--- queues_by_turn returns queues of a partition in the order in which fetches serve them. It returns those with a turn
--- from from_turn to to_turn, and of one kind: the delayed ones, which wait for a time, or the others; see
--- update_queues.
+-- queues_by_turn returns a partition's delayed or ready queues (see update_queues) with turns from from_turn to
+-- to_turn, in the order in which fetches serve them.
 --
--- PostgreSQL inlines it, so a caller's LIMIT ends the scan. "turn >= 0" selects the partial index queues_turn, whose order the ORDER BY must follow.
+-- PostgreSQL inlines it, so a caller's LIMIT ends the scan. "turn >= 0" selects the partial index queues_turn, which
+-- the ORDER BY must match.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {queues_by_turn}(progress {cursors}, delayed boolean, from_turn bigint, to_turn bigint DEFAULT 9223372036854775807)

@@ -1,9 +1,9 @@
--- raise_marks raises the low-water marks that would otherwise stay behind while a group works. It only saves later
--- searches from reading dead rows, so a fetch need not call it each time.
+-- raise_marks advances the low-water marks that would otherwise fall behind while a group is busy. It only saves later
+-- searches from reading dead rows, so not every fetch has to call it.
 --
--- A queue behind a long handler would keep the first turn for as long as that runs. So those of the first queues that
--- are blocked go to the end of the line. That is fair, because their keys are being served. A fetch with a max_events
--- of 0 only queues new events. All queues would look blocked to it, so it moves none.
+-- A queue that is waiting for a slow handler would hold the first turn for as long as the handler runs, so blocked
+-- queues at the front move to the back of the line. That is fair, because their keys are being served. A fetch with
+-- max_events 0 only queues new events, and moves no queues because all of them would look blocked.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {raise_marks}(INOUT progress {cursors}, request {fetch_request}) LANGUAGE plpgsql AS $$

@@ -1,16 +1,16 @@
--- read_page reads up to max_events that the filter of a fetch selects, among the next 10,000 after the cursor. A
--- condition on large payloads can take milliseconds for each event, so the page also ends at the deadline, but not
+-- read_page reads up to max_events events that match a fetch's filter, from the next 10,000 after the cursor. A
+-- condition on large payloads can take milliseconds per event, so the page also ends at the deadline, though never
 -- within its first 16 sequences. It returns one row:
 --
 --     last_sequence  the end of the partition's log
---     read_after     the sequence after which it has read: the cursor, or a later one if retention has removed events
---     read_through   the sequence up to which the cursor may move
---     sequences      the selected events, or null. Ignore those beyond read_through
---     lanes          their lanes; null for an event that is erased, or that the filter has not checked
+--     read_after     where the read started: the cursor, or a later sequence if events have been trimmed
+--     read_through   how far the cursor may move
+--     sequences      the matching events, or null; ignore those beyond read_through
+--     lanes          their lanes; null for an event that is erased or that the filter hasn't checked
 --
--- It must stay one statement, so that it sees the log and its bounds in one snapshot. That proves that each other
--- sequence up to read_through is not selected or gone, and that the cursor passes no event by mistake. lease_live reads
--- the log on its own, with a copy of the filter by types.
+-- It must remain a single statement, so that it sees the log and its bounds in one snapshot. That proves that every
+-- other sequence up to read_through is filtered out or gone, so the cursor never skips an event by mistake. lease_live
+-- reads the log separately, with its own copy of the type filter.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {read_page}(progress {cursors}, request {fetch_request}, max_events integer, deadline timestamptz)

@@ -1,16 +1,20 @@
--- renew_leases extends a group's leases in a partition until now plus duration, in microseconds. The arrays have one element for each lease: its event,
--- its fencing token (claim), and whether its process has handled nothing else (is_alone).
+-- renew_leases extends a group's leases in one partition until duration microseconds from now. The arrays have each
+-- lease's sequence and claim, and whether its process has been handling nothing else.
 --
--- It returns only the problems. "lost": the event has no lease with this claim. "given up": an operator has ordered the event to become a dead letter.
--- That lease is extended all the same, because its handler still runs. "no cursor", for the whole call: the group has no row in cursors for the partition.
+-- It returns only the problems:
 --
--- It writes to renewals, and must not update the lease's row in in_flight. A handler may acknowledge in its own transaction, which deletes that row and
--- would then fail at REPEATABLE READ. The commit does not wait for the disk: a lease that ends too early costs only another delivery.
+--     lost       the event has no lease with this claim
+--     given up   an operator has asked to dead-letter the event; the lease is still extended while its handler runs
+--     no cursor  the group has no cursor in this partition; this applies to the whole call
 --
--- is_alone helps to find poison messages. If a lease expires while its process handles nothing else, that event has probably caused the crash, and gets
--- more strikes (points towards becoming a dead letter). So once a renewal has cleared the flag, no later one with the same claim may set it again.
+-- It writes to renewals and must not update in_flight, because a handler's REPEATABLE READ transaction would then fail
+-- to delete that row. The commit doesn't wait for the disk, since a lease that ends early only causes a redelivery.
 --
--- Locks: the cursor, so that no fetch takes over meanwhile.
+-- If a lease expires while its process is handling nothing else, the event probably caused the crash and gets extra
+-- strikes as a likely poison message. Once a renewal has cleared is_alone, later renewals with the same claim must
+-- therefore not set it again.
+--
+-- Locks: the cursor, so that no fetch takes the leases over in the meantime.
 CREATE OR REPLACE FUNCTION {renew_leases}(
     of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], alone_flags boolean[], duration bigint)
 RETURNS TABLE (refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql

@@ -1,5 +1,6 @@
--- renewals_in returns the renewals of a partition by their expiry, even those whose lease has ended. None expires
--- before sweep_at. ">= 0" and the ORDER BY select the partial index. Locks: none.
+-- renewals_in returns a partition's renewals in order of expiry, including those whose lease has ended. No renewal
+-- expires before sweep_at. ">= 0" and the ORDER BY select the partial index.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {renewals_in}(progress {cursors})
 RETURNS TABLE (location tid, sequence bigint, claim bigint, expires bigint, is_alone boolean) LANGUAGE sql STABLE AS $$
     SELECT renewal.ctid, renewal.sequence, renewal.claim, renewal.expires, renewal.is_alone FROM {renewals} renewal

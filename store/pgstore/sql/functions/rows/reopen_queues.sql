@@ -1,15 +1,17 @@
--- reopen_queues lets fetches serve postponed keys of one partition again (store.OpenKeys), for example after an operator has resumed them.
+-- reopen_queues lets fetches serve a partition's postponed keys again (store.OpenKeys), for example after an operator
+-- has resumed them.
 --
--- A queue's turn is the time from which a fetch may serve it: the later of waits_since and the due time of its next
--- event. close_queues postpones turns, for example for a rate limit, by setting waits_since to a future time. This
--- function sets it back to now. A queue whose turn is late only because of a retry delay stays as it is.
+-- A queue's turn, the time from which a fetch may serve it, is the later of waits_since and its next event's due time.
+-- close_queues postpones a turn by setting waits_since to a future time, and this function sets it back to now. Queues
+-- that are delayed only by a retry are unaffected.
 --
--- The argument keys says which queues to reopen. If it is null, the function looks at one page of the queues whose turn is in the future and not before
--- from_turn. Then next_turn is the from_turn for the next call, or null after the last page. The result changed counts the reopened queues. It is null if
--- the group has no cursor (its row of progress in this partition). test_time is null, except in tests with their own clock.
+-- keys lists the queues to reopen. If it is null, the function examines one page of the queues with future turns,
+-- starting at from_turn, and next_turn is where the next call starts, or null after the last page. changed counts the
+-- reopened queues, and is null if the group has no cursor in this partition.
 --
--- Several queues can have the same turn, so the next page starts at this page's last turn. If a full page has reopened nothing, that could repeat
--- forever, so the next page starts 1 µs later. A postponed queue beyond the page with exactly that last turn is then missed, and waits until its turn.
+-- Several queues can share a turn, so the next page starts at this page's last turn. If a full page reopened nothing,
+-- that could repeat forever, so the next page then starts 1 µs later. A postponed queue with exactly that turn may be
+-- missed as a result, and has to wait for its turn.
 --
 -- Locks: the cursor.
 CREATE OR REPLACE FUNCTION {reopen_queues}(

@@ -1,6 +1,6 @@
--- reorder_queues adapts the queues of a partition after order per key was turned on or off. With it, the next event of
--- a key is its lowest sequence, and without it the event that is due first. One call recomputes one page of queues, by
--- ascending lane. In progress, reorder_from is the lane at which the next call goes on, or null when all are done.
+-- reorder_queues adapts a partition's queues after order per key has been turned on or off. A key's next event is its
+-- lowest sequence if the group is ordered, and otherwise the event that is due first. Each call recomputes one page of
+-- queues in lane order. progress.reorder_from is the lane at which the next call continues, or null when done.
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {reorder_queues}(INOUT progress {cursors}, now bigint, has_key_order boolean) LANGUAGE plpgsql AS $$
 DECLARE

@@ -1,17 +1,19 @@
--- repair_events is one step of an operator's store.RepairAction in a partition; rows_repair.go repeats it. It locks the
--- cursor, the group's row for this partition (progress), which fetches need, too. So it works on only one page of the
--- sequences in ranges.
+-- repair_events runs one step of a store.RepairAction in one partition, and rows_repair.go repeats it. Fetches wait for
+-- its lock on the cursor, so it handles only one page of the sequences in ranges.
 --
 --     discard            deletes their dead letters
---     replay, redrive    delete their dead letters and leases, and queue them as before their first attempt. Redrive selects only dead letters
---     retry_now, wake    make the queued events due that a circuit breaker has deferred, and retry_now also failed ones. Keys, if not null, narrows a wake
---     give_up            makes dead letters of queued events
+--     replay             deletes their dead letters and leases, and queues them as if they had never been attempted
+--     redrive            does the same, but only for dead letters
+--     wake               makes events deferred by a circuit breaker due now, only for keys if that isn't null
+--     retry_now          makes deferred and failed events due now
+--     give_up            dead-letters queued events
 --     give_up_in_flight  also gives up leased events; see give_up_leases
 --
--- Changed counts the events, and is null if the group has no cursor. Through is the last sequence that it has looked at, or null after the last page.
+-- changed counts the events, and is null if the group has no cursor. through is the last sequence examined, or null
+-- after the last page.
 --
--- A replay makes finished events unfinished, so the same transaction must update the ledger: a summary of the progress, from which earlier releases of
--- Rheo learn which events they must not remove. See write_stand_in.
+-- A replay makes finished events unfinished, so the same transaction must update the stand-in ledger, which tells
+-- earlier releases what they must not remove. See write_stand_in.
 --
 -- Locks: the ledger, the cursor, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {repair_events}(

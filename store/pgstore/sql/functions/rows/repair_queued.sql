@@ -1,12 +1,13 @@
--- repair_queued applies a store.RepairAction to those of the selected sequences that are queued, and counts the events that it changes:
+-- repair_queued applies a store.RepairAction to those selected sequences that are queued, and counts the events that it
+-- changes:
 --
---     wake                        makes the events due that a circuit breaker has deferred (is_held), and marks them as woken
---     retry_now                   does that, too, and ends the backoff of failed events
---     give_up, give_up_in_flight  make dead letters of all
+--     wake                        makes events deferred by a circuit breaker (is_held) due now, and marks them woken
+--     retry_now                   does the same, and also ends the backoff of failed events
+--     give_up, give_up_in_flight  dead-letter all the events
 --
--- To change an event, it removes its row and adds a new one, so that change_queued keeps the summaries right.
+-- It changes an event by removing and re-adding its row, so that change_queued keeps the summaries correct.
 --
--- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
+-- "given up by hand" must match ledger.ReasonGivenUp and its other copies in SQL, Lua and Go.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {repair_queued}(INOUT progress {cursors}, now bigint, action text, selected bigint[], OUT changed bigint) LANGUAGE plpgsql AS $$

@@ -1,14 +1,14 @@
--- return_events is the part of settle_events for outcomes other than an acknowledgement. It queues each event again, due after its delay, or makes a
--- dead letter of it:
+-- return_events handles the outcomes other than an acknowledgement for settle_events. It either dead-letters each
+-- event, or queues it again with its delay:
 --
---     retry     counts the attempt, and clears the strikes. After the last attempt it rejects
---     reject    makes a dead letter, as any outcome does if an operator has asked for one while the event was leased (is_given_up)
+--     retry     counts the attempt and clears the strikes, or dead-letters the event after its last attempt
+--     reject    dead-letters the event, as does any outcome if an operator gave the event up while it was leased
 --     release   counts no attempt, and keeps the strikes and the last error
---     continue  is a release that stores its reason (the handler's checkpoint), and clears the strikes
+--     continue  is a release that stores its reason (the handler's checkpoint) and clears the strikes
 --
--- The argument ended has the leases that the caller has deleted. The other arrays have one element for each settlement.
+-- ended has the leases that the caller has deleted. The other arrays have one element per settlement.
 --
--- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
+-- "given up by hand" must match ledger.ReasonGivenUp and its other copies in SQL, Lua and Go.
 --
 -- Locks: the caller has locked the cursor. This function saves it, so the caller's progress is outdated afterwards.
 CREATE OR REPLACE FUNCTION {return_events}(

@@ -1,8 +1,8 @@
--- save_cursor writes progress back to the group's row in cursors. A new column must be added here, and in seek_cursor,
--- which builds a row from nothing. Only lease_live updates the row without this function.
+-- save_cursor writes progress back to the group's row in cursors. A new column must be added both here and in
+-- seek_cursor, which builds a row from scratch. Only lease_live updates the row without this function.
 --
--- It finds the row as find_cursor does, which is fast even while an old snapshot keeps many versions of it, and updates it by its ctid. A partitioned table
--- repeats ctids, so the primary key is compared, too; "+ 0" rules out its index.
+-- It finds the row the same way as find_cursor, and updates it by ctid. ctids aren't unique in a partitioned table, so
+-- it also compares the primary key, adding 0 to keep the planner off that index.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {save_cursor}(progress {cursors}) RETURNS void LANGUAGE plpgsql AS $$

@@ -1,14 +1,15 @@
--- seek_cursor is Seek in one partition: the group goes on with the sequence after + 1, or with the first event that the log still has. The group's row in
--- cursors has its cursor, the sequence after which events are new to it. The function returns false if that row is missing.
+-- seek_cursor implements Seek in one partition. The group continues at after + 1, or at the start of the log if that is
+-- later. It returns false if the group has no cursor.
 --
--- The group forgets its leases, its queued events, and the dead letters (table rejected) beyond the new cursor, whose
--- events it will get again. Its count of missed events (removed before it read them) restarts at 0.
+-- The group forgets its leases, its queued events and its dead letters beyond the new cursor, whose events will be
+-- redelivered. Its count of missed events restarts at 0.
 --
--- Unfinished (open) events from after + 1 to just before the log's start are queued anew, because the cursor cannot go back to them. Say that the log
--- begins at 100, and 40 is unfinished, so retention has kept a copy. A seek to 0 sets the cursor to 99, and queues 40.
+-- Open events between after and the start of the log are queued again, because the cursor can't move back to them.
+-- Suppose that the log starts at 100, and that 40 is unfinished and so has a retained copy. A seek to 0 sets the cursor
+-- to 99, and queues 40.
 --
--- A seek can make finished events unfinished, so the same transaction must update the ledger, a summary of progress that earlier releases read.
--- write_stand_in does that, and takes the lowest unfinished event. No lease is left, so that is the first queued one.
+-- A seek can make finished events unfinished, so it must also update the stand-in ledger that earlier releases read. No
+-- leases remain, so the first queued event is the lowest unfinished one.
 --
 -- Locks: the ledger, the cursor, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {seek_cursor}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, after bigint) RETURNS boolean

@@ -1,15 +1,15 @@
--- select_for_repair returns up to page_size sequences for one step of repair_events, ascending. A repair is an operator's change of a group's
--- progress. Which events of the ranges it selects depends on the store.RepairAction:
+-- select_for_repair returns up to page_size sequences, in ascending order, for one step of repair_events. Which events
+-- in the ranges it selects depends on the store.RepairAction:
 --
---     replay            all that the group has reached, up to the cursor in progress, its row in cursors
---     redrive, discard  dead letters, from the table rejected
---     any other         queued events: unfinished ones without a lease
+--     replay            all events that the group has reached
+--     redrive, discard  dead letters
+--     any other         queued events
 --
--- If keys is not null, the last kind looks only at the lanes (hashes) of these keys, from the start of the first range. The result may then have
--- sequences outside the ranges, which the caller drops. Only "wake" has keys: it ends the wait of events that a circuit breaker has deferred.
+-- Only "wake" can have keys. It then searches just those keys' lanes, from the start of the first range, so the result
+-- may include sequences outside the ranges, which the caller drops.
 --
--- Replay and redrive queue their events, and only an event that the group has reached may be queued. So both stop at the cursor, or at the end of the log
--- if that is lower.
+-- Replay and redrive queue their events, and only an event that the group has reached may be queued. Both therefore
+-- stop at the cursor, or at the end of the log if that is lower.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {select_for_repair}(of_stream bigint, progress {cursors}, action text, ranges int8multirange, keys text[], page_size integer)

@@ -1,20 +1,19 @@
--- settle_events ends leases of one partition; rows_settle.go calls it. It deletes their rows in in_flight, which is all that an acknowledgement needs.
--- return_events deals with the other outcomes, such as a retry. It returns only the settlements that it refuses; see explain_refusals.
+-- settle_events ends leases in one partition by deleting their rows from in_flight. That is all that an acknowledgement
+-- needs, and return_events handles the other outcomes. It returns only the settlements that it refuses: those whose
+-- lease is lost, those whose earlier event is unfinished, and acknowledgements of events that an operator has given up.
+-- See explain_refusals.
 --
--- The arrays have one element for each store.Settlement, by ascending sequence and without repeats. Outcomes is null if
--- all are acknowledgements. Afters names for each an earlier event that must be finished first, and is null if none has
--- one. Delays, reasons and held_flags (a circuit breaker chose the delay) are only for return_events.
---
--- It refuses a settlement whose lease is lost, or that is early: its earlier event is unfinished. It also refuses to acknowledge an event that an
--- operator has given up (ordered to become a dead letter) while it was leased.
+-- The arrays have one element per store.Settlement, in ascending order and without duplicates. outcomes is null if all
+-- are acknowledgements. afters names the earlier event that must be finished first, and is null if no settlement has
+-- one. delays, reasons and held_flags (a circuit breaker chose the delay) are only for return_events.
 --
 -- Acknowledgements wait for the disk, but hold no lock that others need. Other outcomes lock the cursor, which fetches
--- need, too. To unlock it soon, their commit is asynchronous. The caller must then commit a second transaction that
+-- need too, so they commit asynchronously to release it sooner. The caller must then commit a second transaction that
 -- waits for the disk.
 --
--- While it holds the cursor, it refuses a lease that another transaction has locked, because waiting would stall the
+-- While holding the cursor, it refuses a lease that another transaction has locked, because waiting would stall the
 -- partition. That happens with a prepared transaction, or after SET CONSTRAINTS ALL IMMEDIATE. The problem "locked" is
--- followed by a second row with "early", because earlier releases take a problem that they do not know for a success.
+-- followed by a second row with "early", because earlier releases treat an unknown problem as success.
 --
 -- Locks: the cursor, unless all are acknowledgements; then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {settle_events}(

@@ -1,6 +1,6 @@
--- start_rows makes a group keep its progress in rows, when it is created or switched from ledgers; see Store.Switch. It copies the cursor of each ledger
--- into the table cursors, and replaces the ledger with a summary for earlier releases; see write_stand_in. If the ledgers had unfinished events, the
--- caller must queue them first, in the same transaction, with queue_runs.
+-- start_rows puts a group into the row layout when it is created or switched. It copies each ledger's cursor into
+-- cursors, and replaces the ledger with a stand-in for earlier releases (see write_stand_in). If the ledgers had
+-- unfinished events, the caller must first queue them with queue_runs, in the same transaction.
 -- Locks: the caller has locked the ledgers; this function locks the group.
 CREATE OR REPLACE FUNCTION {start_rows}(of_group bigint) RETURNS void LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -1,5 +1,5 @@
--- stop_rows ends the switch of a group from rows back to ledgers; see Store.Switch. The ledgers have the progress by now, so it deletes the group's
--- cursors, leases and queued events.
+-- stop_rows completes a switch from rows back to ledgers. The ledgers already have the progress, so it deletes the
+-- group's cursors, leases and queued events.
 -- Locks: the caller has locked the group, and all that freeze_rows locks.
 CREATE OR REPLACE FUNCTION {stop_rows}(of_group bigint) RETURNS void LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

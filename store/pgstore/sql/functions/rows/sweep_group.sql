@@ -1,6 +1,6 @@
--- sweep_group runs sweep_leases, the cleanup after ended leases, in each partition of a group where it is due. Usually a fetch does that, but an idle
--- group has no fetch for the last cleanup. The commit does not wait for the disk, because a lost sweep is simply
--- repeated. A switch passes the largest time as now, so a sweep must never end a lease.
+-- sweep_group runs sweep_leases in each of a group's partitions where a sweep is due. Fetches normally do this, but an
+-- idle group has no fetch to do its last cleanup. The commit doesn't wait for the disk, because a lost sweep is simply
+-- repeated. A layout switch passes the maximum time as now, so a sweep must never end a lease.
 -- Locks: the cursors that are free.
 CREATE OR REPLACE FUNCTION {sweep_group}(of_group bigint, now bigint) RETURNS void LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -1,6 +1,6 @@
--- sweep_leases cleans up after leases that have ended, because an acknowledgement only deletes its own row. It raises
--- expiry_floor, sets sweep_at to the first expiry or to null, and deletes the renewals that this mark passes. It reads
--- no further than the new marks, so its cost does not depend on how many leases remain.
+-- sweep_leases cleans up after ended leases, since an acknowledgement deletes only its own row. It raises expiry_floor,
+-- sets sweep_at to the earliest expiry or null, and deletes the renewals below that mark. It reads no further than the
+-- new marks, so its cost doesn't depend on how many leases remain.
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {sweep_leases}(INOUT progress {cursors}) LANGUAGE plpgsql AS $$
 DECLARE

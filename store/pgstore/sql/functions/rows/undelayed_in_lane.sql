@@ -1,5 +1,5 @@
--- undelayed_in_lane is events_in_lane for the events without a due time. next_by_lane, update_queues and count_in_queue
--- read the front of a queue with it, and so rely on its order.
+-- undelayed_in_lane is like events_in_lane, for the events without a due time. Callers read the front of a queue with
+-- it, and rely on the order.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {undelayed_in_lane}(progress {cursors}, in_lane bigint, from_sequence bigint) RETURNS SETOF {queued}
 LANGUAGE sql STABLE AS $$

@@ -1,22 +1,22 @@
--- update_queues updates the table queues after a change of the table queued. Only this function writes single queues.
--- For each lane in changes, it deletes the row, and inserts a new one if events are left:
+-- update_queues brings the queues table up to date after a change to queued, and is the only function that writes
+-- individual queues. For each lane in changes, it deletes the row and inserts a new one if any events are left:
 --
 --     first_sequence   the lane's lowest sequence
 --     first_undelayed  its lowest sequence without a due time, or null
 --     first_due        its earliest due time, or null
 --     waits_since      until when the lane is closed (see close_queues), or 0
---     is_delayed       whether it is closed, or its next event has a due time; if not, the lane is "ready"
---     turn             for a delayed lane, from when a fetch may serve it. A ready lane is always due, even if the clock
---                      is set back: its turn only sorts it among the others
---     version          counts down, so that an index has the new row before the dead ones of the same turn
+--     is_delayed       whether it is closed or its next event has a due time; otherwise the lane is "ready"
+--     turn             for a delayed lane, the time from which a fetch may serve it. A ready lane is always due, even
+--                      if the clock is set back, and its turn only decides its position in line
+--     version          counts down, so that an index has the new row before dead rows with the same turn
 --
--- The next event (head) is the lowest one in an ordered lane, and otherwise the event that is due first. A change with
--- a waits_since puts the lane behind the others, and closes it if that time is in the future. For each change,
--- added_undelayed and added_due have the first_undelayed and the first_due of the events that it has added.
+-- A lane's next event (head) is its lowest if the lane is ordered, and otherwise the one that is due first. A change
+-- with a waits_since moves the lane to the back of the line, and closes it if that time is in the future.
+-- added_undelayed and added_due have the first_undelayed and first_due of the events that each change added.
 --
--- Then it updates the low-water marks in progress. A mark that is too high would hide events from all fetches.
+-- Finally it updates the low-water marks in progress. A mark that is too high would hide events from all fetches.
 --
--- Locks: the caller has locked the cursor, and saves it. Only that lock keeps a lane from getting two rows.
+-- Locks: the caller has locked the cursor, and saves it. Only that lock prevents a lane from getting two rows.
 CREATE OR REPLACE FUNCTION {update_queues}(
     INOUT progress {cursors}, now bigint, changes {queue_change}[], added_undelayed bigint[] DEFAULT NULL, added_due bigint[] DEFAULT NULL)
 LANGUAGE plpgsql AS $$

@@ -1,8 +1,7 @@
--- waits_for_keys reports whether all that is due in a partition waits for busy keys, so that a fetch would lease
--- nothing. Consumers ask again whenever one of their events is finished, so a fetch finds that out before it locks the
--- cursor. Last_sequence is the end of the log.
---
--- leaves_queued also asks it after a fetch. If in doubt it must return false, which costs only a lock or a fetch.
+-- waits_for_keys reports whether everything that is due in a partition is blocked by busy keys, so that a fetch would
+-- lease nothing. Consumers fetch whenever they finish an event, so it is worth finding this out before locking the
+-- cursor. last_sequence is the end of the log. When in doubt it must return false, which costs only a lock, or a
+-- needless fetch when leaves_queued is the caller.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {waits_for_keys}(progress {cursors}, last_sequence bigint, request {fetch_request}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -1,10 +1,12 @@
--- write_stand_in writes a summary of a group's progress for earlier releases of Rheo. They know only ledgers, one
--- encoded value for each partition, and would otherwise remove events that the group still needs. Lowest_open is its
--- lowest unfinished event, or null.
+-- write_stand_in writes a stand-in ledger, which summarizes a group's progress for earlier releases. They know only
+-- ledgers, and would otherwise remove events that the group still needs. lowest_open is the group's lowest unfinished
+-- event, or null.
 --
--- This stand-in ledger shows one range, from lowest_open to the cursor, as unfinished: if only 40 and 90 are, and the cursor is 100, it says 40 to 100. It
--- may show finished events as unfinished, but never the reverse. Earlier releases decode the bytes, so these must follow store/ledger/format.go: a list
--- of numbers as uvarints, and a checksum. The version must stay random, because count_for_view uses it as a secret.
+-- The stand-in shows everything from lowest_open to the cursor as unfinished. If only 40 and 90 are unfinished and the
+-- cursor is at 100, it shows 40 to 100. It may show finished events as unfinished, but never the reverse.
+--
+-- Earlier releases decode the bytes, so they must follow store/ledger/format.go: a list of uvarints and a checksum. The
+-- version must stay random, because count_for_view uses it as a secret.
 --
 -- Locks: the caller has locked the ledger.
 CREATE OR REPLACE FUNCTION {write_stand_in}(progress {cursors}, lowest_open bigint) RETURNS void LANGUAGE plpgsql AS $$
