@@ -11,11 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A due event must leave the table of scheduled events and enter the log in one step, or a crash would lose or double
-// it. One statement does both, under the locks of its partitions. It takes only the rows that still have the version
-// that the caller has read, so a second process finds nothing left.
+// A due event must leave the scheduled table and enter the log atomically, or a crash could lose or duplicate it. One
+// statement does both, under the partitions' locks. It takes only the rows that still have the version that the caller
+// read, so a second process finds nothing left.
 
-// AppendScheduled implements [rheo.Scheduler]. The locks of the partitions make two calls run one after the other.
+// AppendScheduled implements [rheo.Scheduler].
 func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []rheo.ScheduledEvent) (taken int, err error) {
 	columns, err := newEventColumns(storekit.EventsOf(scheduled))
 	if err != nil || len(scheduled) == 0 {
@@ -36,7 +36,8 @@ func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []
 	return taken, nil
 }
 
-// moveScheduled calls writeScheduled until neither staged events nor IDs that the log has are in the way. Both are rare.
+// moveScheduled retries writeScheduled in two rare cases: when staged events must enter the log first, and when the log
+// already has some of the IDs.
 func (p *pgStore) moveScheduled(ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent, w *logWrite) (int, error) {
 	yields := true
 	var existing []rheo.Event
@@ -65,7 +66,7 @@ func (p *pgStore) moveScheduled(ctx context.Context, s *stream, scheduled []rheo
 	}
 }
 
-// writeScheduled moves the events that still wait to the log, in one round trip. It returns how many these are.
+// writeScheduled moves the events that are still scheduled into the log in one round trip, and counts them.
 func (p *pgStore) writeScheduled(ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent, w *logWrite, yields bool) (taken int, err error) {
 	versions := make([]string, len(w.events))
 	isNew := make([]bool, len(w.events))

@@ -10,42 +10,42 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file chooses and sends the statement with which Append writes the log. A simpler one is much cheaper for the
-// server, so there are four:
+// Append writes the log with one of four statements, because the simpler ones are much cheaper for the server:
 //
 //	append_one        one event
-//	append_partition  several events of one partition
+//	append_partition  several events in one partition
 //	append            several partitions
-//	append_checked    an append with a condition, or one that was sent in pieces
+//	append_checked    a conditional append, or one that was sent in pieces
 //
-// Each returns the last sequence of the partition before the write. If that is 500, the three events of the call are
-// 501 to 503. append_scheduled.sql and the function move_events also write the log, and must number in the same way.
+// Each returns the partition's last sequence before the write. If that is 500, three appended events become 501 to 503.
+// append_scheduled.sql and the function move_events also write the log, and must number events the same way.
 
-// The driver needs several times the size of a statement. So an append above maxStatementBytes travels in pieces of about pieceBytes.
+// The driver needs several times a statement's size in memory, so an append larger than maxStatementBytes is sent in
+// pieces of about pieceBytes.
 const (
 	maxStatementBytes = 8 << 20
 	pieceBytes        = 1 << 20
 )
 
-// logWrite is a statement that adds events to the log.
+// logWrite holds the arguments and results of a statement that adds events to the log.
 type logWrite struct {
 	request    store.AppendRequest
 	events     []*newEvent
 	columns    *eventColumns
-	numbers    []int64 // of each event among those of its partition, from 1
+	numbers    []int64 // each event's position among the new events of its partition, from 1
 	partitions []int32 // ascending
-	counts     []int64 // the number of events for each of the partitions
-	serials    []int64 // of each event in the table of staged events, if stageEvents has put it there
+	counts     []int64 // events per partition, parallel to partitions
+	serials    []int64 // each event's serial in the pending table; set only by stageEvents
 
-	// The results:
-	before map[int32]int64 // the last sequence of each partition before the write, if the events were stored
-	locked map[int32]int64 // the same in any case, but only from queueCheckedWrite
+	// Results, by partition.
+	before map[int32]int64 // the last sequence before the write; empty if the write was refused
+	locked map[int32]int64 // the same, even if it was refused; set only by queueCheckedWrite
 }
 
 func newLogWrite(events []*newEvent, r store.AppendRequest) *logWrite {
 	w := &logWrite{request: r, events: events, numbers: make([]int64, len(events)), before: make(map[int32]int64)}
 	if n := len(events); n > 0 && events[0].call.columns.len() == n && events[n-1].call == events[0].call {
-		w.columns = events[0].call.columns // one call, with all of its events
+		w.columns = events[0].call.columns // these are exactly the events of one call
 	} else {
 		w.columns = emptyColumns(n)
 		for _, e := range events {
@@ -67,8 +67,8 @@ func newLogWrite(events []*newEvent, r store.AppendRequest) *logWrite {
 	return w
 }
 
-// stageEvents sends the events in pieces to the table of staged events, which needs no lock. The same transaction moves them to the log, so
-// nobody else ever sees them there.
+// stageEvents uploads the events in pieces to the pending table, which needs no lock. The same transaction moves them
+// on to the log, so no other transaction ever sees them there.
 func (p *pgStore) stageEvents(ctx context.Context, send sender, s *stream, w *logWrite) error {
 	for row := 0; row < w.columns.len(); {
 		piece := emptyColumns(0)
@@ -88,8 +88,8 @@ func (p *pgStore) stageEvents(ctx context.Context, send sender, s *stream, w *lo
 	return nil
 }
 
-// queueWrite queues the cheapest statement that fits. It locks several partitions in ascending order first, as all writers do, so that no two
-// of them wait for each other.
+// queueWrite queues the cheapest statement that can perform the write. Like all writers, it locks partitions in
+// ascending order to avoid deadlocks.
 func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bool) {
 	c := w.columns
 	switch {
@@ -109,8 +109,8 @@ func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bo
 	}
 }
 
-// queueCheckedWrite is for an append that expects sequences, or whose events are staged. The lock is a statement of its own, so that the next one
-// sees the events of all earlier writers.
+// queueCheckedWrite queues an append that has expected sequences or was uploaded in pieces. The lock is taken by a
+// separate statement, so that the write's snapshot includes the events of all earlier writers.
 func (p *pgStore) queueCheckedWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bool) {
 	expected := make([]int64, len(w.partitions))
 	for i, partition := range w.partitions {
@@ -138,7 +138,7 @@ func (p *pgStore) queueCheckedWrite(batch *pgx.Batch, s *stream, w *logWrite, yi
 
 func (w *logWrite) isStored() bool { return len(w.before) == len(w.partitions) }
 
-// explainRefusal returns the error of a write that has found other events than its request expects.
+// explainRefusal returns the error for a conditional append that stored nothing.
 func (w *logWrite) explainRefusal() error {
 	for _, partition := range w.partitions {
 		want, isExpected := w.request.Expected[int(partition)]
@@ -149,7 +149,7 @@ func (w *logWrite) explainRefusal() error {
 	return storekit.ErrNoStream
 }
 
-// setSequences gives the events their sequences after the write. It also tells package delivery where the log ends.
+// setSequences numbers the events after a successful write, and records the new end of the log for package delivery.
 func (w *logWrite) setSequences(s *stream) {
 	for i, partition := range w.partitions {
 		s.appended[partition].Store(w.before[partition] + w.counts[i])

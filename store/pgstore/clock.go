@@ -7,10 +7,10 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Leases and retries use the clock of the database, so that the clocks of the processes do not matter. The store
-// estimates that time from samples, which come from this file and from reads of ledgers (queueGroup).
+// Leases and retries use the database's clock, so that clock skew between processes doesn't matter. The store estimates
+// that time from samples, which askForTime and queueGroup collect.
 
-// databaseTime returns the time of the database. It asks the database only if the last sample is too old.
+// databaseTime estimates the database's time. It makes a round trip only if the last sample is too old.
 func (p *pgStore) databaseTime(ctx context.Context) (time.Time, error) {
 	return p.clock.Now(ctx, p.askForTime)
 }
@@ -29,7 +29,6 @@ func (p *pgStore) askForTime(ctx context.Context) error {
 	return nil
 }
 
-// sleep returns the error of ctx if that ends first.
 func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):

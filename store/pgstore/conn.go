@@ -11,33 +11,33 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
-// Across a network, the number of round trips decides how fast a call is. So the store queues all statements of a call
-// in a batch, including BEGIN and COMMIT, and sends them at once. roundTrip does that. runTransaction is for the few
-// calls that must read before they can decide what to write, and takes two. Both begin again after a deadlock or a
-// serialization failure. A call that needs another shape uses withRetries, and must itself apply storeError.
+// Over a network, a call's latency depends on its number of round trips. roundTrip therefore sends all of a call's
+// statements in one batch, including BEGIN and COMMIT. The few calls that must read before deciding what to write use
+// runTransaction, which takes two round trips. Both retry after a deadlock or a serialization failure. Calls that fit
+// neither pattern use withRetries directly, and must apply storeError themselves.
 
-// connSource is your pool: one of pgx, or one of database/sql.
+// connSource is the user's pgx or database/sql pool.
 type connSource interface {
-	// withConn lends a connection to run. It returns the error of run, or one of package rheo.
+	// withConn lends a connection to run, and returns either run's error or an error of package rheo.
 	withConn(ctx context.Context, run func(*pgx.Conn) error) error
-	// borrow takes a connection for several calls. Its error is one of package rheo.
+	// borrow checks out a connection for several calls. Its errors are already translated by storeError.
 	borrow(ctx context.Context) (borrowedConn, error)
 	describe() storeparts.Pool
 	readUsage() storeparts.PoolUsage
-	// connect opens a connection with the settings of the pool, which does not belong to it.
+	// connect opens a connection outside the pool, with the pool's settings.
 	connect(ctx context.Context) (*pgx.Conn, error)
-	// closeAside closes a connection that does not belong to the pool. Closing the store waits for it.
+	// closeAside closes a connection that is outside the pool, in the background. Store.Close waits for it.
 	closeAside(conn *pgx.Conn)
 }
 
-// borrowedConn is a connection of your pool.
 type borrowedConn interface {
 	use(run func(*pgx.Conn) error) error
-	// giveBack gets the error of the last use. If the connection is of no more use then, the pool closes it.
+	// giveBack returns the connection to the pool, which closes it if failure, the error from its last use, shows that
+	// it is no longer usable.
 	giveBack(ctx context.Context, failure error)
 }
 
-// borrowFor is withConn for a source that keeps no connection.
+// borrowFor implements withConn for a source that doesn't keep connections between calls.
 func borrowFor(ctx context.Context, source connSource, run func(*pgx.Conn) error) error {
 	conn, err := source.borrow(ctx)
 	if err != nil {
@@ -48,25 +48,24 @@ func borrowFor(ctx context.Context, source connSource, run func(*pgx.Conn) error
 	return err
 }
 
-// poolConn runs statements on connections of your pool.
+// poolConn runs transactions on the connections of a pool.
 type poolConn struct {
 	connSource
 	transactionSettings string // sql/transaction_begin.sql
-	// changesEscapes is true if the last connection did not use UTF8; see checkEncoding.
+	// changesEscapes is true if the most recently used connection wasn't in UTF8; see checkEncoding.
 	changesEscapes atomic.Bool
 }
 
-// maxTries limits how often a transaction runs again after a deadlock or a serialization failure.
+// maxTries limits the attempts of a transaction that keeps hitting deadlocks or serialization failures.
 const maxTries = 20
 
-// roundTrip sends the statements that queue adds to the batch, in one round trip. The functions of the queued statements receive the
-// results. It may call queue several times. The statements are one transaction, unless queue adds COMMIT AND CHAIN.
-// A retry then also repeats the part that has committed.
+// roundTrip sends the statements that queue adds to the batch, and passes the results to their callbacks. It calls
+// queue again for each retry. The statements form one transaction unless queue adds COMMIT AND CHAIN, in which case a
+// retry also repeats the part that has already committed.
 func (c *poolConn) roundTrip(ctx context.Context, i intent, queue func(*pgx.Batch)) error {
 	return c.withRetries(ctx, func(conn *pgx.Conn) (bool, error) { return sendTransaction(ctx, conn, i, queue) })
 }
 
-// sendTransaction sends the statements that queue adds, between BEGIN and COMMIT.
 func sendTransaction(ctx context.Context, conn *pgx.Conn, i intent, queue func(*pgx.Batch)) (again bool, err error) {
 	defer rollback(ctx, conn)
 	batch := new(pgx.Batch)
@@ -75,24 +74,27 @@ func sendTransaction(ctx context.Context, conn *pgx.Conn, i intent, queue func(*
 	return commitBatch(ctx, conn, batch, i)
 }
 
-// beginStatement overrides the default level of the database. At other levels, a statement that has waited for a row would fail.
+// beginStatement overrides the database's default isolation level, because at stricter levels a statement fails if the
+// row that it waited for has changed.
 const beginStatement = "BEGIN ISOLATION LEVEL READ COMMITTED"
 
-// commitBatch sends the last statements of a transaction, and its commit.
 func commitBatch(ctx context.Context, conn *pgx.Conn, batch *pgx.Batch, i intent) (again bool, err error) {
 	batch.Queue("COMMIT")
 	err = conn.SendBatch(ctx, batch).Close()
 	if err == nil && i == writing {
-		// Your pool may send a cancel request when ctx ends. Then the server stops waiting for its standby, and reports success.
+		// The pool may send a cancel request when ctx is cancelled. The server then stops waiting for its standby but
+		// still reports success, so the write may not be durable.
 		err = ctx.Err()
 	}
 	return canRetry(err), storeError(ctx, err, i)
 }
 
-// runTransaction makes two round trips in one transaction. The statements that read adds lock and read, and those that write adds write. Write may
-// read more with send. If it returns an error, nothing changes. It may call both several times.
+// runTransaction runs a transaction in two round trips. The first sends the statements that read queues, which lock and
+// read. The second sends those that write queues, and commits. The write function can read more through send, and
+// aborts the transaction by returning an error. Both functions are called again for each retry.
 //
-// It commits even if there is nothing to write. The locked rows may show a change that no standby has yet, and the commit waits for that.
+// The transaction commits even if there is nothing to write, because the locked rows may show a change that no standby
+// has yet, and the commit waits for replication.
 func (c *poolConn) runTransaction(ctx context.Context, read func(*pgx.Batch), write func(batch *pgx.Batch, send sender) error) error {
 	return c.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		defer rollback(ctx, conn)
@@ -113,21 +115,21 @@ func (c *poolConn) runTransaction(ctx context.Context, read func(*pgx.Batch), wr
 	})
 }
 
-// txSettings says how the server runs the remaining statements of a transaction.
+// txSettings are server settings for the rest of a transaction.
 type txSettings struct {
-	commitsAsync     bool // the commit does not wait for the disk
-	usesGenericPlans bool // the server does not plan each call anew
+	commitsAsync     bool // don't wait for the disk at commit
+	usesGenericPlans bool // reuse query plans instead of planning each call
 }
 
-// queueSettings queues a statement that applies the settings, and turns off sequential scans and JIT compilation.
+// queueSettings applies the settings, and also turns off sequential scans and JIT compilation.
 func (p *pgStore) queueSettings(batch *pgx.Batch, s txSettings) {
 	batch.Queue(p.sql("settings"), s.commitsAsync, s.usesGenericPlans)
 }
 
-// sender makes one round trip that commits no change. It may write only inside an open transaction.
+// sender makes a round trip that commits nothing. It may write only inside a transaction that is already open.
 type sender func(ctx context.Context, queue func(*pgx.Batch)) error
 
-// sendOn returns a sender for the transaction of a connection. After an error, again says whether the transaction may begin again.
+// sendOn returns a sender for conn's open transaction. After an error, *again reports whether to retry the transaction.
 func sendOn(conn *pgx.Conn, again *bool) sender {
 	return func(ctx context.Context, queue func(*pgx.Batch)) error {
 		batch := new(pgx.Batch)
@@ -153,14 +155,15 @@ func (c *poolConn) withRetries(ctx context.Context, run func(*pgx.Conn) (again b
 	}
 }
 
-// rollback ends the transaction if it is still open. If that fails, the pool closes the connection.
+// rollback ends the transaction if it is still open. Errors can be ignored, because the pool then closes the
+// connection.
 func rollback(ctx context.Context, conn *pgx.Conn) {
 	if !conn.IsClosed() && conn.PgConn().TxStatus() != 'I' {
 		_, _ = conn.Exec(ctx, "ROLLBACK")
 	}
 }
 
-// scanRow returns a function that reads a row into the targets and sets found. If there is no row, found is false.
+// scanRow returns a callback that scans a row into targets. A missing row leaves *found false, and is not an error.
 func scanRow(found *bool, targets ...any) func(pgx.Row) error {
 	*found = false
 	return func(row pgx.Row) error {
@@ -173,7 +176,6 @@ func scanRow(found *bool, targets ...any) func(pgx.Row) error {
 	}
 }
 
-// noteInserted returns a function that notes whether a statement has inserted rows.
 func noteInserted(hasInserted *bool) func(pgconn.CommandTag) error {
 	return func(tag pgconn.CommandTag) error {
 		*hasInserted = tag.RowsAffected() > 0
@@ -181,7 +183,7 @@ func noteInserted(hasInserted *bool) func(pgconn.CommandTag) error {
 	}
 }
 
-// readNumbers returns a function that reads rows of a partition and a number.
+// readNumbers returns a callback that collects (partition, number) rows.
 func readNumbers(into map[int32]int64) func(pgx.Rows) error {
 	clear(into)
 	return func(rows pgx.Rows) error {

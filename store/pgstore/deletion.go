@@ -11,12 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// To delete a stream with a billion events in one transaction would take hours, and block others. So a deletion has two
-// parts. One short transaction takes the name away, and from then on the stream is gone for every call. Then its rows
-// are removed, 2,000 at a time. If that is interrupted, any later deletion or Trim continues.
+// Deleting a billion events in one transaction would take hours and block other calls, so a deletion has two phases. A
+// short transaction clears the name of the stream or group, which makes it invisible to every call. Its rows are then
+// removed in steps of 2,000. If that cleanup is interrupted, any later deletion or Trim continues it, which is why its
+// errors can often be ignored.
 
-// DeleteStream implements [rheo.Store]. In one step the stream and its groups lose their names and everything that other calls need. Then
-// DeleteStream removes the other rows, which nobody uses any more, in small steps.
+// DeleteStream implements [rheo.Store].
 func (p *pgStore) DeleteStream(ctx context.Context, name string) error {
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -32,23 +32,24 @@ func (p *pgStore) DeleteStream(ctx context.Context, name string) error {
 	}
 	p.streams.Delete(name)
 	p.forgetGroupsOf(name)
-	p.notifyWatchers(name) // so that consumers notice
+	p.notifyWatchers(name)
 	if !found {
-		_ = p.removeDeleted(ctx, nil, math.MaxInt) // somebody may repeat a deletion that was interrupted
+		// The caller may be retrying an interrupted deletion.
+		_ = p.removeDeleted(ctx, nil, math.MaxInt)
 		_ = p.orphans.RemoveAll(ctx, waitingSets{p})
 		return storekit.ErrNoStream
 	}
 	if err := p.finishDeletion(ctx, id); err != nil {
 		return err
 	}
-	_ = p.removeDeleted(ctx, nil, stepsForOthers) // the next call continues
+	_ = p.removeDeleted(ctx, nil, stepsForOthers)
 	return nil
 }
 
-// stepsForOthers limits how long a call works on deletions that others have begun.
+// stepsForOthers limits how much work a call spends on deletions that other calls started.
 const stepsForOthers = 20
 
-// finishDeletion removes what a deleted stream, or the deleted groups of a stream, have left.
+// finishDeletion removes the remaining rows of a deleted stream, or of a stream's deleted groups.
 func (p *pgStore) finishDeletion(ctx context.Context, stream int64) error {
 	err := p.removeDeleted(ctx, &stream, math.MaxInt)
 	if err == nil {
@@ -76,28 +77,28 @@ func (p *pgStore) deleteGroup(ctx context.Context, s *stream, name string) error
 	}
 	p.groups.Delete(groupKey{s.name, name})
 	if !found {
-		_ = p.finishDeletion(ctx, s.id) // somebody may repeat a deletion that was interrupted
+		_ = p.finishDeletion(ctx, s.id) // the caller may be retrying an interrupted deletion
 		return p.explainMissing(ctx, s, storekit.ErrNoGroup)
 	}
-	p.notifyWatchers(s.name) // so that consumers notice
+	p.notifyWatchers(s.name)
 	return p.finishDeletion(ctx, s.id)
 }
 
-// queueDisable queues statements that remove the ledgers and partitions of deleted groups and streams. Without them, no call can use them,
-// and no transaction of yours that has acknowledged events can commit.
+// queueDisable removes the ledgers and partitions of deleted groups and streams. After that, no call can use a cached
+// ID of theirs, and no user transaction that has acknowledged their events can commit.
 func (p *pgStore) queueDisable(batch *pgx.Batch) {
 	batch.Queue(p.sql("deleted_groups"))
 	batch.Queue(p.sql("deleted_ledgers"), p.names.quoteName("acked"))
 	batch.Queue(p.sql("deleted_partitions"))
 }
 
-// removeDeleted removes what deleted streams and groups have left, in at most so many steps. If stream is not nil, it works only on this stream
-// and its groups.
+// removeDeleted cleans up after deleted streams and groups, in at most the given number of steps. A non-nil stream
+// restricts the cleanup to that stream and its groups.
 func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) error {
 	var streams, groups []int64
 	var hasScheduled bool
 	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		// While the stream was deleted, others may have created a group, or appended in a transaction.
+		// Other processes may have created a group or committed staged events while the stream was being deleted.
 		p.queueDisable(batch)
 		batch.Queue(p.sql("deleted_pending"))
 		batch.Queue(p.sql("deleted_find"), stream).QueryRow(func(row pgx.Row) error { return row.Scan(&streams, &groups) })
@@ -129,7 +130,8 @@ func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) e
 	return nil
 }
 
-// removeRest removes the rows of one deleted stream or group, and at last the row that describes it. It returns how many steps are left.
+// removeRest runs each statement until it finds no more rows, and then runs last, which removes the stream's or group's
+// own row. It returns the number of steps left.
 func (p *pgStore) removeRest(ctx context.Context, id int64, steps int, last string, statements ...string) (left int, err error) {
 	for _, statement := range statements {
 		steps, err = p.removeRows(ctx, statement, id, steps)
@@ -140,8 +142,8 @@ func (p *pgStore) removeRest(ctx context.Context, id int64, steps int, last stri
 	return steps, p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { batch.Queue(last, id) })
 }
 
-// removeRows removes all rows of a deleted stream or group, and returns how many steps are left. It ends when it has found no row from
-// the beginning to the end: a row that somebody has changed meanwhile can escape the first round.
+// removeRows deletes a stream's or group's rows page by page, and returns the number of steps left. It starts over
+// until a whole scan finds nothing, because a row that is updated concurrently can escape the first scan.
 func (p *pgStore) removeRows(ctx context.Context, statement string, id int64, steps int) (left int, err error) {
 	const limit = 2000
 	for after := beforeAll; steps > 0; steps-- {

@@ -11,11 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file replaces the documents of groups and streams by compare-and-swap. After a conflict the caller reads again,
-// so an edit may run several times.
+// A stream or group keeps its settings in a JSON document, which is replaced by compare-and-swap. After a conflict the
+// document is read again, so an edit function may run several times.
 
-// editDocument changes the JSON document of a group in one atomic step, with the time of the store.
-// [storeparts.Documents] builds SaveHolds and ChangeHistory on it. No fetch depends on what they write.
+// editDocument atomically edits a group's document, using the store's time. [storeparts.Documents] builds SaveHolds and
+// ChangeHistory on it; fetches don't depend on what those write.
 func (p *pgStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -27,13 +27,14 @@ func (p *pgStore) editDocument(ctx context.Context, stream, name string, edit st
 	return p.editGroup(ctx, stream, name, edit(now))
 }
 
-// editGroup changes the document of a group, and wakes all watchers of its stream.
+// editGroup edits a group's document, and wakes all watchers of its stream.
 func (p *pgStore) editGroup(ctx context.Context, streamName, name string, edit settings.GroupEdit) error {
 	return p.withStream(ctx, streamName, func(s *stream) error {
 		for done := false; !done; {
 			var existing storedConfig
 			err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-				batch.Queue(p.sql("confirm"), s.name) // an interrupted call may have made the change already
+				// An interrupted call may already have made the change, so wait until that is durable.
+				batch.Queue(p.sql("confirm"), s.name)
 				p.queueFindConfig(batch, s, name, &existing)
 			})
 			if err != nil {
@@ -56,7 +57,7 @@ func (p *pgStore) queueFindConfig(batch *pgx.Batch, s *stream, name string, conf
 	batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&config.found, &config.id, &config.encoded, nil, nil, nil))
 }
 
-// tryEdit changes the settings of a group. If somebody else has changed them meanwhile, done is false.
+// tryEdit makes one attempt to edit a group's document. After a conflicting write, done is false.
 func (p *pgStore) tryEdit(ctx context.Context, s *stream, existing storedConfig, edit settings.GroupEdit) (done bool, err error) {
 	stored, err := settings.DecodeGroup(string(existing.encoded))
 	if err != nil {
@@ -67,20 +68,21 @@ func (p *pgStore) tryEdit(ctx context.Context, s *stream, existing storedConfig,
 		return false, err
 	}
 	done, err = p.changeConfig(ctx, p.sql("group_change"), existing, edited.Document())
-	if done && !reflect.DeepEqual(stored.Filter, edited.Filter) { // consumers must learn which notices concern them now
+	// A new filter changes which notifications concern the consumers.
+	if done && !reflect.DeepEqual(stored.Filter, edited.Filter) {
 		p.notifyWatchers(s.name)
 	}
 	return done, err
 }
 
-// storedConfig is the configuration of a stream or a group, as the database has it.
+// storedConfig is a stream's or group's document, as read from the database.
 type storedConfig struct {
 	found   bool
 	id      int64
 	encoded []byte
 }
 
-// changeConfig replaces a configuration, if it differs. If somebody else has changed it meanwhile, done is false.
+// changeConfig replaces a document unless it is unchanged. After a conflicting write, done is false.
 func (p *pgStore) changeConfig(ctx context.Context, statement string, existing storedConfig, config string) (done bool, err error) {
 	if config == string(existing.encoded) {
 		return true, nil

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// An erased event keeps its row, with NULL as its payload, and ordinary reads leave it out. Copies and exports need
-// these rows, so that the target also refuses their IDs.
+// An erased event keeps its row with a NULL payload, and ordinary reads skip it. Copies and exports need these rows so
+// that their target rejects the erased IDs too.
 
 // ReadErased implements [rheo.ErasedReader].
 func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []rheo.Event, err error) {

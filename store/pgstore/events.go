@@ -14,12 +14,12 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file converts events to and from SQL. To insert 100 events, a statement gets one array for each column, and not
-// 100 rows of parameters. So its text is the same for any number of events, and is prepared once. To read events, the
-// store decodes PostgreSQL's binary format itself if the connection uses it.
+// This file converts events to and from SQL. Inserts take one array per column rather than one set of parameters per
+// event, so that the same prepared statement works for any number of events. Reads decode PostgreSQL's binary format
+// directly when the connection uses it.
 
-// eventColumns are events in the form in which statements insert them: a slice for each column. They share the payloads with the
-// events that they were made from, until you call copyPayloads.
+// eventColumns holds events as one slice per column. The payloads alias the original events until copyPayloads is
+// called.
 type eventColumns struct {
 	ts        []time.Time
 	partition []int32
@@ -67,7 +67,6 @@ func (c *eventColumns) add(e *rheo.Event) error {
 	return nil
 }
 
-// rowBytes returns the approximate size of a row.
 func (c *eventColumns) rowBytes(row int) int {
 	n := len(c.payload[row]) + len(c.key[row]) + len(c.id[row])
 	if c.metadata[row] != nil {
@@ -76,14 +75,14 @@ func (c *eventColumns) rowBytes(row int) int {
 	return n
 }
 
-// copyPayloads is for an append that may go on after its caller has left.
+// copyPayloads clones the payloads, for an append that may continue after its caller has returned.
 func (c *eventColumns) copyPayloads() {
 	for row := range c.payload {
 		c.payload[row] = bytes.Clone(c.payload[row])
 	}
 }
 
-// payloadTexts returns the payloads as an argument. The simple protocol would send bytes as bytea.
+// payloadTexts converts the payloads to strings, because the simple protocol would send a []byte as bytea.
 func (c *eventColumns) payloadTexts() []string {
 	texts := make([]string, len(c.payload))
 	for row := range texts {
@@ -92,7 +91,6 @@ func (c *eventColumns) payloadTexts() []string {
 	return texts
 }
 
-// encodeMetadata returns nil if the event has no metadata.
 func encodeMetadata(e *rheo.Event) (*string, error) {
 	if e.Metadata == nil {
 		return nil, nil
@@ -105,7 +103,6 @@ func encodeMetadata(e *rheo.Event) (*string, error) {
 	return &text, nil
 }
 
-// copyRow adds a row of other columns.
 func (c *eventColumns) copyRow(from *eventColumns, row int) {
 	c.ts = append(c.ts, from.ts[row])
 	c.partition = append(c.partition, from.partition[row])
@@ -117,7 +114,7 @@ func (c *eventColumns) copyRow(from *eventColumns, row int) {
 	c.bytes += from.rowBytes(row)
 }
 
-// eventAt returns the event of a row, without its stream and sequence. It shares the payload with the row.
+// eventAt returns a row as an event, without stream or sequence. The payload is not copied.
 func (c *eventColumns) eventAt(row int) rheo.Event {
 	e := rheo.Event{
 		ID: c.id[row], Partition: int(c.partition[row]), Timestamp: c.ts[row], Key: c.key[row], Type: c.kind[row],
@@ -125,13 +122,12 @@ func (c *eventColumns) eventAt(row int) rheo.Event {
 	}
 	if c.metadata[row] != nil {
 		if err := json.Unmarshal([]byte(*c.metadata[row]), &e.Metadata); err != nil {
-			panic(err) // add has encoded it
+			panic(err) // add encoded this JSON
 		}
 	}
 	return e
 }
 
-// singlePartition returns the partition of the events if all of them belong to the same one.
 func (c *eventColumns) singlePartition() (partition int, ok bool) {
 	for _, p := range c.partition {
 		if p != c.partition[0] {
@@ -141,13 +137,13 @@ func (c *eventColumns) singlePartition() (partition int, ok bool) {
 	return int(c.partition[0]), true
 }
 
-// columnArguments returns the columns in the order in which statements have them.
+// columnArguments returns the columns in the order that the append statements expect.
 func (c *eventColumns) columnArguments() []any {
 	return []any{c.ts, c.partition, c.id, c.key, c.kind, c.metadata, c.payloadTexts()}
 }
 
-// partitionArguments returns the columns for the statement that appends to one partition. If all rows of a column are
-// equal, it sends the value once.
+// partitionArguments returns the columns for append_partition.sql. A key or type that all events share is sent only
+// once.
 func (c *eventColumns) partitionArguments() []any {
 	key, keys := compactColumn(c.key)
 	kind, kinds := compactColumn(c.kind)
@@ -167,8 +163,8 @@ func compactColumn(column []string) (single string, each []string) {
 	return column[0], nil
 }
 
-// readEvents returns a function that appends the event of each row to the slice. The columns are sequence, ts, partition, id,
-// key, type, metadata and payload.
+// readEvents returns a callback that appends each row's event to *into. The columns must be sequence, ts, partition,
+// id, key, type, metadata and payload.
 func readEvents(stream string, into *[]rheo.Event) func(pgx.Rows) error {
 	return scanEvents(stream, func(e *rheo.Event) bool {
 		*into = append(*into, *e)
@@ -176,8 +172,8 @@ func readEvents(stream string, into *[]rheo.Event) func(pgx.Rows) error {
 	})
 }
 
-// scanEvents is like readEvents, but passes the events to a function until that returns false.
-// If the rows have more columns, it first scans these into more.
+// scanEvents is like readEvents, but passes each event to receive until that returns false. Any extra columns are
+// scanned into more before the call.
 func scanEvents(stream string, receive func(*rheo.Event) bool, more ...any) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		defer rows.Close()
@@ -214,7 +210,7 @@ func scanEvents(stream string, receive func(*rheo.Event) bool, more ...any) func
 	}
 }
 
-// rowReader reads events with pgx's own conversions. The simple protocol needs it.
+// rowReader reads events with pgx's own conversions, which also work with the simple protocol.
 type rowReader struct {
 	stream   string
 	row      rheo.Event
@@ -226,7 +222,7 @@ func (r *rowReader) scanTargets() []any {
 	return []any{&r.row.Sequence, &r.row.Timestamp, &r.row.Partition, &r.row.ID, &r.row.Key, &r.row.Type, &r.metadata, &r.payload}
 }
 
-// readEvent returns the event of the last row that was scanned into the targets.
+// readEvent returns the event that was last scanned into scanTargets.
 func (r *rowReader) readEvent() (rheo.Event, error) {
 	e := r.row
 	e.Stream = r.stream
@@ -252,21 +248,21 @@ const (
 	jsonbVersion = 1  // the first byte of jsonb in the binary format
 )
 
-// sendsBinary reports whether the rows come in the binary format.
 func sendsBinary(fields []pgconn.FieldDescription) bool {
 	return !slices.ContainsFunc(fields, func(f pgconn.FieldDescription) bool {
 		return f.Format != pgx.BinaryFormatCode && f.DataTypeOID != textOID
 	})
 }
 
-// postgresEpoch is the start of timestamps in the binary format.
+// postgresEpoch is the zero point of timestamps in the binary format.
 var postgresEpoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 
-// binaryReader reads events in the binary format. That is faster than pgx's conversions.
+// binaryReader decodes events from the binary format, which is faster than pgx's conversions.
 type binaryReader struct {
 	stream string
-	kind   string // of the row before: most rows have the same
-	key    string
+	// The previous row's type and key. Most rows repeat them, so reusing the strings saves allocations.
+	kind string
+	key  string
 }
 
 func (r *binaryReader) decodeEvent(v [][]byte) (rheo.Event, error) {
@@ -280,7 +276,7 @@ func (r *binaryReader) decodeEvent(v [][]byte) (rheo.Event, error) {
 		Partition: int(int32(binary.BigEndian.Uint32(v[2]))),
 		ID:        string(v[3]),
 	}
-	if v[7] != nil { // it was not erased
+	if v[7] != nil { // an erased event has no payload
 		e.Payload = append(make(json.RawMessage, 0, len(v[7])-1), v[7][1:]...)
 	}
 	if r.key != string(v[4]) {

@@ -15,18 +15,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates, finds and changes groups, and keeps them alive. document.go stores their changed settings.
-
-// group has what never changes of a group, and what this process knows about its progress.
+// group is the process's cached view of a consumer group.
 type group struct {
 	id       int64
 	identity string
 	stream   *stream
 	name     string
-	// Either rows or ledgers is nil. After a switch, the process looks the group up again.
+	// Exactly one of rows and ledgers is set, depending on the layout. After a switch, the group is looked up again.
 	rows    *rowsGroup
 	ledgers *delivery.Group
-	// listsLeases is true if this process fills the column leases of the ledgers. Only the commits of [HandlePgxTx] need it.
+	// listsLeases is true if this process fills the ledgers' leases column, which only [HandlePgxTx] commits need.
 	listsLeases atomic.Bool
 }
 
@@ -68,8 +66,8 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 	}
 }
 
-// findGroup returns the group. A cached group counts only while its stream is the cached one. So to remove a stream
-// from p.streams makes the process look up its groups again, too.
+// findGroup returns a group from the cache or the database. A cached group is valid only while its stream is the cached
+// one, so evicting a stream from p.streams also invalidates its groups.
 func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*group, error) {
 	s, err := p.findStream(ctx, streamName)
 	if err != nil {
@@ -105,11 +103,12 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	if cached, loaded := p.groups.LoadOrStore(key, g); loaded && cached.(*group).stream == s {
 		return cached.(*group), nil
 	}
-	p.groups.Store(key, g) // in place of the group of a stream that no longer exists
+	p.groups.Store(key, g) // replace the entry that belongs to an outdated stream
 	return g, nil
 }
 
-// explainMissing returns err. But if a group is missing because its stream was deleted, it says so. Call it without a connection of the pool.
+// explainMissing turns ErrNoGroup into ErrNoStream if the whole stream has been deleted. It needs a connection, so
+// don't call it while holding one.
 func (p *pgStore) explainMissing(ctx context.Context, s *stream, err error) error {
 	if !errors.Is(err, storekit.ErrNoGroup) {
 		return err
@@ -130,14 +129,14 @@ func (p *pgStore) SetOrdering(ctx context.Context, stream, name string, ordering
 	if err := p.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering)); err != nil {
 		return err
 	}
-	p.groups.Delete(groupKey{stream, name}) // somebody may have switched it
+	p.groups.Delete(groupKey{stream, name}) // the cached layout may be outdated
 	return p.changeProgress(ctx, stream, name,
-		func(*rowsGroup) error { return nil }, // the next fetch notices
+		func(*rowsGroup) error { return nil }, // the next fetch picks up the new ordering
 		func() error { return p.ledgers.RewriteLedgers(ctx, stream, name) })
 }
 
-// KeepAlive implements [rheo.Store]. If another process has locked a group to do the same, it leaves the group out.
-// It also does the periodic upkeep of moved_check.sql and rows/sweep.sql.
+// KeepAlive implements [rheo.Store]. It skips groups that another process has locked, and also runs the periodic
+// maintenance in moved_check.sql and rows/sweep.sql.
 func (p *pgStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -145,7 +144,8 @@ func (p *pgStore) KeepAlive(ctx context.Context, groups []store.GroupName) error
 	streams, names := splitNames(groups)
 	return p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("keep_alive"), streams, names, p.clock.NowParameter())
-		batch.Queue("COMMIT AND CHAIN") // the check can take long while an old snapshot is open
+		// Release the groups' locks first, because moved_check can be slow while an old snapshot is open.
+		batch.Queue("COMMIT AND CHAIN")
 		batch.Queue(p.sql("moved_check"), streams)
 		batch.Queue("COMMIT AND CHAIN")
 		batch.Queue(p.sql("rows/sweep"), streams, names, p.clock.NowParameter())

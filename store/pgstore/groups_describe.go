@@ -33,8 +33,8 @@ func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string
 	return infos, err
 }
 
-// readGroups describes groups of streams, sorted by the ID of the stream and by name. Streams has the names by ID. If names is nil, it
-// describes all their groups. Read sends the statements.
+// readGroups describes groups of streams, sorted by the ID of the stream and by name. Streams has the names by ID. If
+// names is nil, it describes all their groups. Read sends the statements.
 func (p *pgStore) readGroups(
 	ctx context.Context, streams map[int64]string, names []string, read func(queue func(*pgx.Batch)) error,
 ) (infos []rheo.GroupInfo, err error) {
@@ -72,8 +72,8 @@ type groupRow struct {
 	counts                    []byte // a [rowsCounts] as JSON; nil if the group has ledgers
 }
 
-// readGroupInfos returns a function that reads rows, which are sorted by group and partition. It fills infos, and noted with the
-// partitions whose OldestUnfinished must be read again.
+// readGroupInfos returns a function that reads rows, which are sorted by group and partition. It fills infos, and noted
+// with the partitions whose OldestUnfinished must be read again.
 func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo, noted *[]notedPartition) func(pgx.Rows) error {
 	*infos = nil
 	*noted = nil
@@ -112,7 +112,8 @@ func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo, noted *[]
 	}
 }
 
-// describePartition returns the progress of the group. HasMoved is true if the server has looked up the wrong event for OldestUnfinished.
+// describePartition returns the progress of the group. HasMoved is true if the server has looked up the wrong event for
+// OldestUnfinished.
 func (r *groupRow) describePartition() (info rheo.PartitionInfo, hasMoved bool, err error) {
 	if r.counts == nil {
 		info, hasMoved, err = r.describeLedger()

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Heartbeats are records of limits that belong to no group; see [storeparts.HeartbeatGroup].
+// Heartbeats are stored in the limits table, under a reserved group ID; see [storeparts.HeartbeatGroup].
 
 // SaveHeartbeat implements [store.HeartbeatKeeper].
 func (p *pgStore) SaveHeartbeat(ctx context.Context, id int64, value string) error {

@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file finds, counts and removes kept events. trim.go creates them.
+// A kept event is the retained copy of a trimmed event that a group still needs. trim.go creates these copies.
 
 // FindKept implements [store.KeptFinder].
 func (s *Store) FindKept(ctx context.Context, r store.KeptRequest) (places []store.Place, err error) {
@@ -36,8 +36,8 @@ func (s *Store) CountKept(ctx context.Context, name string) (n int64, err error)
 	return n, err
 }
 
-// removeKept removes copies of events that no group needs any more: they are neither dead letters nor open. It looks at a part of the copies,
-// and the next call at the next part.
+// removeKept deletes retained copies that are no longer open or dead-lettered in any group. Each call checks one page,
+// continuing where the previous call stopped.
 func (p *pgStore) removeKept(ctx context.Context, s *stream) error {
 	const limit = store.KeptPerTrim
 	after := beforeAll

@@ -12,26 +12,27 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file converts the progress of a paused group without leases to the other layout, for Store.Switch. That is one
-// transaction, so that a crash leaves either layout whole.
+// This file converts a group's progress to the other layout for Store.Switch, once the group is paused and has no
+// leases. The conversion is one transaction, so a crash leaves one layout or the other intact.
 //
-// The copy can take seconds, and each call that waited for it would keep a connection of its service. So the locking is
-// optimistic: ledger_to_rows.go or ledger_from_rows.go only add rows that nobody else sees yet. Then the conversion locks
-// the group, checks that its progress is unchanged, and replaces the old layout.
+// Copying can take seconds, and every call that waited for it would tie up a connection. The locking is therefore
+// optimistic. ledger_to_rows.go or ledger_from_rows.go first inserts rows that nobody else can see yet. The conversion
+// then locks the group, checks that its progress is unchanged, and replaces the old layout.
 
 // convertPage is how many events one statement converts.
 const convertPage = 2000
 
-// errProgressChanged means that a conversion must begin again, for example after a replay. It has changed nothing.
+// errProgressChanged means that the group changed during a conversion, for example by a replay. The conversion had no
+// effect and must start over.
 var errProgressChanged = fmt.Errorf("%w: other calls keep changing the group; try again", rheo.ErrUnavailable)
 
-// conversion is one try to switch a group.
+// conversion is one attempt to switch a group's layout.
 type conversion struct {
 	*groupStorage
 	partitions []int
-	send       sender // in its transaction
+	send       sender // sends within the conversion's transaction
 
-	// queueState reads these.
+	// Set by queueState.
 	exists, inRows bool
 	config         rheo.GroupConfig
 	now            int64 // in microseconds since 1970, like all times here
@@ -65,7 +66,7 @@ func (c *conversion) convertProgress(ctx context.Context, locksFirst bool) error
 	if err == nil || copied == "" || errors.Is(err, rheo.ErrAmbiguous) {
 		return err
 	}
-	// A change can also make the copy fail, for example if that meets an event twice.
+	// A concurrent change can also make the copy itself fail, for example when it sees an event twice.
 	var present string
 	readErr := c.sendRead(ctx, func(batch *pgx.Batch) { c.queueVersion(batch, &present) })
 	if readErr == nil && present != copied {
@@ -74,7 +75,8 @@ func (c *conversion) convertProgress(ctx context.Context, locksFirst bool) error
 	return err
 }
 
-// copyAndLock copies the given version of the progress. It queues the statements that replace the old layout in last.
+// copyAndLock copies the progress, locks the group, and checks that the progress still has the given version. The
+// statements that replace the old layout are queued in last.
 func (c *conversion) copyAndLock(ctx context.Context, last *pgx.Batch, version string) error {
 	if err := c.checkLayout(); err != nil {
 		return err
@@ -97,7 +99,7 @@ func (c *conversion) copyAndLock(ctx context.Context, last *pgx.Batch, version s
 	return err
 }
 
-// queueLocks queues the statements after which nobody else can change the progress.
+// queueLocks takes the locks that stop anyone else from changing the group's progress.
 func (c *conversion) queueLocks(batch *pgx.Batch) {
 	batch.Queue(c.sql("ledger/convert_lock"), c.group.id)
 	batch.Queue(c.sql("ledger/lock"), c.group.stream.id, c.group.id, c.partitions)
@@ -106,13 +108,13 @@ func (c *conversion) queueLocks(batch *pgx.Batch) {
 	}
 }
 
-// queueVersion queues a statement that reads the version of the progress. That is empty if the group is gone.
+// queueVersion reads the version of the group's progress, or "" if the group is gone.
 func (c *conversion) queueVersion(batch *pgx.Batch, version *string) {
 	*version = ""
 	batch.Queue(c.sql("ledger/convert_version"), c.group.id).QueryRow(scanRow(new(bool), version))
 }
 
-// queueState queues the statements that read the group and its ledgers. Call checkLayout afterwards.
+// queueState reads the group and its ledgers. Call checkLayout once the batch has been sent.
 func (c *conversion) queueState(batch *pgx.Batch) {
 	batch.Queue(c.sql("ledger/convert_state"), c.group.id, c.clock.NowParameter()).QueryRow(func(row pgx.Row) error {
 		var document string
@@ -127,7 +129,7 @@ func (c *conversion) queueState(batch *pgx.Batch) {
 	batch.Queue(c.sql("ledger/read"), c.group.stream.id, c.group.id, c.partitions).Query(c.ledgers.readRows)
 }
 
-// checkLayout fails if somebody else has deleted or switched the group.
+// checkLayout fails if another process has deleted or switched the group.
 func (c *conversion) checkLayout() error {
 	switch {
 	case !c.exists:

@@ -41,8 +41,9 @@ type notedPartition struct {
 	partition int
 }
 
-// readOldestUnfinished corrects OldestUnfinished, the timestamp of the event after the frontier, in the noted partitions. The query of Groups
-// has used the stored frontier, and so has read the timestamp of an event that a note has finished.
+// readOldestUnfinished corrects OldestUnfinished, the timestamp of the event after the frontier, in the noted
+// partitions. The query of Groups has used the stored frontier, and so has read the timestamp of an event that a note
+// has finished.
 func (p *pgStore) readOldestUnfinished(ctx context.Context, infos []rheo.GroupInfo, noted []notedPartition) error {
 	var streams, sequences []int64
 	var partitions []int

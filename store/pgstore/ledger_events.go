@@ -14,14 +14,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reads the log for package delivery, which runs the fetches of groups in ledgers (ledger_storage.go). It
-// reads the leased events, the keys of events that may be leased, and the events that meet a filter.
-// It changes no progress, but Select may move staged events.
+// This file reads the log for package delivery, which runs the fetches of groups in ledgers (see ledger_storage.go).
+// Nothing here changes a group's progress, although Select may move staged events into the log.
 //
-// That package may finish an event which a read does not return, as gone. So a read must not miss an event that exists, until Receive asks for no more.
-// Trim moves unfinished events from the log to the table kept, so each statement looks in both.
+// If a read doesn't return an event, package delivery may treat the event as deleted and finish it. A read must
+// therefore never miss an existing event, until Receive asks it to stop. Because Trim moves unfinished events from the
+// log to the kept table, each statement looks in both.
 
-// eventReader is a [delivery.Reader]. Its sender decides whether it reads in the transaction of a lock, or on any connection.
+// eventReader implements [delivery.Reader]. Depending on send, it reads either inside the transaction that locked the
+// ledgers or on any connection.
 type eventReader struct {
 	storage *groupStorage
 	send    sender
@@ -38,7 +39,7 @@ func (e eventReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	s := g.group.stream
 	partitions, first, last := flattenRanges(r.Ranges)
 	return e.send(ctx, func(batch *pgx.Batch) {
-		g.queueSettings(batch, txSettings{}) // turns off sequential scans and JIT compilation
+		g.queueSettings(batch, txSettings{})
 		if r.KeysOnly {
 			batch.Queue(g.sql("ledger/keys"), s.id, partitions, first, last).Query(scanEvents(s.name, r.Receive))
 			return
@@ -47,7 +48,7 @@ func (e eventReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	})
 }
 
-// queueEvents queues a statement that reads events. When its rows arrive, it ignores the partitions that are not wanted.
+// queueEvents reads the events that r asks for. As the rows arrive, it drops those whose partition fails isWanted.
 func (g *groupStorage) queueEvents(batch *pgx.Batch, r delivery.ReadRequest, isWanted func(partition int) bool) {
 	if len(r.Ranges) == 0 {
 		return
@@ -58,10 +59,11 @@ func (g *groupStorage) queueEvents(batch *pgx.Batch, r delivery.ReadRequest, isW
 		Query(scanEvents(s.name, func(e *rheo.Event) bool { return !isWanted(e.Partition) || r.Receive(e) }))
 }
 
-// Select implements [delivery.Storage], in one round trip. For each range it returns which events meet the filter. The server
-// narrows them down and returns up to limit, but Go has the last word, because SQL cannot express each condition exactly.
+// Select implements [delivery.Storage]. For each range, it returns the events that match the filter. The server returns
+// up to limit candidates, which Go checks again because SQL can't express every condition exactly.
 //
-// A condition on large payloads can outlast the server's statement_timeout. Then it tries a sixteenth of each range.
+// A condition on large payloads can exceed the server's statement_timeout, in which case Select retries with a
+// sixteenth of each range.
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	selections, err := g.selectRanges(ctx, where, ranges, limit)
 	if !hasCode(err, codeCanceled) || ctx.Err() != nil {
@@ -86,7 +88,8 @@ func (g *groupStorage) selectRanges(ctx context.Context, where []store.Predicate
 		first, last := q.Bounds(r.Partition, r.To)
 		spans[i] = span{r.Partition, max(first, r.From), last}
 	}
-	found, err := q.readSpans(store.AllowPending(ctx), spans, limit) // need not wait for appended events that have no sequence yet
+	// A filter doesn't need to wait for staged events.
+	found, err := q.readSpans(store.AllowPending(ctx), spans, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +97,8 @@ func (g *groupStorage) selectRanges(ctx context.Context, where []store.Predicate
 	for i, events := range found {
 		through := ranges[i].To
 		if len(events) == limit {
-			through = events[limit-1].Sequence // there may be more, so the selection says nothing about later events
+			// The limit was reached, so nothing is known about later events.
+			through = events[limit-1].Sequence
 		}
 		var selected []int64
 		for j := range events {

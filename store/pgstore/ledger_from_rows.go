@@ -12,19 +12,20 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file converts the progress of a group from rows back to ledgers, inside the transaction of ledger_convert.go.
-// Each open event becomes available in the ledger of its partition, with its attempts and its due time.
+// This file converts a group's progress from rows back to ledgers, inside the transaction of ledger_convert.go. Each
+// open event becomes available in its partition's ledger, and keeps its attempts and due time. (A delivery.Row is a
+// stored ledger, and is unrelated to the row layout.)
 //
-// A delivery.Row is one stored ledger, and has nothing to do with the layout Rows.
-//
-// An operator does this with Store.Switch before a rollback, because earlier releases of Rheo know only ledgers. So the result must be what package
-// delivery would have written. The rows are deleted last, when the ledgers have all their events; TestSwitchKeepsWaitingEvents checks that none is lost.
+// Operators do this before rolling back to a release that knows only ledgers, so the result must be what package
+// delivery would have written. The rows are deleted last, once the ledgers have all their events.
+// TestSwitchKeepsWaitingEvents checks that no event is lost.
 
-// copyToLedgers adds the waiting rows. It queues the statements that write the ledgers and delete the old rows in last.
+// copyToLedgers builds the ledgers, and inserts the waiting rows that they overflow into. The statements that write the
+// ledgers and delete the old layout are queued in last.
 func (c *conversion) copyToLedgers(ctx context.Context, last *pgx.Batch) error {
 	write := &delivery.Write{Ordered: c.config.Ordering == rheo.OrderingPartition}
 	for _, row := range c.ledgers.Rows {
-		var cursor, missed int64 // missed counts the events that the log no longer had when the group came to them
+		var cursor, missed int64 // missed counts events that were trimmed before the group reached them
 		err := c.send(ctx, func(batch *pgx.Batch) {
 			batch.Queue(c.sql("ledger/convert_begin"), c.group.id, row.Partition).QueryRow(scanRow(new(bool), &cursor, &missed))
 		})
@@ -43,7 +44,6 @@ func (c *conversion) copyToLedgers(ctx context.Context, last *pgx.Batch) error {
 	return nil
 }
 
-// fillLedger adds the open events of a partition to row.Ledger, page by page.
 func (c *conversion) fillLedger(ctx context.Context, row delivery.Row) error {
 	storage := waiting.Storage{
 		Source: waitingRows{c.pgStore, c.send}, Memory: new(waiting.Memory),
@@ -76,7 +76,7 @@ func (c *conversion) addToLedger(ctx context.Context, row delivery.Row, events [
 		runs[i] = describeOpen(&events[i])
 	}
 	row.Ledger.Load(runs)
-	change := &delivery.Change{Row: row, NewVersion: row.Version} // the stored ledger stays as it is for now
+	change := &delivery.Change{Row: row, NewVersion: row.Version} // the stored ledger isn't replaced yet
 	change.Waiting, err = waiting.MakeRoom(ctx, row.Ledger, storage, c.config.Ordering == rheo.OrderingKey, c.now)
 	if err != nil || change.Waiting == nil {
 		return err
@@ -84,12 +84,14 @@ func (c *conversion) addToLedger(ctx context.Context, row delivery.Row, events [
 	return c.send(ctx, func(batch *pgx.Batch) { c.queueWaiting(batch, c.group.id, change) })
 }
 
-// describeOpen returns an event as a run, the ledger's entry for a range of events.
+// describeOpen converts an open event to a run, which is a ledger's entry for a range of events.
 func describeOpen(e *openEvent) ledger.Run {
-	const givenUpStrikes = 15 // how a ledger stores that an operator wants the event to become a dead letter; see [ledger.Run.IsGivenUp]
+	// A ledger uses this strike count to mark an event that an operator has given up; see [ledger.Run.IsGivenUp].
+	const givenUpStrikes = 15
 	run := ledger.Run{From: e.Sequence, To: e.Sequence, State: ledger.Available, Attempt: e.Attempts, Strikes: e.Strikes, Reason: e.Reason}
-	if e.Until > 0 { // otherwise it is due at once, which is 0 in a run, too
-		run.At = ledger.DueAt(e.Until, e.IsHeld) // the time also encodes whether a circuit breaker has deferred the event
+	if e.Until > 0 { // both layouts use 0 for "due now"
+		// The due time also encodes whether a circuit breaker deferred the event.
+		run.At = ledger.DueAt(e.Until, e.IsHeld)
 	}
 	if e.IsGivenUp {
 		run.Strikes = givenUpStrikes
@@ -97,7 +99,7 @@ func describeOpen(e *openEvent) ledger.Run {
 	return run
 }
 
-// readKeys passes the sequence and the hash of the key of each event to receive.
+// readKeys passes each event's sequence and key hash to receive.
 func (c *conversion) readKeys(ctx context.Context, partition int, ranges []ledger.Range, receive func(int64, uint64)) error {
 	request := delivery.ReadRequest{KeysOnly: true, Receive: func(e *rheo.Event) bool {
 		receive(e.Sequence, storekit.HashKey(e.Key))

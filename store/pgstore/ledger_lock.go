@@ -10,21 +10,21 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file changes ledgers under a row lock; see ledger_storage.go. The first round trip locks and reads them, package
-// delivery decides in Go, and the second one writes and commits.
+// This file changes ledgers under a row lock. The first round trip locks and reads them, package delivery decides on
+// the change in Go, and the second round trip writes and commits.
 //
-// Other processes wait for the lock across both round trips. So a change must not add one in between; TestRoundTrips counts them. Only what package
-// delivery reads through the snapshot's Reader comes in between.
+// Other processes wait for the lock throughout, so don't add a round trip in between (TestRoundTrips counts them). The
+// only exception is what package delivery reads through the snapshot's Reader.
 //
-// If a query takes leases away (q.TakesLeases), the transactions of their handlers must fail, unless they have
-// committed; ledger_notes.go has the protocol.
+// When a query revokes leases (q.TakesLeases), their handlers' uncommitted transactions must fail. ledger_notes.go
+// describes that protocol.
 
 // Lock implements [delivery.Locker].
 func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
 	var w *delivery.Write
 	err := g.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		defer rollback(ctx, conn)
-		send := sendOn(conn, &again) // sets again if a round trip fails and the transaction may be repeated
+		send := sendOn(conn, &again)
 		locked, err := g.lockLedgers(ctx, conn, send, q)
 		if err != nil {
 			return again, err
@@ -36,17 +36,18 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		}
 		return g.commitLocked(ctx, conn, q, locked.Rows, w)
 	})
-	g.wakeAfter(w, err) // tells the consumers of all processes about the write
+	g.wakeAfter(w, err)
 	return err
 }
 
-// lockLedgers begins the transaction, and returns the ledgers that it has locked. A fetch (q.Due) locks ledgers that have work and that no other
-// process has locked. If there are none, it waits for one. Any other query waits for all of its ledgers, as does a fetch that takes leases away.
+// lockLedgers begins the transaction, and locks and returns the query's ledgers. A fetch (q.Due) takes the unlocked
+// ledgers that have work, and waits for one only if there are none. All other queries, and fetches that revoke leases,
+// wait for all their ledgers.
 func (g *groupStorage) lockLedgers(ctx context.Context, conn *pgx.Conn, send sender, q *delivery.Query) (delivery.Snapshot, error) {
 	skipsLocked := q.Due != nil && !q.TakesLeases
 	r := reply{Snapshot: delivery.Snapshot{Reader: eventReader{g, send}}}
 	err := send(ctx, func(batch *pgx.Batch) {
-		if g.group.listsLeases.Load() { // handlers use transactions
+		if g.group.listsLeases.Load() { // the handlers use transactions
 			g.queueWarmUp(batch, conn)
 		}
 		batch.Queue(beginStatement)
@@ -55,7 +56,8 @@ func (g *groupStorage) lockLedgers(ctx context.Context, conn *pgx.Conn, send sen
 			g.queueAwaitTrim(batch, g.group.stream)
 		}
 		if len(q.Notes) > 0 && !q.TakesLeases {
-			batch.Queue(g.sql("generic_plans")) // it saves planning the statements at each call: BenchmarkTuning/finish_tx
+			// Avoid planning the statements on every call; see BenchmarkTuning/finish_tx.
+			batch.Queue(g.sql("generic_plans"))
 		}
 		if skipsLocked {
 			g.queueDue(batch, "ledger/fetch_unlocked", q).Query(r.readRows)
@@ -73,18 +75,18 @@ func (g *groupStorage) lockLedgers(ctx context.Context, conn *pgx.Conn, send sen
 	if err != nil {
 		return delivery.Snapshot{}, err
 	}
-	r.More = skipsLocked && len(r.Rows) > 0 // those that it has skipped may have work, too
+	r.More = skipsLocked && len(r.Rows) > 0 // the skipped ledgers may have work too
 	return r.finishSnapshot()
 }
 
-// commitLocked writes w, which is nil if nothing has changed. It commits even then: the locked rows may show a change that no standby has yet, and
-// the commit waits for that.
+// commitLocked writes w and commits. It commits even if w is nil, because the locked rows may show a change that no
+// standby has yet, and the commit waits for replication.
 func (g *groupStorage) commitLocked(ctx context.Context, conn *pgx.Conn, q *delivery.Query, locked []delivery.Row, w *delivery.Write) (again bool, err error) {
 	batch := new(pgx.Batch)
 	if w != nil {
 		g.queueWrite(batch, w, updatePlain)
 	}
-	if q.TakesLeases { // list the leases that remain, so that their transactions can still commit
+	if q.TakesLeases { // record the remaining leases, so that their transactions can still commit
 		if err := g.queueAllSurvivors(batch, locked, w); err != nil {
 			return false, err
 		}
@@ -92,17 +94,17 @@ func (g *groupStorage) commitLocked(ctx context.Context, conn *pgx.Conn, q *deli
 	return commitBatch(ctx, conn, batch, writing)
 }
 
-// queueAfterLock queues the statements for what a query needs besides its ledgers. The notes of acknowledging transactions must be read
-// after queueTake, which waits for those that are just committing; see ledger_notes.go.
+// queueAfterLock reads what a query needs besides its ledgers. The acknowledgement notes must be read after queueTake,
+// which waits for transactions that are in the middle of committing; see ledger_notes.go.
 func (g *groupStorage) queueAfterLock(batch *pgx.Batch, q *delivery.Query, r *reply) {
 	if q.WithConfig {
-		g.queueGroup(batch, r, new(bool)) // ignores whether appended events wait to enter the log: the next Load moves them
+		g.queueGroup(batch, r, new(bool)) // ignore staged events, which the next Load moves into the log
 	}
 	if q.TakesLeases {
 		g.queueTake(batch, g.group.id, q.Partitions)
 	}
 	g.queueNotes(batch, q.Notes, r)
-	if len(q.Dead) == 0 { // it asks for no dead letters
+	if len(q.Dead) == 0 {
 		return
 	}
 	partitions, first, last := flattenRanges(q.Dead)
@@ -118,15 +120,15 @@ func (g *groupStorage) queueAfterLock(batch *pgx.Batch, q *delivery.Query, r *re
 	})
 }
 
-// queueWarmUp makes a new connection prepare the statements of a write. That costs a round trip, which must not happen while others wait for the
-// lock. It matters for handlers in transactions: their pools are large, so after a deploy most locks are the first of their connection. See
-// TestNewConnectionPreparesBeforeItLocks.
+// queueWarmUp makes a new connection prepare the write statements before it takes a lock, because preparing costs a
+// round trip that other processes would have to wait for. This matters for transactional handlers, whose pools are so
+// large that most locks after a deploy are their connection's first. See TestNewConnectionPreparesBeforeItLocks.
 //
-// It runs a write that changes nothing. Unlike a call of Prepare, that follows the query mode of the pool, which may forbid prepared statements.
+// It runs a no-op write instead of calling Prepare, because the pool's query mode may forbid prepared statements.
 func (g *groupStorage) queueWarmUp(batch *pgx.Batch, conn *pgx.Conn) {
 	const (
 		warmKey     = "rheo has prepared writes"
-		noPartition = -1      // so no statement finds a row
+		noPartition = -1      // matches no row
 		anyLocation = "(0,1)" // a valid ctid
 	)
 	connData := conn.PgConn().CustomData()
@@ -134,7 +136,7 @@ func (g *groupStorage) queueWarmUp(batch *pgx.Batch, conn *pgx.Conn) {
 		return
 	}
 	connData[warmKey] = true
-	// The write has a note and a leased event, so that the statements for these are used, too.
+	// Include a note and a leased event, so that their statements are prepared too.
 	row := delivery.Row{Partition: noPartition, Ledger: ledger.New(0), Last: 1, Notes: []delivery.Note{{Location: anyLocation}}}
 	w := &delivery.Write{Changes: []*delivery.Change{{Row: row}}}
 	w.Leased.Ranges = []delivery.Range{{Partition: noPartition, From: 1, To: 1}}

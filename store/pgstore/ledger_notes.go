@@ -10,35 +10,39 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file reads and removes notes, for groups in ledgers. ledger_tx.go inserts them into the table acked. A note does
-// not change the ledger, so transactions need not wait for each other. Notes are unique by event and lease, so a second
-// transaction with the same lease waits for the first, and gets ErrStaleLease.
+// A note is a row in the acked table, with which a handler's transaction acknowledges an event of a group in ledgers
+// (see ledger_tx.go). Notes leave the ledger alone, so transactions don't wait for each other. They are unique per
+// event and lease, so a second transaction with the same lease waits for the first and then gets ErrStaleLease. After
+// the commit, FinishTx applies the note to the ledger. If the process dies first, the call that revokes the lease
+// applies it.
 //
-// After the commit, FinishTx moves the note into the ledger. If the process ends before, whoever takes the lease away does it.
-//
-// These calls take leases away: a fetch of expired leases, a replay, a seek, an erasure, a deletion, or the settlement
-// of a failure. A transaction with such a lease must then fail, unless it has committed already. Package delivery marks
-// such a call with TakesLeases, and it takes these steps in order. An erasure, which finishes its events anyway, has a
-// shorter form in erase.go.
+// Leases are revoked by fetching expired leases, replaying, seeking, erasing, deleting and settling a failure. A
+// transaction that acknowledged a revoked lease must fail, unless it has already committed. Package delivery marks
+// these calls with TakesLeases, which take these steps in order. (Erasures finish their events anyway, and use a
+// shorter form in erase.go.)
 //
 //  1. Lock the ledger.
-//  2. queueTake: wait for the transactions that are just committing, block further commits, and increment the ledger's column taken, which counts such calls.
+//  2. queueTake: wait for transactions that are committing, block further commits, and increment the ledger's taken
+//     counter.
 //  3. queueNotes: read the notes, which are now complete, and finish their events.
-//  4. Write the ledger, queueRemoveNotes, and queueSurvivors. That lists the remaining leases for transactions whose snapshot hides the new ledger.
+//  4. Write the ledger, and call queueRemoveNotes and then queueSurvivors, which records the remaining leases for
+//     transactions whose snapshot hides the new ledger.
 //
-// The other side is the deferred trigger check_acked. At the handler's commit it takes the advisory lock of step 2 in shared mode. If taken has changed
-// and the lease is gone, it fails with SQLSTATE 40001. TestCommitsRaceWithLostLeases guards the protocol, which earlier releases follow, too.
+// On the handler's side, the deferred trigger check_acked takes queueTake's advisory lock in shared mode at commit. It
+// fails with SQLSTATE 40001 if taken has changed and the lease is gone. Earlier releases follow the same protocol, and
+// TestCommitsRaceWithLostLeases covers it.
 //
-// Once a note is removed, it no longer stops a second transaction whose snapshot still has the lease. FinishTx may remove it, because the
-// handler has returned. Any other call that removes notes counts as taking leases away.
+// Once a note is removed, it no longer stops a second transaction whose snapshot still shows the lease. FinishTx can
+// safely remove notes because the handler has returned, but any other call that removes them must follow the steps
+// above.
 
-// queueTake queues a statement for a change that may take leases away. The ledgers must be locked. The statement waits until no transaction is
-// just committing, and keeps others from doing so. It also clears the list of remaining leases, so [pgStore.queueSurvivors] must follow.
+// queueTake prepares the locked ledgers for a change that may revoke leases. It waits for transactions that are
+// committing, and blocks further commits. It also clears the list of remaining leases, so [pgStore.queueSurvivors] must
+// follow.
 func (p *pgStore) queueTake(batch *pgx.Batch, group int64, partitions []int) {
 	batch.Queue(p.sql("ledger/take"), group, partitions, p.names.quoteName("acked"))
 }
 
-// queueNotes queues a statement that reads the notes in the ranges, if there are ranges.
 func (g *groupStorage) queueNotes(batch *pgx.Batch, ranges []delivery.Range, r *reply) {
 	if len(ranges) == 0 {
 		return
@@ -71,17 +75,18 @@ func (p *pgStore) queueRemoveNotes(batch *pgx.Batch, group int64, partition int,
 	batch.Queue(p.sql("ledger/acked_remove"), locations, group, partition, sequences)
 }
 
-// listLeases returns the value for the column "leases" of a changed ledger, or "" if no handler uses HandlePgxTx. With that column, the trigger
-// finds a lease without decoding the ledger, which is slow in SQL.
+// listLeases returns the value for a changed ledger's leases column, or "" if no handler uses HandlePgxTx. The column
+// lets the commit trigger check a lease without decoding the ledger, which is slow in SQL.
 //
-// It is a multirange with one number for each leased event; has_lease.sql must compute the same. The number mixes the lease's fencing token
-// (Claim) with the ledger's version, which changes with each write. So if a process writes the ledger without the column, the old numbers match nothing.
+// The value is a multirange with one number per leased event, which has_lease.sql must compute the same way. Each
+// number mixes the lease's fencing token with the ledger's version, so if a process writes the ledger without updating
+// the column, the stale numbers match nothing.
 func (g *group) listLeases(c *delivery.Change) string {
 	if !g.listsLeases.Load() {
 		return ""
 	}
 	var ranges []string
-	for run := range c.Ledger.All() { // a run is a range of events in the same state
+	for run := range c.Ledger.All() {
 		if run.State != ledger.Leased {
 			continue
 		}

@@ -11,15 +11,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements the storage of package delivery on PostgreSQL, for groups in ledgers. Package delivery decides
-// what fetches, renewals and settlements do; a change of these rules does not belong here. This file reads ledgers
-// without a lock, ledger_lock.go locks them, and ledger_write.go writes them.
+// For groups in ledgers, package delivery decides what fetches, renewals and settlements do, and this package only
+// provides its storage. This file reads ledgers without a lock, ledger_lock.go locks them, and ledger_write.go writes
+// them.
 //
-// Besides the encoded progress, the row of a ledger has its version, its cursor and its next due time. So SQL can find
-// the partitions that have work, without decoding anything. Earlier releases read and write the same rows.
+// Besides the encoded progress, a ledger's row has its version, cursor and next due time, so that SQL can find the
+// partitions with work without decoding anything. Earlier releases read and write the same rows.
 
-// groupStorage is the [delivery.Locker] and [delivery.Swapper] of one group. Its method Lock takes two round trips, and the other methods one.
-// A write also reads the events that it leases.
+// groupStorage is one group's [delivery.Locker] and [delivery.Swapper]. Lock takes two round trips, and the other
+// methods take one. A write also reads the events that it leases.
 type groupStorage struct {
 	*pgStore
 	group *group
@@ -34,7 +34,7 @@ func (p *pgStore) findDelivery(ctx context.Context, stream, name string, fresh b
 	if err != nil {
 		return nil, err
 	}
-	if g.ledgers == nil { // the group keeps its progress in the other layout, rows
+	if g.ledgers == nil {
 		return nil, errSwitched
 	}
 	return g.ledgers, nil
@@ -49,28 +49,29 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Sn
 	err := g.readLog(store.AllowPending(ctx), g.group.stream, func(batch *pgx.Batch, hasStaged *bool) {
 		r = reply{}
 		if hasFewPartitions(q) {
-			batch.Queue(g.sql("generic_plans")) // to plan the fetch at each call would take longer than to run it
+			batch.Queue(g.sql("generic_plans")) // planning the fetch would take longer than running it
 		}
 		g.queueLoad(batch, q, &r, hasStaged)
 	})
 	if err != nil {
 		return delivery.Snapshot{}, err
 	}
-	r.More = len(r.Rows) == delivery.MaxDue // the statement may have stopped early
+	r.More = len(r.Rows) == delivery.MaxDue // the statement may have hit its limit
 	return r.finishSnapshot()
 }
 
-// hasFewPartitions reports whether the query is a fetch in so few partitions that a lookup of each is faster than one scan.
-// BenchmarkTuning/idle_poll needs that.
+// hasFewPartitions reports whether q is a fetch from so few partitions that looking up each one is faster than a scan.
+// See BenchmarkTuning/idle_poll.
 func hasFewPartitions(q *delivery.Query) bool {
 	const few = 4
 	return q.Due != nil && len(q.Partitions) <= few
 }
 
-// queueLoad queues the statements that read ledgers without locks. A query with Due is a fetch; [delivery.Due] explains its fields.
-// hasStaged is set if appended events have no sequence yet. readLog may then move them into the log, and send the statements again.
+// queueLoad reads ledgers without locking them. A query with Due is a fetch. If the stream has staged events, it sets
+// *hasStaged, and readLog may then move them into the log and repeat the batch.
 //
-// Notes must be read before the ledgers: if a note is gone, its ledger has the acknowledgement.
+// Notes must be read before the ledgers, so that an acknowledgement whose note has just been removed is found in its
+// ledger.
 func (g *groupStorage) queueLoad(batch *pgx.Batch, q *delivery.Query, r *reply, hasStaged *bool) {
 	g.queueGroup(batch, r, hasStaged)
 	switch {
@@ -85,21 +86,20 @@ func (g *groupStorage) queueLoad(batch *pgx.Batch, q *delivery.Query, r *reply, 
 	}
 }
 
-// reply collects what the statements of a query return. They come in any order, so finishSnapshot joins their results.
+// reply collects the results of a query's statements, which finishSnapshot then combines.
 type reply struct {
 	delivery.Snapshot
 	isGroupMissing bool
 	notes          map[int][]delivery.Note // by partition
-	dead           map[int][]store.Range   // the dead letters, by partition
+	dead           map[int][]store.Range   // dead letters, by partition
 }
 
-// readRows reads rows of the columns partition, version, cursor, first, high and ledger.
 func (r *reply) readRows(rows pgx.Rows) error {
 	var row delivery.Row
 	_, err := pgx.ForEachRow(rows, []any{&row.Partition, &row.Version, &row.Cursor, &row.First, &row.Last, &row.Encoded}, func() error {
 		row.IsOmitted = row.Encoded == nil // the caller has this version cached
 		r.Rows = append(r.Rows, row)
-		row.Encoded = nil // so that the next row gets a buffer of its own
+		row.Encoded = nil // give the next row its own buffer
 		return nil
 	})
 	return err
@@ -117,7 +117,7 @@ func (r *reply) finishSnapshot() (delivery.Snapshot, error) {
 	return r.Snapshot, nil
 }
 
-// queueGroup queues a statement that reads the time and the configuration, and whether appended events still wait to be moved into the log.
+// queueGroup reads the database's time, the group's settings, and whether the stream has staged events.
 func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, hasStaged *bool) {
 	sent := time.Now()
 	var micros int64
@@ -133,7 +133,7 @@ func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, hasStaged *bool) {
 	})
 }
 
-// queueDue queues a statement that selects ledgers with something to fetch. All of these statements have the first arguments in common.
+// queueDue queues one of the statements that select ledgers with work. They all share their first five arguments.
 func (g *groupStorage) queueDue(batch *pgx.Batch, statement string, q *delivery.Query, more ...any) *pgx.QueuedQuery {
 	partitions := q.Partitions
 	if len(partitions) == g.group.stream.partitions {
@@ -143,7 +143,6 @@ func (g *groupStorage) queueDue(batch *pgx.Batch, statement string, q *delivery.
 	return batch.Queue(g.sql(statement), append(arguments, more...)...)
 }
 
-// flattenRanges returns the partition, the first and the last sequence of each range.
 func flattenRanges(ranges []delivery.Range) (partitions []int, first, last []int64) {
 	for _, r := range ranges {
 		partitions = append(partitions, r.Partition)

@@ -10,23 +10,22 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file lets a handler's transaction find out that its lease was taken away, at the stricter isolation levels. It
-// adds to the protocol of ledger_notes.go, for groups in ledgers. TestCommitsFollowTheirLeases guards the protocol.
+// This file extends the protocol in ledger_notes.go to REPEATABLE READ and SERIALIZABLE. At those levels, a handler's
+// transaction sees each ledger as of its snapshot, so it can't see that its lease has been revoked. Nor can it lock the
+// ledger, because PostgreSQL refuses that after any change, even a renewal.
 //
-// At REPEATABLE READ or SERIALIZABLE, your transaction (the handler's) reads each ledger as it was at the beginning. So it cannot read that
-// its lease was taken away. It cannot lock the ledger either, because PostgreSQL refuses that after any change, also after a renewal.
+// A unique index, however, also sees rows outside the snapshot. A call that revokes leases therefore writes the
+// remaining ones to the survivors table. The handler's transaction tries to insert its own lease there, and then undoes
+// the insert (see the SQL function is_untaken). For example, if events 7, 8 and 9 are leased and 8 is revoked, the
+// table has 7 and 9. The transaction for 7 gets a conflict and may commit, while the one for 8 gets no conflict and
+// fails. Fetches of new events, renewals and ordinary acknowledgements don't touch the table.
 //
-// But a unique index sees rows outside the snapshot, too. So a call that takes leases away writes the remaining ones, the survivors, to a table.
-// Your transaction tries to insert its lease there, and undoes the insert. For example, events 7, 8 and 9 are leased, and 8 is taken away. Then the
-// table has 7 and 9. The transaction for 7 gets a conflict and may commit. The transaction for 8 gets none, and fails.
-//
-// Fetches of new events, renewals and ordinary acknowledgements do not touch the table. The SQL function is_untaken has the check.
-//
-// A missing survivor only makes a transaction fail, and its event comes again. That happens if a process of an earlier release, which writes
-// none, takes a lease away. A survivor too many would let two consumers commit the same event.
+// A missing survivor only makes a transaction fail and its event be redelivered. That happens when a lease is revoked
+// by an earlier release, which writes no survivors. An extra survivor would let two consumers commit the same event.
+// TestCommitsFollowTheirLeases covers the protocol.
 
-// queueSurvivors queues a statement that writes the leases of a ledger. It must follow [pgStore.queueTake], whose statement fires the trigger
-// reset_survivors. That removes the earlier survivors.
+// queueSurvivors records a ledger's leases as survivors. It must follow [pgStore.queueTake], which removes the previous
+// survivors through the trigger reset_survivors.
 func (p *pgStore) queueSurvivors(batch *pgx.Batch, group int64, partition int, l *ledger.Ledger) {
 	var first, last, claims []int64
 	for run := range l.All() {
@@ -41,7 +40,7 @@ func (p *pgStore) queueSurvivors(batch *pgx.Batch, group int64, partition int, l
 	}
 }
 
-// queueAllSurvivors writes the survivors of each locked ledger, as it is after the write. The write is nil if nothing has changed.
+// queueAllSurvivors records the leases that each locked ledger has after w, which is nil if nothing changed.
 func (g *groupStorage) queueAllSurvivors(batch *pgx.Batch, locked []delivery.Row, w *delivery.Write) error {
 	var changes []*delivery.Change
 	if w != nil {

@@ -10,14 +10,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file converts the progress of a group from the layout [Ledgers] to [Rows] for [Store.Switch], inside the
-// transaction of ledger_convert.go. Afterwards, each unfinished event is a row in the table queued, with its attempts
-// and its due time.
+// This file converts a group's progress from [Ledgers] to [Rows], inside the transaction of ledger_convert.go. Each
+// unfinished event becomes a row in the queued table, and keeps its attempts and due time.
 //
-// A ledger describes its unfinished events as runs: ranges in the same state. If they are many, some overflow into waiting rows, which belong to the old
-// layout, too. Both must be copied, or the group would count them as finished; TestSwitchKeepsWaitingEvents checks that.
+// A ledger stores unfinished events as runs, which are ranges of events in the same state. When there are many, some
+// overflow into waiting rows. Both must be copied, or the group would treat their events as finished
+// (TestSwitchKeepsWaitingEvents).
 
-// copyToRows adds the rows, and queues the statements that replace the ledgers in last.
+// copyToRows inserts the new rows. The statements that replace the ledgers are queued in last.
 func (c *conversion) copyToRows(ctx context.Context, last *pgx.Batch) error {
 	err := c.send(ctx, func(batch *pgx.Batch) { batch.Queue(c.sql("ledger/convert_cursors"), c.group.id) })
 	if err != nil {
@@ -35,24 +35,25 @@ func (c *conversion) copyToRows(ctx context.Context, last *pgx.Batch) error {
 			last.Queue(c.sql("ledger/waiting_remove"), l.Rows().Set, l.Rows().Floor, int64(math.MaxInt64))
 		}
 	}
-	c.queueTake(last, c.group.id, c.partitions) // for a transaction whose snapshot still has a lease
+	// Fence off any transaction whose snapshot still shows a lease.
+	c.queueTake(last, c.group.id, c.partitions)
 	last.Queue(c.sql("ledger/convert_to_rows"), c.group.id)
 	return nil
 }
 
-// queuedRun is a run for the SQL function queue_runs.
+// queuedRun is a run in the form that the SQL function queue_runs takes.
 type queuedRun struct {
 	First     int64  `json:"first"`
 	Last      int64  `json:"last"`
 	Due       int64  `json:"due"`
 	Attempts  int    `json:"attempts"`
-	Strikes   int    `json:"strikes"`     // grow when a lease expires, to find poison messages
-	IsHeld    bool   `json:"is_held"`     // the circuit breaker has deferred the events
-	IsGivenUp bool   `json:"is_given_up"` // an operator has asked to make them dead letters
+	Strikes   int    `json:"strikes"`     // added when leases expire, to find poison messages
+	IsHeld    bool   `json:"is_held"`     // deferred by the circuit breaker
+	IsGivenUp bool   `json:"is_given_up"` // an operator has asked to dead-letter the events
 	Reason    string `json:"reason"`
 }
 
-// copyLedger copies the unfinished events of a ledger, and its count of missed events: those that were removed before the group read them.
+// copyLedger copies a ledger's unfinished events, and its count of events that were trimmed before the group read them.
 func (c *conversion) copyLedger(ctx context.Context, partition int, l *ledger.Ledger) error {
 	var runs []ledger.Run
 	for run := range l.All() {
@@ -72,9 +73,8 @@ func (c *conversion) copyLedger(ctx context.Context, partition int, l *ledger.Le
 	return c.copyWaitingRows(ctx, partition, l)
 }
 
-// copyWaitingRows copies the events in the waiting rows of a ledger, page by page.
 func (c *conversion) copyWaitingRows(ctx context.Context, partition int, l *ledger.Ledger) error {
-	set := l.Rows().Set    // the ID that all waiting rows of this ledger carry
+	set := l.Rows().Set    // the ID that this ledger's waiting rows share
 	from := l.Rows().Floor // their lowest sequence
 	for {
 		rows, err := waitingRows{c.pgStore, c.send}.Rows(ctx, set, from, convertPage)
@@ -92,7 +92,8 @@ func (c *conversion) copyWaitingRows(ctx context.Context, partition int, l *ledg
 	}
 }
 
-// copyRuns sends runs to the function queue_runs, page by page. It sends one statement even if there are none, to store missed.
+// copyRuns sends runs to the SQL function queue_runs, page by page. Even without runs it sends one statement, to store
+// missed.
 func (c *conversion) copyRuns(ctx context.Context, partition int, missed int64, runs []ledger.Run) error {
 	for {
 		page, remaining := cutPage(runs)
@@ -106,9 +107,10 @@ func (c *conversion) copyRuns(ctx context.Context, partition int, missed int64, 
 	}
 }
 
-// cutPage returns the first convertPage events of runs, and the others. If the page ends within a run, it shortens that run in place.
+// cutPage splits runs after the first convertPage events. If the split falls within a run, that run is shortened in
+// place.
 func cutPage(runs []ledger.Run) (page []queuedRun, remaining []ledger.Run) {
-	page = []queuedRun{} // in JSON, nil would not be an array
+	page = []queuedRun{} // nil would be encoded as null instead of []
 	for room := int64(convertPage); room > 0 && len(runs) > 0; {
 		part := runs[0]
 		part.To = min(part.To, part.From+room-1)
@@ -127,7 +129,8 @@ func describeRun(run *ledger.Run) queuedRun {
 	queued := queuedRun{First: run.From, Last: run.To, Strikes: run.Strikes, IsGivenUp: run.IsGivenUp(), Reason: run.Reason}
 	queued.Attempts = run.Attempt
 	queued.Due = run.At
-	// A ledger marks an event that the circuit breaker defers by a special due time. DueAt(t, false) changes t only if it is such a time.
+	// A ledger marks an event that the circuit breaker deferred by giving it a special due time. DueAt(t, false)
+	// changes only such times.
 	queued.IsHeld = ledger.DueAt(run.At, false) != run.At
 	return queued
 }

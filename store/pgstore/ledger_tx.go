@@ -15,25 +15,26 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events inside your transaction, for a group in ledgers.
+// This file acknowledges events inside the user's transaction, for groups in ledgers.
 //
-// It must not change or lock a ledger, which would stop the whole partition until your commit. So AckTx inserts a note
-// for each event, which the ledger takes in later. Then it reads the ledger without a lock, and checks in Go that the
-// lease is still there. That check only gives an early error, and commitWithNote skips it. A trigger does the fencing,
-// at the commit; ledger_notes.go has the protocol.
+// Changing or locking a ledger would stall the whole partition until the user commits. AckTx therefore inserts a note
+// for each event, which is applied to the ledger later. It then reads the ledger without a lock, and checks in Go that
+// the lease still exists. That check only provides an early error, and commitWithNote skips it. The actual fencing is
+// done by a trigger at commit; see ledger_notes.go.
 
 // txAck is the parameter of tx_ack.sql.
 type txAck struct {
 	Stream string     `json:"stream"`
 	Group  string     `json:"group"`
 	Events []leaseKey `json:"events"`
-	// Earlier has the events that must be finished first; see [store.Settlement].After. Their ledgers may not know their notes yet.
+	// Earlier lists the events that must be finished first; see [store.Settlement].After. They may have notes that
+	// their ledgers don't reflect yet.
 	Earlier []leaseKey `json:"earlier,omitempty"`
 }
 
 // txAcked is the result of tx_ack.sql.
 type txAcked struct {
-	Repeated []leaseKey `json:"repeated"` // were acknowledged before, and perhaps their ledgers do not say so yet
+	Repeated []leaseKey `json:"repeated"` // already acknowledged, though the ledger may not show it yet
 	Ledgers  []struct {
 		Partition int    `json:"partition"`
 		Cursor    int64  `json:"cursor"`
@@ -41,9 +42,10 @@ type txAcked struct {
 	} `json:"ledgers"`
 }
 
-// noteForLedgers notes acknowledgements in your transaction. It returns a result for each settlement.
+// noteForLedgers inserts acknowledgement notes in the user's transaction, and returns a result per settlement.
 func (t *txStore) noteForLedgers(ctx context.Context, r store.SettleRequest) ([]error, error) {
-	settle := storekit.NewSettle(r, storekit.Group{Partitions: store.MaxPartitions}, time.Time{}) // the group is not read, so allow any partition
+	// The group isn't looked up here, so allow any partition.
+	settle := storekit.NewSettle(r, storekit.Group{Partitions: store.MaxPartitions}, time.Time{})
 	partitions := settle.Partitions()
 	request := txAck{Stream: r.Stream, Group: r.Group}
 	for _, partition := range partitions {
@@ -67,8 +69,8 @@ func (t *txStore) noteForLedgers(ctx context.Context, r store.SettleRequest) ([]
 	if len(rows) < len(partitions) {
 		return nil, storekit.ErrNoGroup
 	}
-	for _, row := range rows { // try the acknowledgements on a copy of each ledger, only to get their results
-		c, err := delivery.NewChange(row) // decodes the ledger, and finishes the events of row.Notes in it
+	for _, row := range rows { // apply the acknowledgements to a copy of each ledger, just to get their results
+		c, err := delivery.NewChange(row) // decodes the ledger and applies row.Notes
 		if err != nil {
 			return nil, err
 		}
@@ -77,8 +79,8 @@ func (t *txStore) noteForLedgers(ctx context.Context, r store.SettleRequest) ([]
 	return settle.Results(), nil
 }
 
-// noteOne is a faster noteAll for the usual case: a single event without a note, in a group that this process knows. Otherwise it changes nothing.
-// BenchmarkTuning/ack_tx needs it.
+// noteOne is the fast path of noteAll, for a single event that has no note yet and whose group is cached. In any other
+// case, it changes nothing and isNoted is false. See BenchmarkTuning/ack_tx.
 func (t *txStore) noteOne(ctx context.Context, request txAck) (rows []delivery.Row, isNoted bool, err error) {
 	const cursorBytes = 8
 	g, ok := t.groups.Load(groupKey{request.Stream, request.Group})
@@ -86,7 +88,7 @@ func (t *txStore) noteOne(ctx context.Context, request txAck) (rows []delivery.R
 		return nil, false, nil
 	}
 	e := request.Events[0]
-	var result []byte // the cursor, and then the ledger; see ack_event.sql
+	var result []byte // the cursor followed by the ledger; see ack_event.sql
 	var isEarlierNoted bool
 	parameters := []any{g.(*group).id, e.Partition, e.Sequence, e.Claim}
 	if len(request.Earlier) == 0 {
@@ -105,7 +107,7 @@ func (t *txStore) noteOne(ctx context.Context, request txAck) (rows []delivery.R
 	return []delivery.Row{found}, true, nil
 }
 
-// noteAll notes that the transaction acknowledges the events. It returns their ledgers, with the notes that were there before.
+// noteAll inserts a note for each event. It returns the events' ledgers, with the notes that already existed.
 func (t *txStore) noteAll(ctx context.Context, request txAck) (rows []delivery.Row, err error) {
 	var answer txAcked
 	var noted []leaseKey
@@ -132,13 +134,15 @@ func notesOf(leases []leaseKey, partition int) (notes []delivery.Note) {
 	return notes
 }
 
-// commitWithNote returns the statements with which HandlePgxTx notes an event and commits. After is an event that must be finished first, or 0.
+// commitWithNote returns the SQL with which HandlePgxTx inserts a note and commits. Unless after is 0, it is the
+// sequence of an event that must be finished first.
 func (p *pgStore) commitWithNote(g *group, key leaseKey, after int64) string {
-	const unchecked = -2      // tells the trigger that nobody has checked the lease yet; see check_acked.sql
-	g.listsLeases.Store(true) // from now on, writes of this process make that check fast; see listLeases
+	const unchecked = -2      // tells the trigger check_acked that the lease hasn't been checked yet
+	g.listsLeases.Store(true) // this process's future writes make that check fast; see listLeases
 	event := fmt.Sprintf("%d, %d, %d", g.id, key.Partition, key.Sequence)
 	claim := strconv.FormatInt(key.Claim, 10)
-	if after != 0 { // no lease has the claim 0, so the commit of an early event fails
+	// If that event is still unfinished, use claim 0, which matches no lease and so fails the commit.
+	if after != 0 {
 		claim = fmt.Sprintf("CASE WHEN %s(%s, %s, %d) THEN 0 ELSE %[3]s END", p.names.quoteName("is_early"), event, claim, after)
 	}
 	return fmt.Sprintf("%s (%s, %s, %d); COMMIT", p.sql("ledger/tx_ack_unchecked"), event, claim, unchecked)

@@ -9,22 +9,22 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file stores waiting rows. Package waiting has the rules, and this file only runs its statements. The rows of one
-// ledger are a set with a random number, and one table has all sets.
+// When a ledger has too many waiting events, they overflow into rows of the waiting table. Package waiting has the
+// rules, and this file only runs its statements.
 //
-// A row is a range of events. The rows of one key are a queue, called a lane, and are sorted by Rank. The first row of a lane is its head, and has
-// the lane's Turn: the time from which a fetch may serve it.
+// Each row is a range of events, and all rows of one ledger form a set with a random ID. The rows of one key form a
+// queue called a lane, ordered by Rank. A lane's first row is its head, whose Turn is the time from which a fetch may
+// serve the lane.
 //
-// The rows must change together with their ledger. So they change in the same transaction, and only if the ledger then has the version that this
-// write has given it: a compare-and-swap that has lost changes no rows.
+// The rows must stay consistent with their ledger. They therefore change in the same transaction, and only if the
+// ledger's compare-and-swap succeeded.
 
-// Waiting implements [delivery.WaitingReader]. It needs no partition, because each read names its set.
+// Waiting implements [delivery.WaitingReader]. It ignores the partition, because each read names its set.
 func (g *groupStorage) Waiting(int) waiting.Source { return waitingRows{g.pgStore, g.sendRead} }
 
-// Waiting implements [delivery.WaitingReader]. Its reads use the reader's sender, which may be the transaction that has locked the ledger.
+// Waiting implements [delivery.WaitingReader]. It reads in the same transaction as e, if e has one.
 func (e eventReader) Waiting(int) waiting.Source { return waitingRows{e.storage.pgStore, e.send} }
 
-// waitingRows implements [waiting.Source].
 type waitingRows struct {
 	store *pgStore
 	send  sender
@@ -63,7 +63,8 @@ func (w waitingRows) readRows(ctx context.Context, statement string, args ...any
 	return found, err
 }
 
-// queueWaiting queues the statement that changes the rows of a ledger. It must follow the write of the ledger, and does nothing if that swap has lost.
+// queueWaiting updates a ledger's waiting rows. It must follow the ledger's write, and does nothing if that
+// compare-and-swap failed.
 func (p *pgStore) queueWaiting(batch *pgx.Batch, group int64, c *delivery.Change) {
 	w := c.Waiting
 	if w == nil {
@@ -73,7 +74,7 @@ func (p *pgStore) queueWaiting(batch *pgx.Batch, group int64, c *delivery.Change
 	var attempts []int
 	var reasons []string
 	for _, r := range w.Remove {
-		removed = append(removed, r.To) // the key of a row in its set
+		removed = append(removed, r.To) // rows are keyed by their last sequence
 	}
 	for _, r := range w.Add {
 		first = append(first, r.From)
@@ -88,16 +89,15 @@ func (p *pgStore) queueWaiting(batch *pgx.Batch, group int64, c *delivery.Change
 	batch.Queue(p.sql("ledger/waiting_change"), group, c.Partition, c.NewVersion, w.Set, removed, first, last, lanes, ranks, turns, dues, attempts, reasons)
 }
 
-// seekLedgers is Seek for a group with ledgers. A seek replaces the ledgers, so it then removes the orphans: the sets that no ledger names any more.
+// seekLedgers is Seek for a group in ledgers. Replacing the ledgers orphans their waiting rows, which it then removes.
 func (p *pgStore) seekLedgers(ctx context.Context, stream, group string, after []int64) error {
 	err := p.ledgers.Seek(ctx, stream, group, after)
 	if err == nil {
-		_ = p.orphans.RemoveAll(ctx, waitingSets{p}) // the next seek, deletion or Trim continues
+		_ = p.orphans.RemoveAll(ctx, waitingSets{p}) // the next seek, deletion or Trim continues the cleanup
 	}
 	return err
 }
 
-// waitingSets implements [waiting.Sets].
 type waitingSets struct{ store *pgStore }
 
 // NextSet implements [waiting.Sets].

@@ -9,17 +9,17 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file writes the ledgers that package delivery has changed; see ledger_storage.go. Each write is a
-// compare-and-swap on the version of the row, and sets Change.Written if it has won. A switch also uses queueWrite, and
-// an erasure builds its own write from the same parts (queueFinish).
+// This file writes the ledgers that package delivery has changed. Each write is a compare-and-swap on the row's
+// version, and sets Change.Written if it succeeds. Layout switches also use queueWrite, and erasures build their own
+// write from the same parts (queueFinish).
 //
-// All statements of a write go in one round trip, before it is known whether the swap wins. So each statement for another table must either check
-// the ledger's new version itself, or be used only while the ledger is locked.
+// All statements of a write are sent together, before the result of the swap is known. Any statement for another table
+// must therefore either check the ledger's new version itself, or run only while the ledger is locked.
 
 // Swap implements [delivery.Swapper].
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	statement := updatePlain
-	if w.Config != "" { // the write depends on these settings of the group
+	if w.Config != "" { // the write is valid only for these group settings
 		statement = updateUnlocked
 	}
 	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, statement) })
@@ -27,10 +27,11 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	return err
 }
 
-// wakeAfter tells the consumers of the group if a write has made events available.
+// wakeAfter wakes the group's consumers if a write has made events available.
 func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 	if err == nil && w != nil && w.Wakes {
-		g.notifyGroup(g.group.stream.name, g.group.name, 1) // if there are more, the process that is called passes them on
+		// Waking one process is enough, because it forwards the wake-up if there are more events.
+		g.notifyGroup(g.group.stream.name, g.group.name, 1)
 	}
 }
 
@@ -38,19 +39,22 @@ func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 const (
 	// updatePlain checks only the version.
 	updatePlain = "ledger/update"
-	// updateUnlocked writes only a ledger that no other transaction has locked, so that a fetch waits for nobody. It also checks what the caller has
-	// assumed: that the group's configuration is unchanged, and that the partition's log reaches the sequence Change.Passed.
+	// updateUnlocked skips a ledger that another transaction has locked, so that a fetch never waits. It also checks
+	// the caller's assumptions: that the group's settings are unchanged, and that the partition's log reaches
+	// Change.Passed.
 	updateUnlocked = "ledger/update_unlocked"
 )
 
-// queueWrite queues the statements of a write, and those that read the events which it leases. Statement is updatePlain or updateUnlocked.
+// queueWrite queues a write, followed by a read of the events that it leases. The statement is updatePlain or
+// updateUnlocked.
 func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement string) {
 	isUnlocked := statement == updateUnlocked
 	leasesEvents := len(w.Leased.Ranges) > 0
-	if isUnlocked || w.FlushLater || leasesEvents { // FlushLater: the commit need not wait for the disk
+	if isUnlocked || w.FlushLater || leasesEvents {
 		g.queueSettings(batch, txSettings{commitsAsync: w.FlushLater, usesGenericPlans: isUnlocked})
 	}
-	written := make(map[int]*bool, len(w.Changes)) // by partition; each is set before the rows of its events arrive
+	// By partition. Each flag is set before the rows with that partition's events arrive.
+	written := make(map[int]*bool, len(w.Changes))
 	for _, c := range w.Changes {
 		written[c.Partition] = &c.Written
 		arguments := listUpdateArguments(g.group.id, c, w.Ordered, g.group.listLeases(c))
@@ -63,22 +67,21 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement
 	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
 }
 
-// listUpdateArguments returns the arguments that updatePlain and updateUnlocked share. IsOrdered means the ordering "partition".
-// Leases lets SQL find a lease without decoding the ledger (listLeases). It may be empty.
+// listUpdateArguments returns the arguments that updatePlain and updateUnlocked share. isOrdered is true for a group
+// ordered by partition, and leases is the result of listLeases or "".
 func listUpdateArguments(group int64, c *delivery.Change, isOrdered bool, leases string) []any {
 	l := c.Ledger
-	encoded, _ := l.MarshalBinary()      // it never fails
-	blockedUntil := int64(math.MinInt64) // the column held: until when fetches skip the partition
+	encoded, _ := l.MarshalBinary()      // never fails
+	blockedUntil := int64(math.MinInt64) // the held column: fetches skip the partition until then
 	if isOrdered {
 		blockedUntil = l.Held()
 	}
 	return []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), blockedUntil, encoded, leases}
 }
 
-// queueBesideLedger queues the statements for the other tables of a change. They must follow the one for its ledger, because those for waiting rows
-// and new dead letters check its new version. Notes and revived dead letters come only with locked ledgers.
-//
-// Revived events are no longer dead letters.
+// queueBesideLedger updates the other tables that a change affects. It must follow the ledger's write, because the
+// statements for waiting rows and new dead letters check the new version. Removing notes or dead letters (c.Revived)
+// needs no such check, because it happens only while the ledger is locked.
 func (p *pgStore) queueBesideLedger(batch *pgx.Batch, group int64, c *delivery.Change) {
 	p.queueRemoveNotes(batch, group, c.Partition, c.Notes)
 	p.queueWaiting(batch, group, c)

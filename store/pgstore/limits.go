@@ -14,12 +14,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A rate or another limit must hold for all processes together, so the database keeps what has been used of it. This file
-// reads these records, and replaces one only if it still has the version that the caller has read. The caller does the
-// arithmetic; see [store.LimitKeeper]. The records are opaque, and heartbeats.go uses the same table and statements.
+// Rate and concurrency limits apply across all processes, so their usage is stored in the database. The records are
+// opaque here: this file only reads them and replaces them by compare-and-swap, while the caller does the arithmetic
+// (see [store.LimitKeeper]). heartbeats.go uses the same table and statements.
 
-// findLimitGroup returns the cached group only if it has the ID that the caller relies on. The zero name means
-// the records of no group, and the result then has only an id.
+// findLimitGroup returns the group that name refers to, refreshing the cache if the cached group has a different ID.
+// The zero name refers to records that belong to no group, and yields a group with only its id set.
 func (p *pgStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
 	if name == (store.LimitGroup{}) {
 		return &group{id: storeparts.NoGroup}, p.begin(ctx)
@@ -116,7 +116,7 @@ func (p *pgStore) removeLimits(ctx context.Context, group, expiredAt int64, limi
 	return removed, err
 }
 
-// removeDeletedLimits removes the records of a deleted group, and returns how many steps are left.
+// removeDeletedLimits removes a deleted group's records, and returns the number of steps left.
 func (p *pgStore) removeDeletedLimits(ctx context.Context, group int64, steps int) (left int, err error) {
 	const limit = 2000
 	for ; steps > 0; steps-- {

@@ -10,26 +10,27 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The transactions of a busy stream do not notify (tx_append.go), so somebody must poll for their events. One process
-// is enough: the movers of a stream are a rotation whose ticket never changes. That process also hears first of the
-// events, so its consumers get them without a notification.
+// On a busy stream, user transactions don't send notifications (see tx_append.go), so some process has to poll for
+// their staged events and move them into the log. One process is enough. The stream's movers therefore form a rotation
+// with a constant ticket, which always picks the same member. That process is also the first to learn of the events, so
+// its own consumers get them without a notification.
 
 const (
-	// busyTime is how long a notice with IsBusy holds.
+	// busyTime is how long a mover polls continuously after a notice with IsBusy.
 	busyTime = 3 * busyNoticeInterval / 2
-	// After that, polls back off from minMoveBackoff to maxMoveBackoff, and end.
+	// After that, polling backs off from minMoveBackoff to maxMoveBackoff, and then stops.
 	minMoveBackoff = 20 * time.Millisecond
 	maxMoveBackoff = time.Second
-	longestMove    = 50 * time.Millisecond // see awaitBatch
+	longestMove    = 50 * time.Millisecond // longest interval between batched moves; see awaitBatch
 )
 
-// mover moves the staged events of a stream that has watchers in this process, in the background. Calls that cannot
-// wait for it use stream.mover (newCallMover). Both run pgStore.moveStaged.
+// mover moves a stream's staged events into the log in the background, while the stream has watchers in this process.
+// Calls that can't wait for it use stream.mover instead (see newCallMover). Both run pgStore.moveStaged.
 type mover struct {
 	life   *storekit.Lifetime
 	step   func(context.Context) (moved, error)
 	member *rotation.Member
-	ticket uint64 // differs between streams, so that one process does not move them all
+	ticket uint64 // differs per stream, to spread the streams over the processes
 	hints  chan struct{}
 
 	mu        sync.Mutex
@@ -54,7 +55,7 @@ func (p *pgStore) newMover(name string) *mover {
 	return m
 }
 
-// isMoverPolling reports whether this process knows that some mover will soon find the staged events of a stream.
+// isMoverPolling reports whether some process is known to be polling for the stream's staged events.
 func (p *pgStore) isMoverPolling(stream string) bool {
 	w := p.watches.find(stream)
 	return w != nil && w.mover.isServed()
@@ -67,7 +68,7 @@ func (m *mover) stop() {
 	m.isStopped = true
 }
 
-// hearStaged takes a hint that all processes get.
+// hearStaged handles a notification about staged events. Every process receives it, and the rotation picks one.
 func (m *mover) hearStaged() {
 	m.mu.Lock()
 	m.hintedAt = time.Now()
@@ -84,19 +85,19 @@ func (m *mover) hearBusy() {
 
 func (m *mover) hearReport(from uint64, r rotation.Report) {
 	m.member.Hear(from, r)
-	if r.Share == 0 && m.isServed() { // the next one goes on with the polls
+	if r.Share == 0 && m.isServed() { // the sender is leaving, so the next mover takes over the polling
 		m.member.Call(m.ticket, 1)
 	}
 }
 
-// isServed reports whether some process polls for staged events.
+// isServed reports whether the last notification is recent enough that some process must still be polling.
 func (m *mover) isServed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Since(m.hintedAt) < maxMoveBackoff/2
 }
 
-// wake makes this process move what is staged. It never blocks.
+// wake makes this process move the staged events. It never blocks.
 func (m *mover) wake() {
 	m.mu.Lock()
 	m.addHint()
@@ -136,7 +137,8 @@ func (m *mover) run() {
 		if result.events > 0 || result.IsBusy || m.isBusy() {
 			backoff = minMoveBackoff
 		}
-		mustPoll = err == nil && backoff <= maxMoveBackoff && m.member.IsFirst(m.ticket) // a fetch reports the error
+		// Stop polling after an error, which a fetch will run into and report.
+		mustPoll = err == nil && backoff <= maxMoveBackoff && m.member.IsFirst(m.ticket)
 		awaitBatch(ctx, began, result.events, longestMove)
 	}
 }
@@ -172,7 +174,7 @@ func (m *mover) takeStep(ctx context.Context) (moved, error) {
 	return result, err
 }
 
-// hintMover makes the mover of a stream look for staged events, if this process has watchers.
+// hintMover wakes the stream's mover, if the stream has watchers in this process.
 func (p *pgStore) hintMover(name string) {
 	w := p.watches.find(name)
 	if w != nil {

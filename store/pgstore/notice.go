@@ -7,41 +7,41 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
 )
 
-// This file has the payloads of notifications. A notice says what has happened in a stream, so that it wakes only the
-// processes and groups that it concerns:
+// A notice is the payload of a notification. It says what has happened in a stream, so that only the affected processes
+// and groups wake up:
 //
 //	n:{"stream":"orders","from":81,"ticket":42,"types":{"placed":2}}
 //
-// Earlier releases ignore that. So the same transaction then sends the plain hints that they know, such as "e:orders".
-// A listener that has understood the notice skips them. Processes of different releases read each other's payloads, so
-// only add fields, also to rotation.Report.
+// Earlier releases ignore notices, so the same transaction follows each one with the plain hints that they understand,
+// such as "e:orders". A listener that understood the notice skips those hints. Because different releases read each
+// other's payloads, fields may only be added, both here and in rotation.Report.
 
-// The kinds of payloads. In a plain hint, the name of a stream follows.
+// Payload prefixes. A plain hint consists of its prefix and a stream's name.
 const (
 	noticePrefix = "n:"
 	eventsHint   = "e:" // any group may have something to fetch
-	stagedHint   = "p:" // a transaction has staged events; the SQL statements have this text, too
+	stagedHint   = "p:" // a transaction has staged events; also hard-coded in SQL
 )
 
-// maxPayloadBytes is the limit of PostgreSQL.
+// maxPayloadBytes is PostgreSQL's limit for a notification.
 const maxPayloadBytes = 7999
 
-// moversName stands for the movers of a stream in place of a group. No group can have it.
+// moversName takes the place of a group's name in the reports of a stream's movers. It isn't a valid group name.
 const moversName = ""
 
-// notice is about one stream. All its numbers count events.
+// notice describes changes in one stream. All its counts are numbers of events.
 type notice struct {
 	Stream string `json:"stream"`
-	From   uint64 `json:"from"`             // the ID of the store that has sent it
-	Ticket uint64 `json:"ticket,omitempty"` // see package rotation
+	From   uint64 `json:"from"`             // the sending store's ID
+	Ticket uint64 `json:"ticket,omitempty"` // decides which processes wake; see package rotation
 
-	Types   map[string]int `json:"types,omitempty"`   // new events
+	Types   map[string]int `json:"types,omitempty"`   // new events, by type
 	Untyped int            `json:"untyped,omitempty"` // new events whose types are too many to list
-	Due     map[string]int `json:"due,omitempty"`     // by group: what else it has to fetch, such as released events
-	Taken   map[string]int `json:"taken,omitempty"`   // by group: what the sender fetches itself
+	Due     map[string]int `json:"due,omitempty"`     // other work, such as released events, by group
+	Taken   map[string]int `json:"taken,omitempty"`   // events that the sender fetches itself, by group
 
-	WakesAll bool `json:"all,omitempty"`  // something else has changed, such as the settings of a group
-	IsBusy   bool `json:"busy,omitempty"` // transactions stage events without a notification
+	WakesAll bool `json:"all,omitempty"`  // another change, such as new group settings
+	IsBusy   bool `json:"busy,omitempty"` // transactions are staging events without notifying
 
 	Reports map[string]rotation.Report `json:"reports,omitempty"` // by group
 }
@@ -56,10 +56,9 @@ func countTypes(events []rheo.Event) map[string]int {
 
 func (n *notice) hasNewEvents() bool { return len(n.Types) > 0 || n.Untyped > 0 }
 
-// hasWork reports whether some group may have something to fetch.
 func (n *notice) hasWork() bool { return n.hasNewEvents() || len(n.Due) > 0 || n.WakesAll }
 
-// countNew returns how many new events may have one of the types. Nil stands for all types.
+// countNew returns how many new events may have one of the types. A nil slice matches all types.
 func (n *notice) countNew(types []string) int {
 	count := n.Untyped
 	if types == nil {
@@ -73,8 +72,8 @@ func (n *notice) countNew(types []string) int {
 	return count
 }
 
-// dropPromises removes the work that the sender says it will do, for a notice that may come from another store. What
-// remains can cause a needless fetch, but cannot make this process leave its events to the sender.
+// dropPromises removes the sender's claims to do work itself, for a notice that may come from an unrelated store. What
+// remains can cause a needless fetch, but can't make this process leave its events to the sender.
 func (n *notice) dropPromises() {
 	n.Taken = nil
 	for group, report := range n.Reports {
@@ -83,7 +82,6 @@ func (n *notice) dropPromises() {
 	}
 }
 
-// merge adds a later notice.
 func (n *notice) merge(later *notice) {
 	n.Types = addCounts(n.Types, later.Types)
 	n.Due = addCounts(n.Due, later.Due)
@@ -109,7 +107,7 @@ func addCounts(sum, more map[string]int) map[string]int {
 	return sum
 }
 
-// listPlainHints returns what earlier releases get in place of the notice.
+// listPlainHints returns the payloads that stand in for the notice in earlier releases.
 func (n *notice) listPlainHints() (payloads []string) {
 	if n.hasWork() {
 		payloads = append(payloads, eventsHint+n.Stream)
@@ -120,10 +118,10 @@ func (n *notice) listPlainHints() (payloads []string) {
 	return payloads
 }
 
-// listPayloads returns what to send. A notice that is too long becomes several that are less exact.
+// listPayloads returns the payloads to send. A notice that is too long is split into several less precise ones.
 func (n *notice) listPayloads() []string {
 	if n.Stream == probeStream {
-		return n.listPlainHints() // so that the sender hears it, too
+		return n.listPlainHints() // a store ignores its own notices, but must hear its own probe
 	}
 	whole := n.encode()
 	if len(whole) <= maxPayloadBytes {

@@ -11,32 +11,33 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// PostgreSQL commits transactions that notify one after the other, across all databases of the server. So no call on
-// the pool notifies. It leaves a notice for one goroutine, which sends it in a transaction of its own. The consumers of
-// the same process get it at once. Only SQL functions and your transactions (announceCommit) notify directly.
+// PostgreSQL serializes the commits of all transactions that notify, across every database on the server. The store's
+// calls therefore never notify themselves. They hand a notice to a single goroutine, which sends it in a separate
+// transaction, while consumers in the same process get the notice immediately. Only SQL functions and user transactions
+// (see announceCommit) notify directly.
 
-// notifier has the notices that have not been sent yet.
+// notifier buffers the notices that haven't been sent yet.
 type notifier struct {
 	mu        sync.Mutex
 	isRunning bool
 	notices   map[string]*notice // by stream
-	merged    int                // how many notices have gone into them
+	merged    int                // how many notices have been merged into the map
 	ticket    uint64
 
-	channel  atomic.Pointer[string] // the store's channel, as the database last named it
+	channel  atomic.Pointer[string] // the store's channel, as last reported by the database
 	probe    probe
 	failures *storekit.FailureLog
 }
 
-// notifyWatchers wakes all watchers of the stream in all processes. It is for rare changes.
+// notifyWatchers wakes all of the stream's watchers in every process. Use it only for rare changes.
 func (p *pgStore) notifyWatchers(stream string) { p.announce(&notice{Stream: stream, WakesAll: true}) }
 
-// notifyGroup says that so many events are due for one group.
+// notifyGroup announces that the given number of events are due for one group.
 func (p *pgStore) notifyGroup(stream, group string, events int) {
 	p.announce(&notice{Stream: stream, Due: map[string]int{group: events}})
 }
 
-// announce passes a notice to the watchers of all processes.
+// announce delivers a notice to the watchers in this and all other processes.
 func (p *pgStore) announce(n *notice) {
 	w := p.watches.find(n.Stream)
 	if w == nil {
@@ -45,10 +46,11 @@ func (p *pgStore) announce(n *notice) {
 	}
 	n.Taken = w.takeEvents(n)
 	merged := p.sendNotice(n)
-	w.hear(merged) // what the others will hear, so that all agree on who is called
+	w.hear(merged) // use the notice that the others will get, so that all agree on who wakes
 }
 
-// sendNotice notifies the other processes soon. It returns the notice with the events of its whole batch.
+// sendNotice queues a notice for the other processes. The result also counts the events of the unsent notices that it
+// was merged with.
 func (p *pgStore) sendNotice(n *notice) (merged *notice) {
 	if p.options.WithoutNotify {
 		return n
@@ -97,8 +99,8 @@ func (q *notifier) take() (notices map[string]*notice, merged int) {
 	return notices, merged
 }
 
-// awaitBatch waits after a move or a notification for so many items. The more arrive, the more share a transaction, and
-// the fetches that follow it.
+// awaitBatch pauses after moving events or sending notices, so that the next batch can fill up. The pause grows with
+// the number of items, so that under load more of them share a transaction and the fetches that follow it.
 func awaitBatch(ctx context.Context, began time.Time, items int, longest time.Duration) {
 	const (
 		shortest = 4 * time.Millisecond
@@ -111,7 +113,6 @@ func awaitBatch(ctx context.Context, began time.Time, items int, longest time.Du
 	}
 }
 
-// notifyOthers sends notices until there are none.
 func (p *pgStore) notifyOthers() {
 	const longestBatch = 20 * time.Millisecond
 	ctx := p.life.Context()

@@ -6,19 +6,19 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// This file has the keyset pagination for tables that are sorted by partition and sequence.
+// This file implements keyset pagination for tables ordered by partition and sequence.
 
-// place is the position of an event in a stream.
 type place struct {
 	partition int
 	sequence  int64
 }
 
-// beforeAll is the place before the first event of a stream.
+// beforeAll precedes every event of a stream.
 var beforeAll = place{partition: -1}
 
-// runPage runs a statement that removes up to limit rows after a place. It returns the place of the last row that the statement has looked
-// at. If there is none, found is false.
+// runPage runs a statement that examines up to limit rows after a position and deletes some or all of them, in its own
+// transaction. The statement takes an ID, a partition, a sequence and the limit, and returns the position of the last
+// row that it examined. If there were no rows, found is false.
 func (p *pgStore) runPage(ctx context.Context, statement string, id int64, after place, limit int) (last place, found bool, err error) {
 	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		last = beforeAll

@@ -45,68 +45,70 @@ package pgstore
 
 // # Terms in the source
 //
-//   - An event is open if its group has reached it and not finished it.
-//   - A layout is the way in which a group stores its progress: in [Rows] or in [Ledgers].
-//   - A group in rows has a table row for each open event, and a cursor for each partition: the row that fetches lock.
-//   - A ledger is a group's whole progress in one partition, encoded in one row. Package delivery changes it. If many
-//     events wait, they overflow into waiting rows (package waiting), which belong to this layout, too.
-//   - A claim is the fencing token of a lease.
-//   - A note is a row with which a handler's transaction acknowledges an event.
-//   - To take a lease away is to end it without its handler, as a seek or the fetch of an expired lease does.
-//   - A stand-in is the ledger of a group in rows: a summary, from which earlier releases learn what they must keep.
-//   - A staged event waits in the table pending, under a serial, until a mover gives it a sequence in the log.
-//   - A kept event is the copy of a trimmed event that a group still needs. The table rejected has the dead letters.
-//   - A document is the column config of a stream or a group. Only a migration edits it without package settings.
-//   - A deleted stream or group has a null name until its rows are removed. An erased event has a null payload.
-//   - A lane is the hash of a key. Its waiting events are a queue, whose first row is its head. Fetches serve the
-//     queues by their turns. The waiting rows of one ledger are a set.
-//   - In rows, an open event is leased (the table in_flight) or queued. The argument progress is the group's row in
-//     cursors. A sweep cleans up after ended leases. docs/design/postgres.md has the tables and the steps of a fetch.
-//   - An event gets strikes when its lease expires. With two it is a suspect: a possible poison message.
-//   - An event is held if the circuit breaker has deferred it, and woken if that wait was ended early. It is put off if
-//     it has a due time but has not failed, and given up if an operator has ordered it to become a dead letter.
-//   - A queue is closed while fetches must skip its key, as for a rate limit. It is delayed if it was closed or its
-//     head has a due time, and otherwise ready. A key is busy while its leases block its other events.
-//   - A renewal is a row with the new expiry of a lease, whose own row keeps the first expiry.
-//   - Searches begin at the low-water marks in cursors, so a mark that is too high hides rows: expiry_floor for
-//     in_flight, sweep_at for renewals, and first_* for queued and queues.
-//   - The argument request is a fetchRequest (rows_fetch.go). A switch changes the layout of a group.
-//   - A notice is the payload of a notification (notice.go). A watcher is a reader or consumer that waits for them.
+//   - An event is open if its group has reached it but not finished it.
+//   - A layout is how a group stores its progress: in [Rows] or in [Ledgers]. A switch changes a group's layout.
+//   - A group in rows has a row for each open event, which is either leased (table in_flight) or queued. It also has a
+//     row in cursors for each partition, which fetches lock and the SQL functions call progress.
+//     docs/design/postgres.md describes the tables and the steps of a fetch.
+//   - A ledger is a group's entire progress in one partition, encoded in one row and changed by package delivery. When
+//     many events are waiting, they overflow into a set of waiting rows (package waiting).
+//   - A stand-in is the summary ledger of a group in rows, which tells earlier releases what they must not trim.
 //   - A run is a range of consecutive events in the same state.
+//   - A claim is a lease's fencing token. A lease is revoked, or taken, when it ends without its handler, for example
+//     by a seek or by a fetch after it expired. A sweep cleans up after ended leases.
+//   - A renewal is a row with a lease's new expiry. The lease's own row keeps the original expiry.
+//   - A note is a row with which a handler's transaction acknowledges an event.
+//   - A staged event waits in the pending table, under a serial number, until a mover gives it a sequence in the log.
+//   - A kept event is the retained copy of a trimmed event that a group still needs. Dead letters are in the rejected
+//     table.
+//   - A document is the config column of a stream or group. Apart from migrations, only package settings edits it.
+//   - A deleted stream or group has a null name until its rows are removed. An erased event has a null payload.
+//   - A lane is the hash of a key. The key's waiting events form a queue, whose first row is its head. Fetches serve
+//     queues in the order of their turns.
+//   - A queue is closed while fetches must skip its key, for example because of a rate limit. It is delayed if it was
+//     closed or its head has a due time, and otherwise ready. A key is busy while its leases block its other events.
+//   - An event gets strikes when its lease expires. Two strikes make it a suspect: a possible poison message.
+//   - An event is held if the circuit breaker has deferred it, and woken if that wait was cut short. It is put off if
+//     it has a due time but hasn't failed, and given up if an operator has asked to dead-letter it.
+//   - Searches start at the low-water marks in cursors, so a mark that is too high hides rows. The marks are
+//     expiry_floor for in_flight, sweep_at for renewals, and first_* for queued and queues.
+//   - The SQL functions' request argument is a fetchRequest (rows_fetch.go).
+//   - A notice is a notification's payload (notice.go). A watcher is a reader or consumer that waits for notices.
 //
 // # Changing the source
 //
-// Each subject has its files, such as trim.go and sql/trim_*.sql. rows.go routes the calls of a group to rows_*.go or
-// ledger_*.go. The files tx*.go serve your transactions, and watch*.go pass notifications on, which only save polls.
-// Processes of the last release use the same tables. TestConformance checks the promises, TestCutOff interrupted calls,
-// and TestPairs concurrent ones.
+// Files are named after their subject, such as trim.go and sql/trim_*.sql. rows.go routes a group's calls to rows_*.go
+// or ledger_*.go. The tx*.go files run inside the user's transaction, and the watch*.go files deliver notifications,
+// which only save polls. Processes of the previous release use the same tables. TestConformance checks the guarantees,
+// TestCutOff checks interrupted calls, and TestPairs checks concurrent ones.
 //
-// Locks come in this order: the advisory trim lock of a stream (trim.go), the group, its ledgers, its cursors, its
-// leases. Partitions and sequences are locked in ascending order; lease_events explains the exception. An append locks
-// only its rows in partitions, whose columns first and high are the bounds of the log.
+// The lock order is: the stream's advisory trim lock (trim.go), the group, its ledgers, its cursors, its leases.
+// Partitions and sequences are locked in ascending order, with one exception that lease_events explains. An append
+// locks only its rows in the partitions table, whose columns first and high are the bounds of the log.
 //
-// A statement is a file in sql, sql/rows or sql/ledger: p.sql("append") is sql/append.sql, and {events} in it is a name
-// with the prefix. Its head names its callers, and is not sent. You can change a statement without a migration:
+// Each statement is a file in sql, sql/rows or sql/ledger. For example, p.sql("append") is sql/append.sql, with
+// placeholders such as {events} replaced by prefixed names. The file's header lists its callers and isn't sent to the
+// server. Statements can change without a migration:
 //
-//   - Go passes parameters and scans columns by position. Each list of events has the columns of readEvents.
-//   - The statements of one batch are one round trip (conn.go). They share a transaction at READ COMMITTED, unless the
-//     caller commits in between, and run again after a deadlock. A statement in your transaction takes JSON in place of
-//     arrays, so that each driver can send it.
-//   - Times in a bigint are microseconds since 1970. The test time, a parameter that replaces the clock, is null
-//     outside tests.
-//   - Plans must not depend on statistics. OFFSET 0, or BETWEEN x AND x with ORDER BY, forces a lookup in an index.
-//     "+ 0" rules an index out, and a condition that is always true selects a partial one. A search by ctid also
-//     compares the key, because a partitioned table repeats ctids.
+//   - Go passes parameters and scans columns by position. Every list of events has the columns that readEvents expects.
+//   - The statements of a batch share one round trip and one READ COMMITTED transaction, unless the caller commits in
+//     between, and are rerun after a deadlock (conn.go). Statements in the user's transaction take JSON instead of
+//     arrays, so that any driver can send them.
+//   - A time in a bigint is in microseconds since 1970. The test time is a parameter that overrides the clock, and is
+//     null outside tests.
+//   - Plans must not depend on statistics. OFFSET 0, or BETWEEN x AND x with ORDER BY, forces an index lookup. Adding 0
+//     to a column hides its indexes from the planner, and an always-true condition selects a partial index. A lookup by
+//     ctid also compares the key, because ctids aren't unique in a partitioned table.
 //
-// A function is a file in sql/functions. To find its callers, search for its name in braces, and in quotes in Go. A
-// change below its head needs a new migration (functions.go). Earlier releases call the functions, too, so their
-// signatures and meanings must stay. A rule of delivery also exists in Go and Lua; docs/design/rules.md lists the
-// files.
+// Each SQL function is a file in sql/functions. To find its callers, search for its name in braces, or in quotes in Go.
+// Any change below the file's header needs a new migration (functions.go). Earlier releases call the same functions, so
+// their signatures and meanings must not change. The delivery rules also exist in Go and Lua; docs/design/rules.md
+// lists the files.
 //
-//   - Views call functions, too. Only the migrations have their text, and the definitions of tables and types.
-//   - The WHEN of a trigger is in the migrations, and again in a statement repair_*.sql.
-//   - SET clauses force index scans, also in the functions called, and the order in which leases are locked relies on
-//     that. A helper in LANGUAGE sql must have none, or PostgreSQL cannot inline it.
+//   - Views also call functions. Views, tables and types are defined only in the migrations.
+//   - A trigger's WHEN clause is in the migrations, and repeated in a repair_*.sql statement.
+//   - A function's SET clauses force index scans, even in the functions that it calls, and the lock order of leases
+//     relies on that. A LANGUAGE sql helper must have no SET clause, or PostgreSQL can't inline it.
 
 import (
 	"cmp"
@@ -130,10 +132,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has the Store and its options. A good order to read the package is conn.go, append.go, rows.go, and then
-// tx*.go for your transactions.
-//
-// The files ledger_*.go, sql/ledger and sql/functions/ledger serve only the groups of earlier releases that nobody has switched yet.
+// A good order for reading the package is conn.go, append.go, rows.go and then tx*.go. You can skip ledger_*.go,
+// sql/ledger and sql/functions/ledger at first, because they serve only groups that haven't been switched to rows yet.
 
 // Connector opens a connection for [Options].ConnectListener.
 type Connector interface {
@@ -155,8 +155,8 @@ type Options struct {
 	// on every reconnect, so it can fetch a fresh password. The store closes the connection, and you must not set
 	// OnNotification on it. Default: a connection with the pool's settings.
 	ConnectListener Connector
-	// WithoutNotify finds new events by polling instead of LISTEN. Set it if you can reach the database only through a pooler in
-	// transaction mode.
+	// WithoutNotify finds new events by polling instead of LISTEN. Set it if you can reach the database only through a
+	// pooler in transaction mode.
 	WithoutNotify bool
 	// PollInterval is how often consumers poll for new events when no notification wakes them. Default: 1s.
 	PollInterval time.Duration
@@ -176,7 +176,7 @@ type Store struct {
 	store *pgStore
 }
 
-// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+// backend has the methods that only Rheo calls. Embedding them as an interface keeps them out of Store's documentation.
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
@@ -258,13 +258,13 @@ func (s *Store) Close() error {
 // pgStore implements [rheo.Store].
 type pgStore struct {
 	storeparts.Documents
-	ledgers   *delivery.Engine // for the groups that are not in rows
+	ledgers   *delivery.Engine // for groups in ledgers
 	pool      *poolConn
 	fetchConn stickySource
-	fetchPool poolConn // on fetchConn
+	fetchPool poolConn // uses fetchConn
 	options   Options
 	names     names
-	err       error // what is wrong with the arguments of New; each call returns it
+	err       error // set if the arguments to New were invalid; every call returns it
 	clock     storekit.DatabaseClock
 	life      storekit.Lifetime
 	settings  storekit.SettingsCheck
@@ -274,18 +274,18 @@ type pgStore struct {
 	streams    storeparts.Cache // name → *stream
 	groups     storeparts.Cache // groupKey → *group
 
-	id       uint64 // tells the notifications of this store from those of others
+	id       uint64 // distinguishes this store's notifications from those of others
 	watches  watches
 	listen   sync.Once
 	notifier notifier
-	traffic  storeparts.Cache // name of a stream → *txTraffic
+	traffic  storeparts.Cache // stream name → *txTraffic
 
 	hasLookedForLedgers atomic.Bool // see logDueSwitch
 
 	reportDropped atomic.Pointer[func(context.Context, store.DroppedEvent)]
 }
 
-// begin returns why no call can begin, if so.
+// begin returns an error if the store is misconfigured or closed, or if ctx is done.
 func (p *pgStore) begin(ctx context.Context) error {
 	if p.err != nil {
 		return p.err

@@ -12,17 +12,17 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The store borrows connections from your pool of pgx, and must leave that pool usable after a failover. Two things get
-// in the way. A connection to a server that has vanished keeps its place in the pool for 15 seconds. And a connection
-// to a former primary looks healthy, but can only read. This file closes both kinds early.
+// The user's pgx pool must stay usable after a failover, and two things get in the way. When a call to a vanished
+// server is interrupted, pgxpool closes the connection but keeps its slot occupied for up to 15 seconds. And a
+// connection to a former primary looks healthy, but is read-only. This file closes both kinds of connection early.
 
-// pgxPool takes a connection of your pool for each call. If the server is silent, as after a failover to another host, it keeps
-// the pool usable: pgxpool closes a connection whose call was interrupted, but keeps its place for up to 15s.
+// pgxPool is the [connSource] for a pgx pool.
 type pgxPool struct {
 	*pgxpool.Pool
 	life *storekit.Lifetime
-	// acquiring has an element for each call that waits for a connection. The pool may check the connection first, and then a silent
-	// server costs a place that we cannot free. So only half of the places can be lost in this way.
+	// acquiring is a semaphore for calls that are waiting for a connection. The pool may ping a connection before
+	// handing it out, and if the server is unresponsive, that ties up a slot that we can't free. The semaphore limits
+	// this loss to half of the pool.
 	acquiring chan struct{}
 	resets    storekit.Throttle
 }
@@ -45,7 +45,6 @@ func (c *pgxPool) borrow(ctx context.Context) (borrowedConn, error) {
 
 func (c *pgxPool) describe() storeparts.Pool { return describePool(c.Pool) }
 
-// pgxConn is a [borrowedConn] of a pgxPool.
 type pgxConn struct {
 	pool *pgxPool
 	conn *pgxpool.Conn
@@ -57,7 +56,7 @@ func (c pgxConn) giveBack(ctx context.Context, failure error) {
 	c.pool.releaseConn(ctx, c.conn, failure)
 }
 
-// silence is the time after which a server that does not answer is probably lost. A living one needs much less to close a connection.
+// silence is how long we wait before suspecting that a server is lost. A healthy one closes a connection much faster.
 const silence = 250 * time.Millisecond
 
 func (c *pgxPool) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
@@ -70,15 +69,16 @@ func (c *pgxPool) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
 	start := time.Now()
 	conn, err := c.Acquire(ctx)
 	if err != nil && ctx.Err() != nil && time.Since(start) > silence {
-		c.closeLostConns(ctx) // perhaps we have not waited for a place, but for the server
+		c.closeLostConns(ctx) // the delay may have been a lost server rather than a full pool
 	}
 	return conn, err
 }
 
-// releaseConn gives a connection back to the pool. If its call was interrupted, pgx is closing it, and waits for the server. If the
-// server does not answer, releaseConn frees the place of the connection, and closes the idle connections if they are lost, too.
+// releaseConn returns a connection to the pool. If its call was interrupted, pgx is already closing it and waiting for
+// the server. When the server doesn't answer, releaseConn frees the connection's slot, and checks whether the idle
+// connections are lost too.
 //
-// If the call has failed because the connection can only read, it closes all connections. The pool would keep them for an hour.
+// After a read-only error it closes all connections, because the pool would otherwise keep them for an hour.
 func (c *pgxPool) releaseConn(ctx context.Context, conn *pgxpool.Conn, failure error) {
 	if isReadOnly(failure) {
 		c.closeAside(conn.Hijack())
@@ -95,8 +95,8 @@ func (c *pgxPool) releaseConn(ctx context.Context, conn *pgxpool.Conn, failure e
 	conn.Release()
 }
 
-// closeLostConns closes all connections of the pool if an idle one does not answer. It must not do so only because the server is busy:
-// new connections cost the server much, so even more calls would be interrupted, and it would never recover.
+// closeLostConns resets the pool if an idle connection doesn't answer a ping. A server that is merely busy must not
+// trigger this: new connections are expensive, so even more calls would time out and the server would never recover.
 func (c *pgxPool) closeLostConns(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*silence)
 	defer cancel()
@@ -156,11 +156,11 @@ func closeInBackground(life *storekit.Lifetime, conn *pgx.Conn) {
 		ctx := life.Context()
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = conn.Close(closing) // it may be lost already
+		_ = conn.Close(closing) // the connection may already be lost
 		select {
 		case <-conn.PgConn().CleanupDone():
 		case <-ctx.Done():
-			_ = conn.PgConn().Conn().Close() // no longer wait for the server
+			_ = conn.PgConn().Conn().Close() // stop waiting for the server
 			<-conn.PgConn().CleanupDone()
 		}
 	})

@@ -10,15 +10,15 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
-// This file applies package dbpool to a pool of pgx.
+// This file adapts a pgx pool to package dbpool, which stops handlers from exhausting the pool.
 
 func describePool(pool *pgxpool.Pool) storeparts.Pool {
 	stat := pool.Stat()
 	return storeparts.Pool{Size: int(stat.MaxConns()), InUse: int(stat.AcquiredConns()), Setting: "pool_max_conns"}
 }
 
-// beginHandlerTx begins the transaction of a handler, but not on the last connection that handlers leave to the store. Call release after
-// the transaction has ended.
+// beginHandlerTx begins a handler's transaction, waiting if necessary so that one connection stays free for the store.
+// Call release after the transaction has ended.
 func beginHandlerTx(ctx context.Context, pool *pgxpool.Pool, d *rheo.Delivery, options pgx.TxOptions) (tx pgx.Tx, release func(), err error) {
 	describe := func() storeparts.Pool { return describePool(pool) }
 	release, err = storeparts.BeginHandlerTx(ctx, pool, d, describe, func() (err error) {

@@ -14,10 +14,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// With NewSQL, your pool is a *sql.DB. The store needs batches, which database/sql lacks. So for each call it borrows a
-// connection, and uses the pgx connection inside it.
-
-// sqlPool lends the connections of pgx that a pool of database/sql has inside.
+// sqlPool is the [connSource] for a *sql.DB. The store needs batches, which database/sql lacks, so each call borrows a
+// connection and uses the pgx connection inside it.
 type sqlPool struct {
 	db     *sql.DB
 	life   *storekit.Lifetime
@@ -38,22 +36,22 @@ func (s sqlPool) borrow(ctx context.Context) (borrowedConn, error) {
 
 func (s sqlPool) describe() storeparts.Pool { return storeparts.DescribeSQLPool(s.db) }
 
-// sqlConn is a [borrowedConn] of a sqlPool.
 type sqlConn struct {
 	pool sqlPool
 	conn *sql.Conn
 }
 
 func (c sqlConn) use(run func(*pgx.Conn) error) (err error) {
-	_ = c.conn.Raw(func(inner any) error { // it returns only the errors below, because nobody else has the connection
+	_ = c.conn.Raw(func(inner any) error { // Raw can return only the errors below, since we own the connection
 		var conn *pgx.Conn
 		if conn, err = unwrapConn(inner); err != nil {
 			return err
 		}
 		err = run(conn)
-		// After ctx has ended, pgx sends no rollback. The transaction would keep its locks until somebody uses the connection again.
+		// Once ctx is cancelled, pgx sends no rollback, and the transaction would keep its locks until the connection
+		// is used again.
 		if isReadOnly(err) || conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
-			return driver.ErrBadConn // makes the pool close it
+			return driver.ErrBadConn // makes the pool close the connection
 		}
 		return nil
 	})
@@ -61,13 +59,14 @@ func (c sqlConn) use(run func(*pgx.Conn) error) (err error) {
 }
 
 func (c sqlConn) giveBack(ctx context.Context, failure error) {
-	_ = c.conn.Close() // it fails only if the connection is closed already
+	_ = c.conn.Close() // fails only if the connection is already closed
 	if isReadOnly(failure) && c.pool.resets.Allow() {
 		storekit.DiscardIdleConns(ctx, c.pool.db)
 	}
 }
 
-// unwrapConn does not name the type of pgx's driver, because to import its package would register the driver.
+// unwrapConn returns the pgx connection inside a driver's connection. It avoids naming pgx's driver type, because
+// importing that package would register the driver.
 func unwrapConn(inner any) (*pgx.Conn, error) {
 	switch c := inner.(type) {
 	case interface{ Conn() *pgx.Conn }:
@@ -79,8 +78,9 @@ func unwrapConn(inner any) (*pgx.Conn, error) {
 		"or pass a pgx pool to pgstore.New", rheo.ErrInvalid, inner)
 }
 
-// connect copies the settings of a connection of the pool, because database/sql does not show its hooks. If the server refuses the password
-// of that connection, it makes the pool open a new one, for which the hooks run.
+// connect copies the settings of a pooled connection, because database/sql doesn't expose the driver's hooks. If the
+// server rejects that connection's password, connect makes the pool open a new connection, whose hooks can supply a
+// fresh one.
 func (s sqlPool) connect(ctx context.Context) (*pgx.Conn, error) {
 	const (
 		codeNotAuthorized = "28000"
@@ -96,7 +96,7 @@ func (s sqlPool) connect(ctx context.Context) (*pgx.Conn, error) {
 	return s.connectBeside(ctx, s.db.Stats().Idle)
 }
 
-// connectBeside borrows so many connections, and copies the settings of the next one.
+// connectBeside ties up the given number of pooled connections, and then connects with the settings of the next one.
 func (s sqlPool) connectBeside(ctx context.Context, borrow int) (*pgx.Conn, error) {
 	var config *pgx.ConnConfig
 	var read func(*pgx.Conn) error
@@ -111,7 +111,7 @@ func (s sqlPool) connectBeside(ctx context.Context, borrow int) (*pgx.Conn, erro
 	if err := s.withConn(ctx, read); err != nil {
 		return nil, err
 	}
-	config.OnNotification = nil // it would pass the notifications to the borrowed connection
+	config.OnNotification = nil // this callback would send notifications to the pooled connection
 	return pgx.ConnectConfig(ctx, config)
 }
 

@@ -8,30 +8,30 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Each server process plans the statements of a fetch for itself: at its first fetch, and again after each vacuum of their tables. That takes
-// up to 20 ms, mostly while it has the cursor locked. If the fetches of twenty processes wandered through pools of a dozen connections, the
-// group would stand still for seconds. So fetches that follow each other closely stay on one connection.
+// Each PostgreSQL backend plans the statements of a fetch separately, on first use and again after each vacuum of their
+// tables. That takes up to 20 ms, mostly with the group's cursor locked. If twenty processes each spread their fetches
+// over a dozen connections, the group would stall for seconds, so back-to-back fetches stay on one connection.
 //
-// The live loads of bench/fleet with transactions need these limits.
+// The transactional live loads in bench/fleet depend on these limits.
 const (
-	stickyCheck   = 200 * time.Millisecond // how often it checks that the pool can spare an idle connection
+	stickyCheck   = 200 * time.Millisecond // how often to check that the pool can still spare the connection
 	maxStickyIdle = 2 * time.Second
 	maxStickyAge  = time.Minute // so that the pool can apply its own limits
 )
 
-// stickySource is a [connSource] that keeps a connection between calls, while the pool has others to spare.
+// stickySource is a [connSource] that keeps one connection between calls, as long as the pool has others to spare.
 type stickySource struct {
 	connSource
 
 	mu   sync.Mutex
-	idle *stickyConn // or nil
+	idle *stickyConn
 }
 
 type stickyConn struct {
 	borrowedConn
 	since  time.Time
 	usedAt time.Time
-	timer  *time.Timer // gives it back
+	timer  *time.Timer // runs checkIdle
 }
 
 func (s *stickySource) withConn(ctx context.Context, run func(*pgx.Conn) error) error {
@@ -52,13 +52,13 @@ func (s *stickySource) withConn(ctx context.Context, run func(*pgx.Conn) error) 
 	return err
 }
 
-// hasSpare reports whether the pool has two more connections for others.
 func (s *stickySource) hasSpare() bool {
 	pool := s.describe()
 	return pool.Size == 0 || pool.InUse+2 <= pool.Size
 }
 
-// keepIdle keeps the connection for the next call, or until maxStickyIdle has passed. It returns false if another connection is kept already.
+// keepIdle keeps conn for the next call, for at most maxStickyIdle. It returns false if another connection is already
+// being kept.
 func (s *stickySource) keepIdle(conn *stickyConn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,8 +83,8 @@ func (s *stickySource) checkIdle(conn *stickyConn) {
 	}
 }
 
-// takeIdle returns the connection that is kept, or nil. If wanted is not nil, it takes only that one: a timer that fires late must not
-// take a newer connection. Whoever gets a connection must keep it again or give it back.
+// takeIdle removes and returns the idle connection, or nil. A non-nil wanted restricts it to that connection, so that a
+// timer that fires late can't take a newer one. The caller must either pass the result to keepIdle or give it back.
 func (s *stickySource) takeIdle(wanted *stickyConn) *stickyConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +97,6 @@ func (s *stickySource) takeIdle(wanted *stickyConn) *stickyConn {
 	return conn
 }
 
-// giveBackIdle gives back the connection that takeIdle returns.
 func (s *stickySource) giveBackIdle(wanted *stickyConn) {
 	conn := s.takeIdle(wanted)
 	if conn != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A query becomes one statement for each partition, or one for all if it sorts by time. query_where.go translates the
+// A query runs one statement per partition, or a single statement if it sorts by time. query_where.go translates the
 // conditions as far as SQL can express them, and Go checks each returned event again. If that leaves the page short,
-// the query reads on. The filter of a group in ledgers uses readSpans, too (selectRanges).
+// the query continues reading. Groups in ledgers also use readSpans for their filters (see selectRanges).
 
 // Read implements [rheo.Store].
 func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.Event, err error) {
@@ -35,8 +35,7 @@ func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.
 	return events, err
 }
 
-// Query implements [rheo.Store]. SQL cannot express every condition exactly as Rheo means it. So the database may return events
-// that do not match, and Query leaves them out.
+// Query implements [rheo.Store].
 func (p *pgStore) Query(ctx context.Context, r store.QueryRequest) (events []rheo.Event, more bool, err error) {
 	s, err := p.findStream(ctx, r.Stream)
 	if err != nil {
@@ -63,7 +62,7 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	return events, more, nil
 }
 
-// readPage is like readEvents. Unless size is nil, it drops the rows for which that has no room.
+// readPage is like readEvents, but drops the remaining rows once size is full. A nil size means no limit.
 func readPage(stream string, into *[]rheo.Event, size *storekit.PageSize) func(pgx.Rows) error {
 	if size == nil {
 		return readEvents(stream, into)
@@ -78,26 +77,25 @@ func readPage(stream string, into *[]rheo.Event, size *storekit.PageSize) func(p
 	})
 }
 
-// query is a query under way.
+// query is the state of a running query.
 type query struct {
 	storekit.QueryPlan
 	db     *pgStore
 	stream *stream
 	where  where
-	byKey  bool           // whether it uses the index by key
-	ids    []string       // if not nil, each event of the result has one of them
-	page   *storekit.Page // nil for the selection of a fetch
+	byKey  bool           // use the key index
+	ids    []string       // if not nil, every result has one of these IDs
+	page   *storekit.Page // nil when evaluating a group's filter
 
-	omitsPayloads bool // the caller needs none
+	omitsPayloads bool
 }
 
-// span is the part of a partition that is still to be read.
+// span is the part of a partition that remains to be read.
 type span struct {
 	partition   int
 	first, last int64
 }
 
-// listSpans returns the part of each partition that the query reads.
 func (q *query) listSpans() (spans []span) {
 	for _, partition := range q.Partitions {
 		if first, last := q.Bounds(partition, math.MaxInt64); first <= last {
@@ -107,12 +105,13 @@ func (q *query) listSpans() (spans []span) {
 	return spans
 }
 
-// bySequence fills the page. It reads one partition first, and then twice as many in each round trip: usually the first ones have enough events.
+// bySequence fills the page in partition and sequence order. The first few partitions usually have enough events, so it
+// starts with one and doubles the number with each round trip.
 func (q *query) bySequence(ctx context.Context) error {
 	spans := q.listSpans()
 	width := 1
 	if q.byKey || len(q.ids) == 1 {
-		width = len(spans) // most partitions have no such event
+		width = len(spans) // most partitions will have no match, so read them all at once
 	}
 	for ; len(spans) > 0 && !q.page.IsComplete(); width = min(2*width, len(spans)) {
 		limit := q.Request.Limit + 1 - q.page.Len()
@@ -141,7 +140,7 @@ func (s *span) continueAfter(sequence int64, descending bool) {
 	}
 }
 
-// addMatches adds the events that match to the page, and counts all of them in size.
+// addMatches adds the matching events to the page. size counts every event, matching or not.
 func (q *query) addMatches(found []rheo.Event, size *storekit.PageSize) {
 	for i := range found {
 		size.Add(&found[i])
@@ -151,7 +150,8 @@ func (q *query) addMatches(found []rheo.Event, size *storekit.PageSize) {
 	}
 }
 
-// readSpans returns up to limit events of each span, in one round trip. For a page, it ends when they have the bytes of one.
+// readSpans returns up to limit events from each span, in one round trip. When filling a page, it stops at the page's
+// byte limit.
 func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rheo.Event, error) {
 	order := "e.sequence"
 	if q.Request.Descending {
@@ -176,7 +176,7 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 	return found, err
 }
 
-// chooseSpanSource returns the beginning of a statement that reads a span.
+// chooseSpanSource returns the SELECT and FROM clauses for reading a span.
 func (q *query) chooseSpanSource(w *where, s span) string {
 	if q.ids == nil && q.omitsPayloads {
 		return q.db.sql("query_without_payload")
@@ -188,7 +188,7 @@ func (q *query) chooseSpanSource(w *where, s span) string {
 		Replace(q.db.sql("query_ids"))
 }
 
-// findIDs returns the IDs that a condition asks for, each once, or nil if there is no such condition.
+// findIDs returns the distinct IDs from the first "=" or "in" condition on the ID, or nil if there is none.
 func findIDs(conditions []store.Predicate) (ids []string) {
 	for _, p := range conditions {
 		if p.Field != "id" || p.Op != "=" && p.Op != "in" {
@@ -205,21 +205,20 @@ func findIDs(conditions []store.Predicate) (ids []string) {
 	return nil
 }
 
-// queueStatement queues the statement of the query with these conditions.
 func (q *query) queueStatement(batch *pgx.Batch, from string, w *where, order string, limit int) *pgx.QueuedQuery {
 	column := "e.stream_id"
 	if q.byKey {
 		column = "e.indexed_stream"
 	}
-	w.addCondition(column+" = %s::bigint AND e.payload IS NOT NULL", q.stream.id) // without a payload, an event was erased
+	w.addCondition(column+" = %s::bigint AND e.payload IS NOT NULL", q.stream.id) // erased events have no payload
 	statement := fmt.Sprintf("%s WHERE %s ORDER BY %s LIMIT %s::bigint", from, w.sql, order, w.addArgument(limit))
-	if w.usesPayloadIndex() { // with a limit, the payload index leaves out matches at random
+	if w.usesPayloadIndex() { // a fuzzy search limit would make the index drop matches at random
 		batch.Queue(q.db.sql("set_local"), "gin_fuzzy_search_limit", "0")
 	}
 	return batch.Queue(statement, w.arguments...)
 }
 
-// byTime fills the page. The database sorts the events.
+// byTime fills the page in timestamp order.
 func (q *query) byTime(ctx context.Context) error {
 	order := "e.ts, e.partition, e.sequence"
 	follows := ">"
@@ -253,7 +252,7 @@ func (q *query) byTime(ctx context.Context) error {
 	}
 }
 
-// chooseSource returns the beginning of a statement that reads the partitions and sequences of the query.
+// chooseSource returns the SELECT and FROM clauses for a query that sorts by time.
 func (q *query) chooseSource(batch *pgx.Batch, w *where) string {
 	if q.Within == nil {
 		w.addCondition("e.partition = ANY (%s::integer[]) AND e.sequence > %s::bigint AND e.sequence <= %s::bigint", q.Partitions, q.After, q.Until)

@@ -13,15 +13,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file translates the conditions of a query to SQL. For example, payload.total > 100 becomes
+// This file translates a query's conditions to SQL. For example, payload.total > 100 becomes
 //
 //	jsonb_typeof(e.payload #> '{total}') = 'number' AND (e.payload #> '{total}') > '100'
 //
-// with parameters in place of the constants. The translation may select too much, because Go checks each event again,
-// but never too little. So a condition that SQL would understand differently is simply left out. The filter of a
-// group in ledgers is translated here, too, and skips for good what this misses. Groups in rows use rows_filter.go.
+// with parameters in place of the constants. Go checks each event again, so the SQL may select too many events, and a
+// condition that SQL would interpret differently is simply omitted. It must never select too few, because groups in
+// ledgers use the same translation for their filters and would skip the missing events permanently. Groups in rows use
+// rows_filter.go instead.
 
-// where is a condition in SQL. All values from your program, and names inside a payload, are arguments and not part of the text.
+// where is an SQL condition. User-supplied values and payload paths are always arguments, never part of the text.
 type where struct {
 	sql       string
 	arguments []any
@@ -31,13 +32,13 @@ func (w *where) clone() where {
 	return where{sql: w.sql, arguments: slices.Clone(w.arguments)}
 }
 
-// addArgument adds an argument and returns its name in the text, such as $3.
+// addArgument adds an argument and returns its placeholder, such as $3.
 func (w *where) addArgument(v any) string {
 	w.arguments = append(w.arguments, v)
 	return "$" + strconv.Itoa(len(w.arguments))
 }
 
-// addCondition adds a condition. Each %s in it stands for an argument.
+// addCondition adds a condition with AND. Each %s in it stands for an argument.
 func (w *where) addCondition(condition string, arguments ...any) {
 	names := make([]any, len(arguments))
 	for i, v := range arguments {
@@ -51,8 +52,7 @@ func (w *where) addCondition(condition string, arguments ...any) {
 
 func (w *where) usesPayloadIndex() bool { return strings.Contains(w.sql, "@>") }
 
-// translateQuery returns a condition that holds for every event of the result, and for few others. It leaves out what SQL cannot
-// express exactly as Rheo means it.
+// translateQuery returns a condition that selects every matching event, and as few others as possible.
 func translateQuery(plan *storekit.QueryPlan) where {
 	var w where
 	if !plan.Since.IsZero() && isStorable(plan.Since) {
@@ -82,13 +82,13 @@ func translateQuery(plan *storekit.QueryPlan) where {
 	return w
 }
 
-// isStorable reports whether the database can have such a timestamp.
+// isStorable reports whether t has the range and precision of a stored timestamp.
 func isStorable(t time.Time) bool {
 	return t.Equal(t.Truncate(time.Microsecond)) && t.Year() >= 1 && t.Year() <= 9999
 }
 
-// valuesOf returns the values of the type that the field has. If there are none, it adds what the condition means then: values of
-// another type are never equal. Decided is true if the condition is complete.
+// valuesOf returns the predicate's values that have the field's type T. Values of other types never equal the field, so
+// if no value has type T, the outcome is already known: valuesOf adds it to w and sets decided.
 func valuesOf[T any](w *where, p *store.Predicate) (values []T, decided bool) {
 	for _, v := range p.Values {
 		if t, ok := v.(T); ok {
@@ -104,7 +104,6 @@ func valuesOf[T any](w *where, p *store.Predicate) (values []T, decided bool) {
 	return nil, true
 }
 
-// sqlOperator returns the operator for conditions with one value.
 func sqlOperator(op string) string {
 	if op == "!=" {
 		return "IS DISTINCT FROM"
@@ -112,14 +111,15 @@ func sqlOperator(op string) string {
 	return op
 }
 
-// compareText is for columns whose collation compares bytes.
+// compareText adds a condition on a column whose collation compares bytes.
 func (w *where) compareText(p *store.Predicate, column string) {
 	values, decided := valuesOf[string](w, p)
 	switch {
 	case decided:
 	case p.Op == "exists":
 		w.addCondition(column + " <> ''")
-	case p.Op == "in" && len(values) == 1: // with ANY, PostgreSQL would sort what an index has in order
+	// With ANY, PostgreSQL would sort rows that the index already has in order.
+	case p.Op == "in" && len(values) == 1:
 		w.addCondition(column+" = %s::text", values[0])
 	case p.Op == "in":
 		w.addCondition(column+" = ANY (%s::text[])", values)
@@ -181,14 +181,15 @@ func (w *where) compareMetadata(p *store.Predicate) {
 		w.addCondition("(e.metadata ->> %s::text) = ANY (%s::text[])", name, values)
 	case p.Op == "=":
 		w.addCondition("(e.metadata ->> %s::text) = %s::text", name, values[0])
-		w.addCondition("e.metadata @> %s::jsonb", nestValue(p.Path, encodeJSON(values[0]))) // the payload index serves this
+		// Repeat the condition in the form that the payload index supports.
+		w.addCondition("e.metadata @> %s::jsonb", nestValue(p.Path, encodeJSON(values[0])))
 	default:
 		w.addCondition("(e.metadata ->> %s::text) COLLATE \"C\" "+sqlOperator(p.Op)+" %s::text", name, values[0])
 	}
 }
 
-// comparePayload compares a value in the payload. As in Rheo, jsonb compares numbers by their value, and tells equal strings by
-// their bytes. Only its order of strings is another one.
+// comparePayload adds a condition on a value in the payload. Like Rheo, jsonb compares numbers by value and tests
+// strings for equality bytewise. Only its string ordering differs, hence COLLATE "C".
 func (w *where) comparePayload(p *store.Predicate) {
 	if slices.ContainsFunc(p.Path, isUnusualIndex) {
 		return
@@ -228,7 +229,8 @@ func (w *where) comparePayload(p *store.Predicate) {
 	}
 }
 
-// containsOneOf repeats an equality in the form that the payload index serves. That form cannot look at one element of an array.
+// containsOneOf repeats an equality condition with @>, so that the payload index can be used. That operator can't
+// address a single array element, so paths that may contain an array index are left out.
 func (w *where) containsOneOf(path, values []string) {
 	const maxValues = 100
 	if len(path) == 0 || len(values) == 0 || len(values) > maxValues || slices.ContainsFunc(path, arrayIndex.MatchString) {
@@ -243,7 +245,7 @@ func (w *where) containsOneOf(path, values []string) {
 	w.addCondition("("+strings.Join(alternatives, " OR ")+")", arguments...)
 }
 
-// nestValue returns a JSON object that has the value at the path.
+// nestValue returns a JSON object with value at the given path.
 func nestValue(path []string, value string) string {
 	var object, end strings.Builder
 	for _, name := range path {
@@ -253,10 +255,10 @@ func nestValue(path []string, value string) string {
 	return object.String() + value + end.String()
 }
 
-// arrayIndex matches what PostgreSQL takes for an index into an array.
+// arrayIndex matches the path elements that PostgreSQL treats as array indexes.
 var arrayIndex = regexp.MustCompile(`^[ \t\n\v\f\r]*[+-]?\d+$`)
 
-// isUnusualIndex reports whether PostgreSQL takes a name for an index into an array but Rheo does not, such as "-1" or "01".
+// isUnusualIndex reports whether PostgreSQL treats name as an array index but Rheo doesn't, as with "-1" or "01".
 func isUnusualIndex(name string) bool {
 	return arrayIndex.MatchString(name) && (name[0] < '0' || name[0] > '9' || len(name) > 1 && name[0] == '0')
 }

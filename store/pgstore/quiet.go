@@ -10,11 +10,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A process with thousands of idle streams should not ask about each of them every second. So one statement polls all
-// idle groups. A group is quiet if it has finished everything, and then needs no poll while notifications work.
+// A process with thousands of idle streams shouldn't query each of them every second, so one statement polls all its
+// idle groups. A group that has finished all its events is quiet, and hardly needs polling while notifications work.
 
-// probe finds out whether notifications arrive. LISTEN can succeed although none ever does, for example behind a pooler in transaction mode.
-// So a process sends a hint for the stream "", which cannot exist, unless it has heard one of any process lately.
+// probe checks that notifications actually arrive. LISTEN can succeed without ever delivering any, for example behind a
+// pooler in transaction mode. A process therefore sends a test notification for the invalid stream name "", unless it
+// has recently received one from any process.
 type probe struct {
 	mu      sync.Mutex
 	hints   <-chan struct{}
@@ -28,7 +29,7 @@ const (
 	probeTimeout  = 2 * probeInterval
 )
 
-// checkProbe reports whether notifications work, and whether the caller should send a hint.
+// checkProbe reports whether notifications work, and whether the caller should send a test notification.
 func (p *pgStore) checkProbe() (hasHints, mustSend bool) {
 	if p.options.WithoutNotify {
 		return false, false
@@ -37,7 +38,7 @@ func (p *pgStore) checkProbe() (hasHints, mustSend bool) {
 	probe.mu.Lock()
 	defer probe.mu.Unlock()
 	if probe.hints == nil {
-		probe.hints, _ = p.Notify(probeStream) // for as long as the store lives
+		probe.hints, _ = p.Notify(probeStream) // never stopped, since it lives as long as the store
 	}
 	select {
 	case <-probe.hints:

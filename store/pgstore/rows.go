@@ -11,23 +11,25 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file routes the calls for a consumer group to the code for its layout.
+// This file routes a consumer group's calls to the code for its layout.
 //
-//   - Rows: the functions in sql/functions/rows change them, and the files rows_*.go only pass requests to them.
-//     docs/design/postgres.md explains the design.
-//   - Ledgers: the files ledger_*.go. Groups of earlier releases have them until an operator switches them (switch.go).
+//   - Rows: the logic is in sql/functions/rows, and the rows_*.go files only pass requests to it. See
+//     docs/design/postgres.md.
+//   - Ledgers: the ledger_*.go files. Groups created by earlier releases use ledgers until an operator switches them
+//     (switch.go).
 //
-// A process caches the layout, and a switch can come at any time. So a new call that depends on the layout should go through withProgress.
-// Calls in your transaction cannot be repeated, so txStore.Settle and commitStatements choose the layout themselves.
+// A process caches the layout, but a switch can happen at any time, so every call that depends on the layout should go
+// through withProgress. The exceptions are txStore.Settle and commitStatements, which run in the user's transaction and
+// can't be retried.
 
-// errSwitched means that a group no longer keeps its progress as this process remembers, or is gone. Nothing was changed.
+// errSwitched means that a group is gone or no longer has the cached layout. The call changed nothing.
 var errSwitched = fmt.Errorf("%w: the group is being switched between ledgers and rows; try again", rheo.ErrUnavailable)
 
 // codeInRows is the SQLSTATE with which the trigger guard_stand_in refuses a write to the ledger of a group in rows.
 const codeInRows = "P0R01"
 
-// withProgress calls inRows or onLedgers, depending on the group's layout. If the error shows that the cached group is outdated, it looks the
-// group up again and retries, unless the call may have had an effect.
+// withProgress calls inRows or onLedgers, depending on the group's layout. If the error shows that the cached group is
+// outdated, it looks the group up again and retries, unless the call may have taken effect.
 func withProgress[T any](
 	ctx context.Context, p *pgStore, stream, name string, inRows func(*rowsGroup) (T, error), onLedgers func() (T, error),
 ) (result T, err error) {
@@ -46,15 +48,15 @@ func withProgress[T any](
 		if !g.isOutdatedBy(err) || errors.Is(err, rheo.ErrAmbiguous) {
 			return result, err
 		}
-		p.streams.CompareAndDelete(stream, g.stream) // findGroup then ignores its cached groups, too
+		p.streams.CompareAndDelete(stream, g.stream) // also invalidates the stream's cached groups
 	}
 	return result, err
 }
 
-// isOutdatedBy reports whether the error of a call shows that the group is no longer as this process remembers it.
 func (g *group) isOutdatedBy(err error) bool {
 	isSwitched := errors.Is(err, errSwitched) || hasCode(err, codeInRows)
-	mayBeCreatedAgain := g.rows != nil && errors.Is(err, rheo.ErrNotFound) // for ledgers, package delivery looks again itself
+	// For groups in ledgers, package delivery repeats the lookup itself.
+	mayBeCreatedAgain := g.rows != nil && errors.Is(err, rheo.ErrNotFound)
 	return isSwitched || mayBeCreatedAgain
 }
 
@@ -74,10 +76,10 @@ func (p *pgStore) Fetch(ctx context.Context, r store.FetchRequest) (deliveries [
 		deliveries, report, err = g.fetch(ctx, r, &outcome)
 		return err
 	}, func() (err error) {
-		p.logDueSwitch(ctx) // may advise the operator to switch to rows
+		p.logDueSwitch(ctx)
 		deliveries, report, err = p.ledgers.Fetch(ctx, r)
 		outcome = fetchOutcome{}
-		if len(deliveries) >= r.Max { // a ledger does not say how many are left
+		if len(deliveries) >= r.Max { // a ledger doesn't report how many events are left
 			outcome.left = r.Max
 		}
 		return err
@@ -101,7 +103,7 @@ func (p *pgStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 		func() ([]error, error) { return p.ledgers.Settle(ctx, r) })
 }
 
-// FinishTx implements [store.TxFinisher]. In rows, the commit has finished the events already.
+// FinishTx implements [store.TxFinisher]. In the row layout, the commit has already finished the events.
 func (p *pgStore) FinishTx(ctx context.Context, stream, name string, leases []store.Lease) error {
 	return p.changeProgress(ctx, stream, name,
 		func(*rowsGroup) error { return nil },
@@ -129,7 +131,7 @@ func (p *pgStore) Seek(ctx context.Context, stream, name string, after []int64) 
 		func() error { return p.seekLedgers(ctx, stream, name, after) })
 }
 
-// queueCheck queues a statement that finds out whether the group still has its rows.
+// queueCheck sets *hasNoCursor if the group is gone or has been switched to ledgers.
 func (g *rowsGroup) queueCheck(batch *pgx.Batch, hasNoCursor *bool) {
 	batch.Queue(g.sql("rows/check"), g.group.id).QueryRow(func(row pgx.Row) error { return row.Scan(hasNoCursor) })
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Fetch for a group in rows. It builds the request, and turns the answer into deliveries. The
-// server chooses the events: to change which ones it leases, begin at sql/functions/rows/lease_events.sql.
+// This file implements Fetch for groups in rows. It only builds the request and turns the reply into deliveries. The
+// server chooses the events, starting in sql/functions/rows/lease_events.sql.
 //
-// A fetch is one round trip with two transactions. The function lease_events locks the group's cursor, leases events
-// and commits. Then fetched_events returns them, found by the claim that all leases of one fetch share. So a slow
-// network, or a process that has stopped, cannot keep the cursor locked.
+// A fetch is one round trip with two transactions. In the first, lease_events locks the group's cursor and leases
+// events. In the second, fetched_events finds those events by the claim (fencing token) that all leases of a fetch
+// share. This split prevents a slow network or a hung process from keeping the cursor locked.
 
-// fetchRequest is the SQL type fetch_request, as JSON. A field that is left out is null there, which means no limit.
+// fetchRequest is the JSON form of the SQL type fetch_request. An omitted limit becomes null, which means unlimited.
 type fetchRequest struct {
 	rowsFilter
 	StreamID    int64         `json:"stream_id"`
@@ -31,35 +31,35 @@ type fetchRequest struct {
 	Now         *int64        `json:"now,omitempty"` // only in tests
 	MaxEvents   int           `json:"max_events"`
 	ForSuspect  bool          `json:"for_suspect"`   // lease only a possible poison message
-	IsOpenFirst bool          `json:"is_open_first"` // reserve no share for new events
+	IsOpenFirst bool          `json:"is_open_first"` // don't reserve a share for new events
 	Ordering    rheo.Ordering `json:"ordering"`
 	MaxPerKey   int           `json:"max_per_key,omitempty"`
 	MaxAttempts int           `json:"max_attempts,omitempty"`
 
-	// The fields of [store.Turns], if the fetch serves keys round-robin for rate limits: how many new events to put into the queues of
-	// their keys, how many to lease of each key, and until when some keys get nothing.
+	// These come from [store.Turns], when a rate-limited group serves its keys round-robin: how many new events to
+	// queue by key, how many events to lease per key, and which keys to skip until when.
 	TurnNew    *int             `json:"turn_new,omitempty"`
 	TurnPerKey *int             `json:"turn_per_key,omitempty"`
 	Closed     map[string]int64 `json:"closed,omitempty"`
 }
 
-// rowsFetch is one try of a fetch, and what the server has answered. Each try resets all but the request.
+// rowsFetch holds one attempt of a fetch, and the server's reply. Each attempt resets everything but the request.
 type rowsFetch struct {
 	request store.FetchRequest
 	config  *rowsConfig
 	plan    *storekit.Fetch
 
 	report    store.FetchReport
-	isInRows  bool    // false if the group is gone, or no longer keeps its progress in rows
-	newConfig *string // nil unless the settings have changed; then nothing was leased
+	isInRows  bool    // false if the group is gone or has been switched to ledgers
+	newConfig *string // set if the settings have changed, in which case nothing was leased
 	newHash   *int64
-	hasStaged bool  // appended events still wait to be moved into the log
-	leftOver  int64 // about how many events it has left for others
-	leases    int   // how many events it has leased
+	hasStaged bool  // the stream has staged events that aren't in the log yet
+	leftOver  int64 // roughly how many events remain for other fetches
+	leases    int   // how many events the server leased
 	leased    leasedEvents
 }
 
-// fetch implements [rheo.Store.Fetch]. It fills outcome. The report is valid also with an error.
+// fetch implements [rheo.Store.Fetch], and fills in outcome. The report is valid even after an error.
 func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fetchOutcome) ([]*rheo.Delivery, store.FetchReport, error) {
 	if err := errors.Join(storekit.CheckGroupID(r.GroupID, g.group.identity), g.group.stream.checkPartitions(r.Partitions)); err != nil {
 		return nil, store.FetchReport{}, err
@@ -77,7 +77,7 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fe
 	hasBacklog := f.leftOver >= backlogEvents
 	f.report.Limits = g.config.Load().Limits()
 	*outcome = fetchOutcome{left: int(f.leftOver), types: g.config.Load().filter.Types}
-	// Only a notification would tell the consumer to ask again.
+	// LeavesNothing makes the consumer wait for a notification, so never set it when notifications are off.
 	f.report.LeavesNothing = err == nil && f.hasFound() && f.leavesNothing() && !g.options.WithoutNotify
 	if err != nil || len(f.leased.events) == 0 {
 		return nil, f.report, err
@@ -87,11 +87,12 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fe
 	f.report.IsCaughtUp = !hasBacklog
 	g.sizes.Note(f.leased.withinLimit, f.leased.bytes)
 	deliveries := f.leased.listDeliveries(f.plan, &f.request)
-	g.releaseSurplus(ctx, deliveries[f.leased.withinLimit:]) // gives back the events beyond MaxBytes
+	g.releaseSurplus(ctx, deliveries[f.leased.withinLimit:]) // the events beyond MaxBytes
 	return deliveries[:f.leased.withinLimit], f.report, nil
 }
 
-// moveStaged has the events that transactions have appended moved into the log. If the fetch has found nothing, it waits for that and fetches again.
+// moveStaged gets the stream's staged events moved into the log. If the fetch found nothing, it may also wait for the
+// move and fetch again.
 func (g *rowsGroup) moveStaged(ctx context.Context, f *rowsFetch) error {
 	s := g.group.stream
 	if f.hasFound() {
@@ -101,26 +102,27 @@ func (g *rowsGroup) moveStaged(ctx context.Context, f *rowsFetch) error {
 	return s.moveAndRepeat(store.AllowPending(ctx), func() error { return g.leaseEvents(ctx, f) })
 }
 
-// backlogEvents is how many events a fetch must leave for that to be a backlog, and not a burst that idle processes are about to take. The live
-// loads of bench/fleet need it.
+// backlogEvents is how many events a fetch must leave behind to report a backlog. Fewer are treated as a burst that
+// idle processes are about to take. The live loads in bench/fleet depend on this threshold.
 const backlogEvents = 200
 
-// hasFound reports whether the caller must get this result, which another try would overwrite. Besides leases, that is
-// events passed without a delivery, a possible poison message, new dead letters, or a log that has become shorter, as after a failover.
+// hasFound reports whether the attempt has a result that the caller must see, and that another attempt would overwrite:
+// leases, skipped events, a possible poison message, new dead letters, or a log that has shrunk after a failover.
 func (f *rowsFetch) hasFound() bool {
 	return len(f.leased.events) > 0 || f.report.Skipped > 0 || f.report.SuspectDue || len(f.report.Dead) > 0 || len(f.report.Shortened) > 0
 }
 
-// leavesNothing reports whether the same request would find nothing now. With rate limits (Turns), the next request differs.
+// leavesNothing reports whether fetching again now would find nothing. That is unknown with rate limits (Turns),
+// because the next request will differ.
 func (f *rowsFetch) leavesNothing() bool {
 	return f.leftOver == 0 && !f.leased.hasSurplus() && !f.hasStaged && f.request.Turns == nil
 }
 
-// leaseEvents fills f in one round trip, and makes another one if the settings of the group have changed.
+// leaseEvents fills f in one round trip, and repeats it if the group's settings have changed.
 func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 	for {
 		err := g.fetchPool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			if f.leases > 0 { // the try before has failed after it had leased events
+			if f.leases > 0 { // the previous attempt failed after leasing events
 				g.noteUnreturned(f.plan, nil)
 			}
 			*f = rowsFetch{request: f.request, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
@@ -149,17 +151,17 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 	}
 }
 
-// queueLease queues the call of lease_events, and reads its report into f.
 func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	partitions := f.plan.Order(g.fetches.Add(1))
-	knownEnds := make([]int64, len(g.ends)) // from before the call, so that a concurrent fetch cannot make the log seem shorter
+	// Read the known ends before the call, so that a concurrent fetch can't make the log appear to shrink.
+	knownEnds := make([]int64, len(g.ends))
 	for _, partition := range partitions {
 		knownEnds[partition] = g.ends[partition].Load()
 	}
 	s := g.group.stream
 	request := encodeJSON(f.newRequest(s.id, g.clock.NowParameter()))
 	stagedIn := &s.id
-	if g.isMoverPolling(s.name) { // its notice will call a process for staged events
+	if g.isMoverPolling(s.name) { // the mover will announce any staged events, so don't check for them
 		stagedIn = nil
 	}
 	batch.Queue(g.sql("rows/fetch"), g.group.id, partitions, f.config.hash, request,
@@ -184,7 +186,6 @@ func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	})
 }
 
-// queueReadLeased queues the call of fetched_events, and reads its events into f.
 func (g *rowsGroup) queueReadLeased(batch *pgx.Batch, f *rowsFetch) {
 	s := g.group.stream
 	var state leaseState
@@ -202,13 +203,13 @@ func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
 		rowsFilter: c.filter, StreamID: streamID, Claim: int64(f.plan.Claim()), Consumer: r.Consumer, Now: now, MaxEvents: min(r.Max, store.MaxBatch),
 		ForSuspect: r.Alone, IsOpenFirst: r.OpenFirst, Ordering: c.Ordering, MaxPerKey: c.MaxPerKey, MaxAttempts: max(c.MaxAttempts, 0),
 	}
-	if len(c.where) == 0 { // the group has no filter of its own, so that of the request may count
+	if len(c.where) == 0 { // the request's filter may apply only if the group has none
 		request.rowsFilter = translateFilter(storekit.FilterOf(*r, nil))
 	}
 	if r.Turns == nil {
 		return request
 	}
-	if r.Turns.PerKey == 0 { // the fetch only puts new events into the queues of their keys
+	if r.Turns.PerKey == 0 { // only sort new events into their keys' queues
 		request.MaxEvents = 0
 	}
 	if !r.Alone && c.Ordering != rheo.OrderingPartition {
@@ -219,14 +220,15 @@ func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
 	return request
 }
 
-// leaveHidden leaves the events that a fetch has leased but not read to the next fetch, and asks for that at once. In
-// an ordered group, it also leaves those that were read. Events are hidden if an erasure or a replay ends a lease
-// between the two transactions of the fetch: fetched_events can then miss the whole run of that lease.
+// leaveHidden handles a fetch that leased more events than it could read. This happens when an erasure or replay ends a
+// lease between the fetch's two transactions, which can make fetched_events miss the whole run of consecutive leases
+// around it. The unread events are left for the next fetch to release, and the consumer is told to fetch again
+// immediately.
 func (g *rowsGroup) leaveHidden(f *rowsFetch) {
 	if f.config.Ordering == rheo.OrderingKey || f.config.Ordering == rheo.OrderingPartition {
-		f.leased = leasedEvents{} // they could overtake that run
+		f.leased = leasedEvents{} // the events that were read could overtake the hidden ones
 	}
 	g.noteUnreturned(f.plan, f.leased.events)
-	f.report.Skipped++ // nothing was skipped, but this makes the consumer fetch again at once
+	f.report.Skipped++ // nothing was skipped, but this triggers the next fetch
 	f.leftOver += int64(f.leases - len(f.leased.events))
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file translates a group's filter into JSON for the SQL function that fetches, so that the server can skip the events that the filter
-// does not select. The server must judge them exactly as package match does in Go, so a new operator also needs a change of
+// This file translates a group's filter to JSON, so that the server can skip unwanted events during a fetch. The server
+// must evaluate a filter exactly as package match does, so a new operator also needs a change to
 // sql/functions/rows/meets_filter.sql.
 //
-// meets_filter evaluates any condition. But most filters only list types, which a plain comparison checks ten times as fast. So for
-// "type is a or b, and payload.total > 10", the first part goes into Types, and the second into Conditions.
-// Types also decides which notices wake the group (watch_groups.go).
+// Most filters only list types, which a plain comparison checks ten times faster than meets_filter. In "type is a or b,
+// and payload.total > 10", the first part therefore goes into Types and the second into Conditions. Types also decides
+// which notifications wake the group (watch_groups.go).
 
-// rowsFilter has the fields of the SQL type fetch_request that describe a filter.
+// rowsFilter holds the filter fields of the SQL type fetch_request.
 type rowsFilter struct {
 	Types      []string    `json:"types,omitempty"`
 	Conditions []condition `json:"conditions,omitempty"`
 }
 
-// condition is a [store.Predicate] for meets_filter.
+// condition is a [store.Predicate] in the form that meets_filter takes.
 type condition struct {
 	Field  string            `json:"field"`
 	Path   []string          `json:"path,omitempty"`
@@ -35,7 +35,7 @@ func translateFilter(where []store.Predicate) rowsFilter {
 	for i := range where {
 		p := &where[i]
 		types := listTypes(p)
-		if types != nil && filter.Types == nil { // a second list of types is an ordinary condition
+		if types != nil && filter.Types == nil { // any further list of types becomes an ordinary condition
 			filter.Types = types
 			continue
 		}
@@ -51,7 +51,7 @@ func translateFilter(where []store.Predicate) rowsFilter {
 	return filter
 }
 
-// listTypes returns the types that a predicate selects, or nil if it is of another kind or selects none.
+// listTypes returns the types that an "=" or "in" predicate on the type lists, or nil for any other predicate.
 func listTypes(p *store.Predicate) (types []string) {
 	listsValues := p.Op == "=" || p.Op == "in"
 	if p.Field != "type" || !listsValues {
@@ -65,7 +65,7 @@ func listTypes(p *store.Predicate) (types []string) {
 	return types
 }
 
-// exactMicroseconds returns the microseconds since 1970, with their fraction.
+// exactMicroseconds returns t in microseconds since 1970, keeping nanoseconds as a fraction.
 func exactMicroseconds(t time.Time) json.Number {
 	micros := new(big.Rat).Mul(big.NewRat(t.Unix(), 1), big.NewRat(1e6, 1))
 	micros.Add(micros, big.NewRat(int64(t.Nanosecond()), 1e3))

@@ -11,40 +11,42 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has what a process remembers of a consumer group in rows. It can be dropped at any time: the server has the
-// progress, and tells a fetch if the settings have changed. Calls share it without a lock, so each field that changes
-// must be safe for concurrent use.
-
-// rowsGroup is a group that keeps its progress in rows.
+// rowsGroup is what a process caches about a group in rows. It can be dropped at any time, because the server has the
+// progress and tells a fetch when the settings have changed. Calls share it without a lock, so every mutable field must
+// be safe for concurrent use.
 type rowsGroup struct {
 	*pgStore
 	group *group
 
 	config  atomic.Pointer[rowsConfig]
-	fetches atomic.Uint64  // counts fetches: each begins at another partition, so that a busy one cannot starve the others
-	ends    []atomic.Int64 // the last sequence of each partition that fetches have seen; only to notice a log that has lost events
-	// sizes has the mean event size of the last fetch, so that the next one seldom leases more bytes than it may return.
+	fetches atomic.Uint64  // rotates the starting partition, so that a busy one can't starve the others
+	ends    []atomic.Int64 // the last sequence seen per partition, to detect a log that has lost events
+	// sizes tracks the mean event size of the last fetch, so that the next one rarely leases more bytes than it may
+	// return.
 	sizes storekit.EventSizes
 
-	unreturned storeparts.UnreturnedLeases // that no caller has got; the next fetch releases them, or they expire
+	// unreturned has leases that never reached a caller. The next fetch releases them, or else they expire.
+	unreturned storeparts.UnreturnedLeases
 }
 
-// rowsConfig has the settings of a group as this process has last seen them. A fetch leases nothing if the stored ones have another hash.
+// rowsConfig is a group's settings as this process last saw them. A fetch leases nothing if the hash of the stored
+// settings differs.
 type rowsConfig struct {
 	settings.Group
 	hash   int64
-	where  []store.Predicate // the conditions of the group's filter
-	filter rowsFilter        // the same, in the form that the SQL functions take
+	where  []store.Predicate // the group's filter
+	filter rowsFilter        // the same filter, translated for the SQL functions
 }
 
 func (p *pgStore) newRowsGroup(g *group, document string, hash int64) *rowsGroup {
 	rows := &rowsGroup{pgStore: p, group: g, ends: make([]atomic.Int64, g.stream.partitions)}
 	rows.config.Store(new(rowsConfig))
-	_ = rows.useConfig(document, hash) // the first fetch returns the error
+	_ = rows.useConfig(document, hash) // the first fetch will report the error
 	return rows
 }
 
-// useConfig remembers the settings of the group. After an error it keeps the old hash, so the next fetch gets the settings again.
+// useConfig caches the group's settings. After an error it keeps the old hash, so that the next fetch loads the
+// settings again.
 func (g *rowsGroup) useConfig(document string, hash int64) error {
 	stored, err := settings.DecodeGroup(document)
 	if err != nil {
@@ -58,8 +60,8 @@ func (g *rowsGroup) useConfig(document string, hash int64) error {
 	return nil
 }
 
-// noteEnd stores the last sequence of a partition, unless another fetch has stored one since this one read known. It reports whether the log has
-// become shorter, as after a failover. The fetch then lists the partition in its report, as Shortened.
+// noteEnd records a partition's last sequence, unless another fetch has recorded one since the caller read known. It
+// reports whether the log has shrunk, which can happen after a failover.
 func (g *rowsGroup) noteEnd(partition int, known, end int64) (hasShrunk bool) {
 	isReplaced := g.ends[partition].CompareAndSwap(known, end)
 	return isReplaced && end < known

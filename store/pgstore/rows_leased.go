@@ -12,19 +12,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file turns the events that a fetch has leased (rows_fetch.go) into deliveries. PostgreSQL returns the events by
-// partition and sequence.
+// This file turns the events that a fetch has leased into deliveries. They arrive ordered by partition and sequence.
 //
-// PostgreSQL leases events before it knows their size. It sends those beyond the request's limit in bytes (the surplus)
+// The server leases events before it knows their size. Those beyond the request's byte limit, the surplus, arrive
 // without their content, and the fetch releases them.
 
-// leasedEvents collects the rows that the SQL function fetched_events returns.
+// leasedEvents collects the rows of the SQL function fetched_events.
 type leasedEvents struct {
 	maxBytes int // see [store.FetchRequest].MaxBytes; 0 means no limit
 
 	events      []leasedEvent
-	withinLimit int // so many of the first events are delivered. The others are the surplus
-	bytes       int // of the events within the limit
+	withinLimit int // events[:withinLimit] are delivered, and the rest are the surplus
+	bytes       int // total size of events[:withinLimit]
 }
 
 type leasedEvent struct {
@@ -32,7 +31,8 @@ type leasedEvent struct {
 	state leaseState
 }
 
-// leaseState has the columns of a lease. isHeld means that a circuit breaker had delayed the event, and isWoken that the delay was ended early.
+// leaseState holds a lease's columns. isHeld means that a circuit breaker had deferred the event, and isWoken that this
+// delay was cut short.
 type leaseState struct {
 	attempts        int
 	reason          string
@@ -40,7 +40,7 @@ type leaseState struct {
 	isHeld, isWoken bool
 }
 
-// add collects an event. Of the surplus it keeps only the partition and the sequence, which is enough to release an event.
+// add collects an event. For a surplus event it keeps only the position, which is enough to release it.
 func (l *leasedEvents) add(e *rheo.Event, state *leaseState) {
 	isFull := l.maxBytes > 0 && l.bytes >= l.maxBytes
 	if isFull || e.Payload == nil {
@@ -54,20 +54,20 @@ func (l *leasedEvents) add(e *rheo.Event, state *leaseState) {
 
 func (l *leasedEvents) hasSurplus() bool { return l.withinLimit < len(l.events) }
 
-// listDeliveries returns a delivery for each event, in the same order, including the surplus. There must be at least one event.
-// The plan, which the stores share, builds the deliveries and their leases from spans.
+// listDeliveries returns a delivery for each event in order, including the surplus. There must be at least one event.
 func (l *leasedEvents) listDeliveries(plan *storekit.Fetch, r *store.FetchRequest) []*rheo.Delivery {
-	// The plan computes the expiry from the time of the fetch. PostgreSQL has given all leases the same one.
+	// The plan derives each lease's expiry from the time of the fetch, so work that time out from the expiry, which is
+	// the same for all leases.
 	expires := time.UnixMicro(l.events[0].state.expires)
 	plan.SetNow(expires.Add(-r.LeaseDuration.Truncate(time.Microsecond)))
 
 	deliveries := make([]*rheo.Delivery, 0, len(l.events))
 	loaded := 0
-	loadNext := func(_ int64, e *rheo.Event) { // the plan asks for the events in their order
+	loadNext := func(_ int64, e *rheo.Event) { // the plan asks for the events in order
 		*e = l.events[loaded].event
 		loaded++
 	}
-	var spans []ledger.Span // of the present partition
+	var spans []ledger.Span // for the current partition
 	for i := range l.events {
 		e := &l.events[i]
 		if len(spans) > 0 && e.follows(&l.events[i-1]) {
@@ -84,12 +84,14 @@ func (l *leasedEvents) listDeliveries(plan *storekit.Fetch, r *store.FetchReques
 	return deliveries
 }
 
-// follows reports whether two events of a partition can share a span: a range of sequences whose leases are alike.
+// follows reports whether e can extend the span of the previous event in its partition. A span is a range of
+// consecutive events with the same lease state.
 func (e *leasedEvent) follows(before *leasedEvent) bool {
 	return e.event.Sequence == before.event.Sequence+1 && e.state == before.state
 }
 
-// newSpan starts a span with this event. isAlone means that the fetch asked for a possible poison message, to handle it by itself.
+// newSpan starts a span with e. isAlone means that the fetch asked for a possible poison message, to handle it in
+// isolation.
 func (e *leasedEvent) newSpan(isAlone bool) ledger.Span {
 	return ledger.Span{
 		From: e.event.Sequence, To: e.event.Sequence, Attempt: e.state.attempts + 1, Reason: e.state.reason,
@@ -97,7 +99,7 @@ func (e *leasedEvent) newSpan(isAlone bool) ledger.Span {
 	}
 }
 
-// releaseSurplus gives back the events that exceed the limit in bytes. If that fails, the next fetch does.
+// releaseSurplus releases the events beyond the byte limit. If that fails, the next fetch tries again.
 func (g *rowsGroup) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery) {
 	releases := make([]store.Settlement, len(surplus))
 	for i, d := range surplus {
@@ -111,7 +113,7 @@ func (g *rowsGroup) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery
 	}
 }
 
-// noteUnreturned lets the next fetch release all leases of this one, except those of the returned events.
+// noteUnreturned arranges for the next fetch to release this fetch's leases, except those on the returned events.
 func (g *rowsGroup) noteUnreturned(plan *storekit.Fetch, returned []leasedEvent) {
 	isReturned := make(map[leaseKey]bool, len(returned))
 	for i := range returned {

@@ -12,13 +12,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file prepares the leases of a request for a group in rows, and collects a result for each. Its users are Settle,
-// Renew and AckTx.
-//
-// The server must get the leases by ascending partition and sequence, and each once: all calls lock in that order, to avoid deadlocks. It returns
-// only those that it refuses. leaseList maps them back to the order of the request.
+// Settle, Renew and AckTx must send a request's leases to the server without duplicates and in ascending order of
+// partition and sequence, because all calls lock in that order to avoid deadlocks. The server returns only the leases
+// that it refuses. leaseList does the sorting, and maps the refusals back to the order of the request.
 
-// leaseKey identifies a lease in its group. The statements tx_ack.sql of both layouts rely on its JSON names.
+// leaseKey identifies a lease within its group. Both layouts' tx_ack.sql rely on its JSON names.
 type leaseKey struct {
 	Partition int   `json:"partition"`
 	Sequence  int64 `json:"sequence"`
@@ -29,23 +27,22 @@ func (a leaseKey) compare(b leaseKey) int {
 	return cmp.Or(a.Partition-b.Partition, cmp.Compare(a.Sequence, b.Sequence), cmp.Compare(a.Claim, b.Claim))
 }
 
-// leaseItem is a lease of a request, and its index there.
+// leaseItem is a lease together with its index in the request.
 type leaseItem struct {
 	leaseKey
 	index int
 }
 
-// leaseList has the leases of a request, ascending and each once.
 type leaseList struct {
 	items   []leaseItem
-	repeats map[int]int // for a lease that the request has twice: from the later index to the first
+	repeats map[int]int // maps the index of a duplicate lease to that of its first occurrence
 
-	// The answer of the server.
 	results     []error // in the order of the request
-	hasNoCursor bool    // the group is gone, or has switched to ledgers; the results do not count then
+	hasNoCursor bool    // the group is gone or has been switched to ledgers, so results is meaningless
 }
 
-// sortLeases sorts the leases of a request and removes duplicates. A lease that cannot be valid gets its error at once, and is not sent.
+// sortLeases sorts a request's leases and removes duplicates. A malformed lease gets its error immediately and isn't
+// sent.
 func sortLeases(count, partitions int, leaseAt func(index int) *store.Lease) *leaseList {
 	all := make([]leaseItem, 0, count)
 	list := &leaseList{results: make([]error, count)}
@@ -57,7 +54,7 @@ func sortLeases(count, partitions int, leaseAt func(index int) *store.Lease) *le
 		}
 	}
 	slices.SortFunc(all, func(a, b leaseItem) int { return cmp.Or(a.compare(b.leaseKey), a.index-b.index) })
-	list.items = all[:0] // filters in place
+	list.items = all[:0] // filter in place
 	for _, item := range all {
 		last := len(list.items) - 1
 		if last < 0 || list.items[last].leaseKey != item.leaseKey {
@@ -72,7 +69,6 @@ func sortLeases(count, partitions int, leaseAt func(index int) *store.Lease) *le
 	return list
 }
 
-// byPartition yields the items of each partition.
 func (l *leaseList) byPartition() iter.Seq2[int, []leaseItem] {
 	return func(yield func(int, []leaseItem) bool) {
 		for remaining := l.items; len(remaining) > 0; {
@@ -89,20 +85,20 @@ func (l *leaseList) byPartition() iter.Seq2[int, []leaseItem] {
 	}
 }
 
-// problemNoCursor is how the SQL functions refuse a whole call: the group has no row in the table cursors, which has its position in each partition.
+// problemNoCursor is how the SQL functions refuse a whole call when the group has no row in the cursors table.
 const problemNoCursor = "no cursor"
 
-// leaseProblems has the problems for which the SQL functions refuse one lease:
+// leaseProblems maps the reasons for which the SQL functions refuse a single lease to errors:
 //
-//   - lost: the caller no longer has the lease.
-//   - early: an earlier event that must be finished first is not.
-//   - given up: an operator has ordered the leased event to become a dead letter.
+//   - lost: the caller no longer holds the lease.
+//   - early: an earlier event that must be finished first is still open.
+//   - given up: an operator has asked to dead-letter the leased event.
 //   - locked: an open transaction is acknowledging the event.
 var leaseProblems = map[string]error{
 	"lost": storekit.ErrLeaseLost, "early": storekit.ErrEarlierOpen, "given up": storekit.ErrGivenUp, "locked": storeparts.ErrLeaseLocked,
 }
 
-// refuse sets the result of a lease, unless it has one. It ignores a key that is not in the list.
+// refuse sets a lease's error, unless it already has one. Unknown keys are ignored.
 func (l *leaseList) refuse(key leaseKey, problem string) {
 	i, found := slices.BinarySearchFunc(l.items, key, func(item leaseItem, key leaseKey) int { return item.compare(key) })
 	if found && l.results[l.items[i].index] == nil {
@@ -110,7 +106,7 @@ func (l *leaseList) refuse(key leaseKey, problem string) {
 	}
 }
 
-// readRefused returns a function that reads the rows of settle_events or renew_leases.
+// readRefused returns a callback for the rows of settle_events or renew_leases.
 func (l *leaseList) readRefused(partition int) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		key := leaseKey{Partition: partition}
@@ -124,7 +120,8 @@ func (l *leaseList) readRefused(partition int) func(pgx.Rows) error {
 	}
 }
 
-// settleResults returns the result of each settlement. A duplicate gets the error of the first, or ErrLeaseLost if the first has ended the lease.
+// settleResults returns each settlement's result. A duplicate gets the same error as its first occurrence, or
+// ErrLeaseLost if that one succeeded.
 func (l *leaseList) settleResults() []error {
 	for index, first := range l.repeats {
 		l.results[index] = cmp.Or(l.results[first], storekit.ErrLeaseLost)
@@ -132,7 +129,7 @@ func (l *leaseList) settleResults() []error {
 	return l.results
 }
 
-// renewResults returns the result of each renewal. A duplicate gets that of the first.
+// renewResults returns each renewal's result. A duplicate gets the same result as its first occurrence.
 func (l *leaseList) renewResults() []error {
 	for index, first := range l.repeats {
 		l.results[index] = l.results[first]

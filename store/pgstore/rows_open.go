@@ -10,25 +10,24 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads the open events of a group in rows. It lists them for Pending and for a switch to ledgers, and turns
-// their counts into a group's info. It changes nothing. The types here must match the results of open_events.sql and
-// count_open.sql, in sql/functions/rows.
+// This file lists and counts the open events of a group in rows. Its types must match the results of open_events.sql
+// and count_open.sql in sql/functions/rows.
 
-// openEvent is a row of the function open_events.
+// openEvent is a row from the SQL function open_events.
 type openEvent struct {
 	Partition        int
 	Sequence         int64
 	Attempts         int
 	Reason, Consumer string
-	Claim            *int64 // the fencing token of its lease; nil if the event is queued
-	Until            int64  // the end of its lease, or its due time; 0 is at once
-	IsGivenUp        bool   // an operator has made it a dead letter, which takes effect when its lease ends
-	Strikes          int    // the score of a possible poison message, from expired leases
-	IsHeld           bool   // the circuit breaker defers it
-	Now              int64  // the time of the database. Now and Until are in microseconds since 1970
+	Claim            *int64 // the lease's fencing token, or nil if the event is queued
+	Until            int64  // the lease's expiry or the event's due time; 0 means due now
+	IsGivenUp        bool   // an operator has asked to dead-letter the event once its lease ends
+	Strikes          int    // added when leases expire, to find poison messages
+	IsHeld           bool   // deferred by the circuit breaker
+	Now              int64  // the database's time; like Until, in microseconds since 1970
 }
 
-// queueOpenEvents queues a statement that reads a page of open events. It begins after the given position, and reads no further than lastPartition.
+// queueOpenEvents reads a page of open events after the given position, up to and including lastPartition.
 func (p *pgStore) queueOpenEvents(batch *pgx.Batch, group int64, after place, lastPartition, limit int, into *[]openEvent) {
 	batch.Queue(p.sql("rows/open_events"), group, after.partition, after.sequence, lastPartition, limit, p.clock.NowParameter()).
 		Query(func(rows pgx.Rows) (err error) {
@@ -39,9 +38,10 @@ func (p *pgStore) queueOpenEvents(batch *pgx.Batch, group int64, after place, la
 
 func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
 	var open []openEvent
-	var hadNoCursor, hasNoCursor bool // the group is gone, or was switched to ledgers
+	var hadNoCursor, hasNoCursor bool // the group is gone or has been switched to ledgers
 	err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		g.queueCheck(batch, &hadNoCursor) // before and after, because a switch in between would make the page empty
+		// Check both before and after the read, because a switch in between would make the page look empty.
+		g.queueCheck(batch, &hadNoCursor)
 		g.queueOpenEvents(batch, g.group.id, place{r.AfterPartition, r.AfterSequence}, g.group.stream.partitions-1, r.Limit, &open)
 		g.queueCheck(batch, &hasNoCursor)
 	})
@@ -55,7 +55,7 @@ func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]
 	for i := range open {
 		e := &open[i]
 		pending := store.PendingEvent{Partition: e.Partition, Sequence: e.Sequence, Attempts: e.Attempts, LastError: e.Reason, GivenUp: e.IsGivenUp}
-		if e.Until > e.Now { // otherwise any consumer may have it now
+		if e.Until > e.Now { // otherwise the event is available to any consumer
 			pending.Consumer = e.Consumer
 			pending.Until = time.UnixMicro(e.Until).UTC()
 		}
@@ -64,7 +64,7 @@ func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]
 	return page, nil
 }
 
-// rowsCounts has the columns of the function count_open, whose header explains them.
+// rowsCounts holds the result of the SQL function count_open, whose header explains the columns.
 type rowsCounts struct {
 	Cursor         int64  `json:"cursor"`
 	Missed         int64  `json:"missed"`
@@ -79,11 +79,11 @@ type rowsCounts struct {
 	Estimated      bool   `json:"estimated"`
 }
 
-// describePartition returns the progress in a partition whose log has the sequences from first to last. The view lag
-// computes the same counts, and sql/groups.sql the event after the frontier.
+// describePartition returns the group's progress in a partition whose log runs from first to last. Keep it consistent
+// with the lag view, which computes the same counts, and with sql/groups.sql, which finds the event after the frontier.
 func (c *rowsCounts) describePartition(partition int, first, last int64) rheo.PartitionInfo {
-	reached := max(c.Cursor, first-1) // the next fetch will skip what the log has lost
-	frontier := reached               // all events up to it are finished
+	reached := max(c.Cursor, first-1) // the next fetch will skip any events that were trimmed
+	frontier := reached               // every event up to the frontier is finished
 	if c.Lowest != nil {
 		frontier = *c.Lowest - 1
 	}

@@ -15,23 +15,24 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has the calls with which operators change a group in rows: repairs, such as a replay or a redrive of dead
-// letters, and Seek. The rules are in repair_events.sql, reopen_queues.sql and seek_cursor.sql, in sql/functions/rows.
+// This file implements Seek and repairs, such as replays and redrives, for groups in rows. The rules are in
+// repair_events.sql, reopen_queues.sql and seek_cursor.sql in sql/functions/rows.
 //
-// A repair works in steps of 1,000 events for each partition, so that fetches go on in between. A larger one is therefore not atomic, and an error
-// after the first step must wrap ErrAmbiguous. Each step must visit the partitions in ascending order, which is the order of the locks.
+// A repair works in steps of 1,000 events per partition, so that fetches can continue in between. A large repair is
+// therefore not atomic, and an error after the first step must wrap ErrAmbiguous. Each step must visit the partitions
+// in ascending order, which is the lock order.
 //
-// Two repairs can name keys. Wake ends the delays that a circuit breaker has set. OpenKeys ends the wait of keys that a limit has postponed.
-// If the group has no cursor, a call returns errSwitched; see withProgress.
+// Two repairs can be restricted to certain keys: Wake, which ends delays set by a circuit breaker, and OpenKeys, which
+// ends the wait of keys that a limit has postponed.
 
 var repairActions = []store.RepairAction{
 	store.Replay, store.Redrive, store.Discard, store.RetryNow, store.Wake, store.GiveUp, store.GiveUpInFlight, store.OpenKeys,
 }
 
-// repairStep is what one step of a repair has done in a partition.
+// repairStep is the result of one repair step in one partition.
 type repairStep struct {
-	changed *int64 // how many events, or keys for OpenKeys; nil if the group is gone or has switched to ledgers
-	next    *int64 // where the next step begins; nil if nothing is left
+	changed *int64 // number of events, or of keys for OpenKeys; nil if the group is gone or in ledgers
+	next    *int64 // where the next step starts, or nil if nothing is left
 }
 
 func (g *rowsGroup) repair(ctx context.Context, r store.RepairRequest) (total int64, err error) {
@@ -60,7 +61,8 @@ func (g *rowsGroup) repair(ctx context.Context, r store.RepairRequest) (total in
 	return total, nil
 }
 
-// takeRepairStep repairs the first page of the remaining ranges in each partition. It removes that from the map, and so each partition that is done.
+// takeRepairStep repairs the first page of each partition's remaining ranges, and removes that page from the map.
+// Partitions that are done are deleted from it.
 func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, remaining map[int][]store.Range) (changed int64, err error) {
 	var keys []string
 	if len(r.Keys) > 0 && (r.Action == store.Wake || r.Action == store.OpenKeys) {
@@ -70,7 +72,7 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 	steps := make([]repairStep, len(partitions))
 	var hasNoCursor bool
 	err = g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		if r.Action == store.Replay { // a trim keeps the events of all other actions
+		if r.Action == store.Replay { // the other actions need only events that a trim retains anyway
 			g.queueAwaitTrim(batch, g.group.stream)
 		}
 		g.queueCheck(batch, &hasNoCursor)
@@ -95,8 +97,9 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 	return changed, nil
 }
 
-// queueRepair adds one step to the batch. Ranges have sequences, except for [store.OpenKeys], which pages through keys by the time until which they
-// are postponed. It uses From as that time: by default 1 in the first step, which is before all times, and then what the last step has returned.
+// queueRepair queues one step. The ranges normally contain sequences. [store.OpenKeys] pages through keys by the time
+// until which they are postponed, and uses From for that time: by default 1 in the first step, and afterwards whatever
+// the previous step returned.
 func (g *rowsGroup) queueRepair(batch *pgx.Batch, action store.RepairAction, partition int, ranges []store.Range, keys []string) *pgx.QueuedQuery {
 	now := g.clock.NowParameter()
 	if action == store.OpenKeys && len(ranges) > 0 {
@@ -105,7 +108,7 @@ func (g *rowsGroup) queueRepair(batch *pgx.Batch, action store.RepairAction, par
 	return batch.Queue(g.sql("rows/repair"), g.group.stream.id, g.group.id, partition, now, string(action), formatRanges(ranges), keys)
 }
 
-// cutRanges returns the part of the ranges that the step has not come to.
+// cutRanges returns the part of the ranges that the step didn't reach.
 func (s repairStep) cutRanges(ranges []store.Range) (remaining []store.Range) {
 	if s.next == nil {
 		return nil
@@ -118,7 +121,7 @@ func (s repairStep) cutRanges(ranges []store.Range) (remaining []store.Range) {
 	return remaining
 }
 
-// formatRanges returns the text of an int8multirange.
+// formatRanges formats the ranges as an int8multirange.
 func formatRanges(ranges []store.Range) string {
 	const largest = math.MaxInt64 / 2 // leaves room for the server's arithmetic
 	var parts []string
@@ -131,7 +134,8 @@ func formatRanges(ranges []store.Range) string {
 	return "{" + strings.Join(parts, ",") + "}"
 }
 
-// seek moves the cursors of all partitions in one transaction. A group has a cursor in all of them, or in none.
+// seek moves the cursors of all partitions in one transaction. A group has either all its cursors or none, so checking
+// the last result is enough.
 func (g *rowsGroup) seek(ctx context.Context, after []int64) error {
 	s := g.group.stream
 	if err := storekit.CheckPartitions(len(after), s.partitions); err != nil {

@@ -10,17 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Settle and Renew for groups in rows. The rules are in settle_events.sql and renew_leases.sql, in
-// sql/functions/rows. A fetch also calls settle, to release the leases that it does not return.
+// This file implements Settle and Renew for groups in rows. The rules are in settle_events.sql and renew_leases.sql in
+// sql/functions/rows. Each call is one round trip with one statement per partition, whose array arguments have one
+// element per lease, in the lock order that sortLeases establishes.
 //
-// Each call is one round trip, with a statement for each partition. Its arguments are arrays with one element for each lease. All calls must lock
-// by ascending partition and sequence, to avoid deadlocks; sortLeases (rows_leases.go) gives that order.
-//
-// Settle must not return before its outcomes are durable. But any outcome other than an acknowledgement locks the cursor, and fetches should not
-// wait for the disk. So settle_events then commits asynchronously. A second transaction commits synchronously, which flushes the first one, too.
-//
-// If the cursor is missing, the group is gone or no longer keeps its progress in rows. The call then returns
-// errSwitched, and withProgress looks the group up again.
+// Settle must not return until its outcomes are durable. However, every outcome except an acknowledgement locks the
+// cursor, and fetches shouldn't have to wait for the disk. In that case settle_events commits asynchronously, and a
+// second, synchronous commit flushes both transactions.
 
 func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) ([]error, error) {
 	s := g.group.stream
@@ -34,10 +30,10 @@ func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) 
 			batch.Queue(g.sql("rows/settle"), g.group.id, partition, g.clock.NowParameter(), sequences, claims, listAfters(settlements, items),
 				columns.outcomes, columns.delays, columns.reasons, columns.heldFlags).Query(list.readRefused(partition))
 		}
-		if len(list.items) == 0 { // a missing group is an error even then
+		if len(list.items) == 0 { // still report a missing group
 			g.queueCheck(batch, &list.hasNoCursor)
 		}
-		if locksCursor { // unlock it, and then wait for the disk in a second transaction
+		if locksCursor { // unlock the cursor, and then wait for the disk in a second transaction
 			batch.Queue("COMMIT AND CHAIN")
 			batch.Queue(g.sql("confirm"), s.name)
 		}
@@ -54,8 +50,8 @@ func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) 
 	return list.settleResults(), nil
 }
 
-// listAfters returns for each item the event that must be finished first ([store.Settlement].After), or nil if none has one.
-// A release ignores After, unless it has Continues: its handler has done a part of the work, and stores that progress.
+// listAfters returns each item's [store.Settlement].After, the event that must be finished first, or nil if no item has
+// one. A release ignores After unless it sets Continues, which saves a handler's partial progress.
 func listAfters(settlements []store.Settlement, items []leaseItem) (afters []int64) {
 	for i, item := range items {
 		s := &settlements[item.index]
@@ -71,7 +67,7 @@ func listAfters(settlements []store.Settlement, items []leaseItem) (afters []int
 	return afters
 }
 
-// outcomeColumns has arguments of settle_events. They are nil if all settlements are acknowledgements.
+// outcomeColumns holds array arguments for settle_events. They are all nil if every settlement is an acknowledgement.
 type outcomeColumns struct {
 	outcomes, reasons []string
 	delays            []int64
@@ -105,12 +101,13 @@ func (g *rowsGroup) renew(ctx context.Context, r store.RenewRequest) ([]error, e
 			sequences, claims := splitKeys(items)
 			aloneFlags := make([]bool, len(items))
 			for i, item := range items {
-				aloneFlags[i] = r.Leases[item.index].Alone // the process handles nothing else, so a crash points to this event
+				// Alone means that the process is handling nothing else, so a crash can be blamed on this event.
+				aloneFlags[i] = r.Leases[item.index].Alone
 			}
 			batch.Queue(g.sql("rows/renew"), g.group.id, partition, g.clock.NowParameter(), sequences, claims, aloneFlags,
 				r.LeaseDuration.Microseconds()).Query(list.readRefused(partition))
 		}
-		if len(list.items) == 0 { // a missing group is an error even then
+		if len(list.items) == 0 { // still report a missing group
 			g.queueCheck(batch, &list.hasNoCursor)
 		}
 	})

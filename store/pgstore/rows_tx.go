@@ -8,15 +8,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events inside your transaction, for a group in rows. The acknowledgement deletes the row of
-// the lease, so it commits or rolls back with your writes.
+// This file acknowledges events inside the user's transaction, for groups in rows. An acknowledgement deletes the
+// lease's row, so it commits or rolls back with the user's writes.
 //
-// The deletion must wait until the commit, or its row lock would block expiry, a replay or an erasure while your transaction is open. There are two ways:
+// The deletion has to wait until the commit, because its row lock would block takeovers, replays and erasures for as
+// long as the transaction is open. There are two ways to delay it:
 //
-//   - With AckTx, you commit. It only inserts a note (a row in the table noted), and a deferred trigger deletes the lease.
-//   - HandlePgxTx wraps your handler and commits for you. So it needs no note, and sends the deletion together with COMMIT.
-//
-// The SQL is in note_acks.sql and commit_event.sql in sql/functions/rows.
+//   - With AckTx, the user commits. AckTx only inserts a row into the noted table, and a deferred trigger deletes the
+//     lease (note_acks.sql).
+//   - With HandlePgxTx, Rheo commits, so it can send the deletion together with COMMIT (commit_event.sql).
 
 // rowsAck is the parameter of rows/tx_ack.sql.
 type rowsAck struct {
@@ -31,10 +31,10 @@ type noteAckRow struct {
 	After int64 `json:"after"`
 }
 
-// noteInRows notes acknowledgements in your transaction. Results has nil or an error for each. If the group has
-// ledgers, it notes nothing, and inRows is false.
+// noteInRows inserts acknowledgement notes in the user's transaction, and returns a result per settlement. If the group
+// uses ledgers, it inserts nothing and inRows is false.
 func (t *txStore) noteInRows(ctx context.Context, r store.SettleRequest) (results []error, inRows bool, err error) {
-	// The stream is not looked up here, so any partition below MaxPartitions passes.
+	// The stream isn't looked up here, so allow any partition below MaxPartitions.
 	list := sortLeases(len(r.Settlements), store.MaxPartitions, func(i int) *store.Lease { return &r.Settlements[i].Lease })
 	request := rowsAck{Stream: r.Stream, Group: r.Group, Items: make([]noteAckRow, len(list.items))}
 	for i, item := range list.items {
@@ -46,7 +46,9 @@ func (t *txStore) noteInRows(ctx context.Context, r store.SettleRequest) (result
 		var problem string
 		exists = true
 		err := row.Scan(&inRows, &key.Partition, &key.Sequence, &key.Claim, &problem)
-		list.refuse(key, problem) // a row for each refused lease; if there is none, one row with a zero key, which refuse ignores
+		// There is one row per refused lease. If none was refused, there is one row with a zero key, which refuse
+		// ignores.
+		list.refuse(key, problem)
 		return err
 	})
 	if err == nil && !exists {
@@ -55,7 +57,8 @@ func (t *txStore) noteInRows(ctx context.Context, r store.SettleRequest) (result
 	return list.settleResults(), inRows, err
 }
 
-// commitStatements returns the SQL with which HandlePgxTx acknowledges an event and commits. It fails if the lease is lost.
+// commitStatements returns the SQL with which HandlePgxTx acknowledges an event and commits. That SQL fails if the
+// lease has been lost.
 func (g *rowsGroup) commitStatements(key leaseKey, after int64) string {
 	return fmt.Sprintf("SELECT %s(%d, %d, %d, %d, %d); COMMIT", g.names.quoteName("commit_event"), g.group.id, key.Partition, key.Sequence, key.Claim, after)
 }

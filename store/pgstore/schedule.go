@@ -13,11 +13,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Scheduled events are rows of a table beside the log. To schedule or cancel them must work both on the store's pool
-// and in your transaction, with any driver. So each is one call of an SQL function that takes and returns JSON text,
-// and only the way to send it differs.
+// Scheduled events have their own table. Scheduling and cancelling must work both on the store's pool and in the user's
+// transaction, with any driver. Each operation is therefore one call to an SQL function that takes and returns JSON,
+// and only the way of sending the call differs.
 
-// scheduledRow is an event as the SQL functions schedule, unschedule and find_ids take it. Each of them reads the fields that it needs.
+// scheduledRow is an event in the form that the SQL functions schedule, unschedule and find_ids take. Each reads only
+// the fields that it needs.
 type scheduledRow struct {
 	Due       time.Time         `json:"due,omitzero"`
 	Timestamp time.Time         `json:"ts,omitzero"`
@@ -31,10 +32,10 @@ type scheduledRow struct {
 	Payload   string            `json:"payload,omitempty"`
 }
 
-// functionCalls calls these functions, in your transaction or in one of its own.
+// functionCalls calls the scheduling functions, either in the user's transaction or on the pool.
 type functionCalls struct {
 	store *pgStore
-	// call returns the result of the statement, or nil if there is no such stream.
+	// call returns the statement's result, or nil if the stream doesn't exist.
 	call func(ctx context.Context, does intent, statement string, parameters ...any) (*string, error)
 }
 
@@ -53,7 +54,8 @@ func (t *txStore) callFunction(ctx context.Context, _ intent, statement string, 
 	return result, err
 }
 
-// callWithRows passes the rows to a function, and decodes its result.
+// callWithRows runs a statement and decodes its JSON result. The statement takes the stream's name, its expected number
+// of partitions (or 0) and the rows as JSON, and returns no row if there is no such stream.
 func callWithRows[T any](
 	ctx context.Context, c functionCalls, does intent, statement string, r store.ScheduleRequest, rows []scheduledRow,
 ) (result []T, err error) {
@@ -109,7 +111,7 @@ func (c functionCalls) findIDs(ctx context.Context, stream string, ids map[int][
 			Stream: stream, Partition: f.Partition, Sequence: f.Sequence, Timestamp: time.UnixMicro(f.Micros).UTC(),
 			ID: f.ID, Key: f.Key, Type: f.Type, Metadata: f.Metadata,
 		}
-		if f.Payload != "" { // otherwise it was erased
+		if f.Payload != "" { // an erased event has no payload
 			events[i].Payload = []byte(f.Payload)
 		}
 	}
@@ -192,7 +194,7 @@ func (p *pgStore) NextScheduled(ctx context.Context, streams []string) (next map
 	}
 	var name string
 	next = make(map[string]time.Time)
-	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (bool, error) { // one statement, without BEGIN and COMMIT
+	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (bool, error) { // a single statement needs no BEGIN or COMMIT
 		rows, _ := conn.Query(ctx, p.sql("scheduled_next"), streams, testTime) // ForEachRow returns the error
 		_, err := pgx.ForEachRow(rows, []any{&name, &due}, func() error {
 			if due != nil {
@@ -220,10 +222,10 @@ func (p *pgStore) CountScheduled(ctx context.Context, name string) (n int64, err
 	return n, err
 }
 
-// scheduledStep is the number of events of deleted streams that one statement removes.
+// scheduledStep is how many scheduled events of deleted streams one statement removes.
 const scheduledStep = 2000
 
-// queueRemoveScheduled queues one step that removes scheduled events of deleted streams.
+// queueRemoveScheduled removes one page of scheduled events that belong to deleted streams.
 func (p *pgStore) queueRemoveScheduled(batch *pgx.Batch, more *bool) {
 	p.queueSettings(batch, txSettings{})
 	batch.Queue(p.sql("deleted_scheduled"), scheduledStep).Exec(func(tag pgconn.CommandTag) error {
@@ -232,8 +234,8 @@ func (p *pgStore) queueRemoveScheduled(batch *pgx.Batch, more *bool) {
 	})
 }
 
-// findAllScheduled is NextScheduled for many streams. It finds the streams that have scheduled events, in place of looking at each. If there are
-// more of them than the caller has named, that is no gain, and ok is false.
+// findAllScheduled is NextScheduled for many streams. Instead of checking each stream, it lists all streams that have
+// scheduled events. If there are more of those than the caller asked about, it gives up and ok is false.
 func (p *pgStore) findAllScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, ok bool, err error) {
 	firsts := make(map[string]time.Time)
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {

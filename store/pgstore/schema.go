@@ -20,9 +20,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates and migrates the tables. The migrations are the numbered files in sql/migrations, and a table
-// records which of them were applied. EnsureSchema applies the missing ones (schema_change.go),
-// repairs what has been damaged since (schema_inspect.go), and builds the optional index (schema_index.go).
+// The migrations are the numbered files in sql/migrations, and a table records which of them have been applied.
+// EnsureSchema applies the missing ones (schema_change.go), repairs any later damage (schema_inspect.go), and builds
+// the optional payload index (schema_index.go).
 
 // Migrations yields the name and SQL of each migration in order, for use with your own migration tool. Each
 // migration records that it was applied, so [Store.EnsureSchema] will not repeat it. If [Options].Prefix is
@@ -52,22 +52,22 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 	}
 }
 
-// commitLine separates the transactions of a migration. The command "rheo migrate --print" also looks for it.
+// commitLine separates a migration's transactions. "rheo migrate --print" also looks for it.
 const commitLine = "\n\n-- Commit here.\n\n"
 
-// migration is one step of the schema. Its SQL has placeholders for the names.
+// migration is one schema version. Its SQL still contains the placeholders for names.
 type migration struct {
 	version      int
 	name         string
-	install      string   // for an empty database, in which nobody has locks or rights
-	transactions []string // for an upgrade; the last one records the version
+	install      string   // for an empty database, where locks and existing grants don't matter
+	transactions []string // for an upgrade; the last transaction records the version
 }
 
-// firstArranged is the first migration that schema_locks.go arranges, and that passes on the rights on functions. Some
-// earlier ones rebuild tables, so their statements must stay in order.
+// firstArranged is the first migration whose statements schema_locks.go rearranges, and which grants its new functions
+// to existing roles. Some earlier migrations rebuild tables, so their statements must stay in order.
 const firstArranged = 24
 
-// allMigrations returns the steps from an empty database to the present schema. Do not change the result.
+// allMigrations returns all migrations in order. Callers must not modify the result.
 var allMigrations = sync.OnceValue(func() (all []migration) {
 	files, err := fs.ReadDir(sqlFiles, "sql/migrations")
 	if err != nil {
@@ -79,7 +79,7 @@ var allMigrations = sync.OnceValue(func() (all []migration) {
 		number, _, _ := strings.Cut(name, "_")
 		version, err := strconv.Atoi(number)
 		if err != nil {
-			panic(err) // each file begins with its number
+			panic(err) // every file name starts with a number
 		}
 		text := readSQL("migrations/" + name)
 		older := slices.Sorted(maps.Keys(known))
@@ -95,7 +95,7 @@ var allMigrations = sync.OnceValue(func() (all []migration) {
 	return all
 })
 
-// fillMigration returns SQL of a migration with the names of your tables.
+// fillMigration fills the configured names into a migration's SQL.
 func (n names) fillMigration(m migration, sql string) string {
 	if m.version == 1 {
 		return n.createMigrationsTable() + "\n" + n.fillNames(sql)
@@ -106,7 +106,7 @@ func (n names) fillMigration(m migration, sql string) string {
 func (n names) createMigrationsTable() string {
 	sql := ""
 	if n.schema != "" {
-		// CREATE SCHEMA IF NOT EXISTS needs a permission even if the schema exists.
+		// CREATE SCHEMA IF NOT EXISTS would require the CREATE privilege even if the schema exists.
 		schema := pgx.Identifier{n.schema}.Sanitize()
 		sql = fmt.Sprintf("DO $do$ BEGIN\n    IF to_regnamespace('%s') IS NULL THEN CREATE SCHEMA %s; END IF;\nEND $do$;\n\n",
 			strings.ReplaceAll(schema, "'", "''"), schema)
@@ -153,7 +153,7 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	return err
 }
 
-// planMigrations returns the plans for the transactions of each missing migration.
+// planMigrations returns one plan for each transaction of each missing migration.
 func (p *pgStore) planMigrations(state schemaState) (migrations [][]schemaPlan) {
 	if state.isEmpty {
 		return [][]schemaPlan{{p.planInstallation}}
@@ -183,7 +183,7 @@ func (p *pgStore) planInstallation(ctx context.Context, tx pgx.Tx) (steps []stri
 	for _, m := range state.missing {
 		steps = append(steps, p.names.fillMigration(m, m.install))
 	}
-	if state.isEmpty && p.options.PayloadIndex { // nobody can wait for a table that is just being created
+	if state.isEmpty && p.options.PayloadIndex { // building the index on a brand-new table blocks nobody
 		steps = append(steps, p.sql("payload_index"))
 	}
 	return steps, nil
@@ -205,7 +205,6 @@ func (p *pgStore) checkSchema(ctx context.Context) error {
 	return p.checkFunctions(ctx)
 }
 
-// checkMigrations returns [rheo.ErrRefused] unless the database has all migrations.
 func (p *pgStore) checkMigrations(ctx context.Context) error {
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -226,10 +225,10 @@ type queryRower interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-// schemaState compares the migrations of a database with those of this program. It leaves out the payload index.
+// schemaState compares the database's migrations with this program's. It doesn't cover the payload index.
 type schemaState struct {
 	missing []migration
-	isEmpty bool // the database has no migration
+	isEmpty bool // no migration has been applied
 	isNewer bool // the database has migrations that this program does not know
 }
 
@@ -243,11 +242,13 @@ func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err e
 
 func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state schemaState, err error) {
 	var current storekit.SchemaVersion
-	hasTables, err := p.relationExists(ctx, q, "streams") // first, because another process may create everything in between
+	// Check this before the versions. In the other order, a concurrent installation could look like tables whose
+	// versions were lost.
+	hasTables, err := p.relationExists(ctx, q, "streams")
 	if err != nil {
 		return state, err
 	}
-	// If the table did not exist, reading it would end the transaction.
+	// Reading a table that doesn't exist would abort the transaction.
 	hasVersions, err := p.relationExists(ctx, q, "migrations")
 	if err != nil {
 		return state, err
@@ -274,11 +275,10 @@ func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state sch
 	return state, current.Check(latest)
 }
 
-// logger returns the logger of the options, or the default.
 func (p *pgStore) logger() *slog.Logger { return cmp.Or(p.options.Logger, slog.Default()) }
 
-// relationExists reports whether the database has the table or index. It reads pg_class so that PostgreSQL notices what other
-// sessions have created: to_regclass alone may remember that there was nothing.
+// relationExists reports whether a table or index exists. Reading pg_class makes PostgreSQL notice what other sessions
+// have created, whereas to_regclass alone could return a cached miss.
 func (p *pgStore) relationExists(ctx context.Context, q queryRower, name string) (exists bool, err error) {
 	err = q.QueryRow(ctx, "SELECT to_regclass($1::text) IS NOT NULL FROM pg_catalog.pg_class LIMIT 1", p.names.quoteName(name)).Scan(&exists)
 	return exists, err

@@ -11,25 +11,26 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A statement that waits for the lock of a table stops all later statements on that table. So while pg_dump reads rheo_pending, a waiting
-// ALTER TABLE would stop each transaction that calls AppendTx, until the dump ends.
+// A statement that is waiting for a table lock blocks all later statements on that table. While pg_dump is reading
+// rheo_pending, for example, a waiting ALTER TABLE would stall every AppendTx until the dump ends.
 //
-// Therefore a change of the schema waits less than a second at a time (schema_locks.go).
-// Then it frees all its locks, and watches the transactions that are in its way.
-// It keeps only the advisory lock of the schema, so that twenty starting processes do not try one after the other.
+// A schema change therefore waits less than a second at a time (schema_locks.go). It then releases its table locks and
+// watches the transactions that are in its way. It keeps the schema's advisory lock meanwhile, so that twenty starting
+// processes don't each make an attempt in turn.
 
 const (
 	// lockPatience is the longest wait for a lock that blocks others. It is below the default deadlock_timeout.
 	lockPatience = 800 * time.Millisecond
-	// maxLockWait is the time after which the next attempt begins even if the same transactions are open. They may not be in the way.
+	// maxLockWait is how long to wait before retrying even though the same transactions are still open, since they may
+	// not be what blocked the attempt.
 	maxLockWait = 30 * time.Second
 )
 
-// schemaPlan returns the SQL of the steps that change the schema. Another process may have done them while this one
-// waited for the lock.
+// schemaPlan returns the SQL steps of a schema change. It runs under the schema lock, and must check that they are
+// still needed, because another process may have applied them in the meantime.
 type schemaPlan func(ctx context.Context, tx pgx.Tx) (steps []string, err error)
 
-// changeSchema runs each plan in a transaction. If one does not get its locks, it begins again with the first.
+// changeSchema runs each plan in its own transaction. If a plan can't get its locks, it starts over with the first.
 func (p *pgStore) changeSchema(ctx context.Context, plans ...schemaPlan) error {
 	for remaining := plans; len(remaining) > 0; {
 		var isDone bool
@@ -49,7 +50,8 @@ func (p *pgStore) changeSchema(ctx context.Context, plans ...schemaPlan) error {
 	return nil
 }
 
-// attemptPlan runs the steps of a plan. If they do not get their locks, it waits until another attempt may succeed.
+// attemptPlan runs a plan's steps. If they can't get their locks, it waits until another attempt is worthwhile and
+// returns false.
 func (p *pgStore) attemptPlan(ctx context.Context, tx pgx.Tx, plan schemaPlan) (isDone bool, err error) {
 	steps, err := plan(ctx, tx)
 	if err != nil || len(steps) == 0 {
@@ -81,10 +83,8 @@ func runSteps(ctx context.Context, tx pgx.Tx, steps []string) error {
 
 var errSchemaBusy = errors.New("another process is changing the schema")
 
-// withSchemaLock calls run in a transaction, while no other process changes the schema.
-//
-// It asks for the lock again and again. A statement that waits would keep a snapshot, for which CREATE INDEX
-// CONCURRENTLY would wait, too.
+// withSchemaLock calls run in a transaction, while no other process can change the schema. It polls for the lock,
+// because a blocked statement would hold a snapshot that CREATE INDEX CONCURRENTLY has to wait for.
 func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) error {
 	const interval = 100 * time.Millisecond
 	const triesBetweenLogs = 100
@@ -114,7 +114,6 @@ func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) er
 	}
 }
 
-// tryLockSchema takes the advisory lock of the schema, or returns errSchemaBusy.
 func (p *pgStore) tryLockSchema(ctx context.Context, tx pgx.Tx) error {
 	qualified := p.names
 	if qualified.schema == "" {
@@ -138,8 +137,8 @@ type lockHolder struct {
 	Description string
 }
 
-// waitForLockHolders logs the transactions that have kept their locks during a failed attempt, and waits until one of them has ended. It
-// waits at least a second, in which your transactions catch up.
+// waitForLockHolders logs the transactions that held their locks throughout a failed attempt, and waits until one of
+// them has ended. It waits at least a second, so that the application's transactions can catch up.
 func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttempt []lockHolder) error {
 	holders, err := p.selectLastingHolders(ctx, tx, beforeAttempt)
 	if err != nil {
@@ -163,7 +162,7 @@ func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttem
 	return nil
 }
 
-// selectLastingHolders returns those of the transactions that still hold locks.
+// selectLastingHolders returns the holders that still have their locks.
 func (p *pgStore) selectLastingHolders(ctx context.Context, tx pgx.Tx, holders []lockHolder) ([]lockHolder, error) {
 	present, err := p.readLockHolders(ctx, tx)
 	return slices.DeleteFunc(present, func(h lockHolder) bool {
@@ -172,11 +171,13 @@ func (p *pgStore) selectLastingHolders(ctx context.Context, tx pgx.Tx, holders [
 }
 
 func (p *pgStore) readLockHolders(ctx context.Context, tx pgx.Tx) ([]lockHolder, error) {
-	if _, err := tx.Exec(ctx, "SELECT pg_stat_clear_snapshot()"); err != nil { // or pg_stat_activity would stay the same
+	// PostgreSQL caches pg_stat_activity for the rest of a transaction.
+	if _, err := tx.Exec(ctx, "SELECT pg_stat_clear_snapshot()"); err != nil {
 		return nil, err
 	}
 	relations := p.names.addPrefix(slices.Concat(tableNames(), viewNames()))
-	rows, _ := tx.Query(ctx, p.sql("schema_lock_holders"), p.names.quoteName("streams"), relations) // CollectRows returns the error
+	// If the query fails, CollectRows returns the error.
+	rows, _ := tx.Query(ctx, p.sql("schema_lock_holders"), p.names.quoteName("streams"), relations)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[lockHolder])
 }
 

@@ -9,8 +9,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The payload index is optional, so it can come when the table of events is large. An ordinary CREATE INDEX would then stop all appends for
-// minutes. CREATE INDEX CONCURRENTLY does not, but it cannot run in a transaction, and leaves an invalid index if it is interrupted.
+// The payload index is optional, so it may be added when the events table is already large. An ordinary CREATE INDEX
+// would then block all appends for minutes. CREATE INDEX CONCURRENTLY avoids that, but it can't run in a transaction,
+// and leaves an invalid index behind if it is interrupted.
 
 // indexState is the result of payload_index_state.sql.
 type indexState string
@@ -37,7 +38,7 @@ func (p *pgStore) queryIndexState(ctx context.Context, q queryRower) (indexState
 	return indexState(state), err
 }
 
-// ensurePayloadIndex builds the index, if the options ask for it. Appends go on meanwhile.
+// ensurePayloadIndex builds the index if the options ask for it, without blocking appends.
 func (p *pgStore) ensurePayloadIndex(ctx context.Context) error {
 	if !p.options.PayloadIndex {
 		return nil
@@ -46,7 +47,7 @@ func (p *pgStore) ensurePayloadIndex(ctx context.Context) error {
 	if err != nil || !state.needsBuild() {
 		return err
 	}
-	conn, err := p.pool.connect(ctx) // your pool may have only the one connection that holds the lock
+	conn, err := p.pool.connect(ctx) // the pool's only connection may be needed to hold the schema lock
 	if err != nil {
 		return storeError(ctx, err, reading)
 	}
@@ -56,7 +57,8 @@ func (p *pgStore) ensurePayloadIndex(ctx context.Context) error {
 		if err != nil || !state.needsBuild() {
 			return err
 		}
-		// This statement also frees the snapshot of the one before it, for which the build would wait forever.
+		// This statement also releases the previous statement's snapshot, which the build would otherwise wait for
+		// forever.
 		if err := tx.Conn().PgConn().Exec(ctx, "SET LOCAL idle_in_transaction_session_timeout = 0").Close(); err != nil {
 			return err
 		}

@@ -14,9 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The table of migrations says what was created, but not what has become of it. Administrators restore dumps, rename schemas and move to
-// other servers. For example, after ALTER SCHEMA RENAME the functions still name the old schema. So the store reads the catalog, repairs what
-// only puts back its own work, and names the rest.
+// The migrations table says what was created, but not what has happened to it since. Administrators restore dumps,
+// rename schemas and move to other servers. After ALTER SCHEMA RENAME, for example, the functions still refer to the
+// old schema. The store therefore inspects the catalog, repairs the defects that only require restoring its own
+// objects, and reports the rest.
 
 // Inspect compares the database with the schema that Rheo created, and returns each difference along with its
 // remedy. It also reports whether you should run [Store.Switch]. Inspect is read-only; [Store.EnsureSchema] repairs
@@ -34,20 +35,20 @@ func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 		return defects, err
 	}
 	due, err := s.store.findDueSwitch(ctx)
-	if hasCode(err, codeDenied, codeNoTable) { // the role may not read the groups, or a defect names the missing table
+	// Either the role can't read the groups, or the missing table is already among the defects.
+	if hasCode(err, codeDenied, codeNoTable) {
 		return defects, nil
 	}
 	return append(defects, due...), err
 }
 
-// defect is a [store.Defect] with its repair.
 type defect struct {
 	store.Defect
 	repair  []string // SQL; empty if a person must decide
-	isFatal bool     // the store must not be used, because it could write to another one
+	isFatal bool     // the store must not be used, because it could write to another store's tables
 }
 
-// defectRow is a row of the statements sql/inspect_*.sql. Each Kind has a case in describeDefect.
+// defectRow is a row from one of the sql/inspect_*.sql statements. Each Kind needs a case in describeDefect.
 type defectRow struct{ Kind, Object, Detail string }
 
 // rowsQuerier is a connection or a transaction.
@@ -84,7 +85,7 @@ func (p *pgStore) queryDefects(ctx context.Context, q rowsQuerier) ([]defect, er
 		return nil, err
 	}
 	inSerials, err := p.runInspection(ctx, q, p.sql("inspect_serials"), n.quoteName("pending"))
-	if err != nil && !hasCode(err, codeDenied, codeNoTable) { // the role may not read these tables, or one is missing
+	if err != nil && !hasCode(err, codeDenied, codeNoTable) { // the role can't read these tables, or one is missing
 		return nil, err
 	}
 	return slices.Concat(inFunctions, inSchema, inRights, inGrants, inSerials), nil
@@ -108,8 +109,8 @@ func (p *pgStore) runInspection(ctx context.Context, q rowsQuerier, statement st
 	})
 }
 
-// checkFunctions returns [rheo.ErrRefused] if the functions use the tables of another schema, or if the role may write
-// the tables but not execute the functions.
+// checkFunctions returns [rheo.ErrRefused] if the functions use another schema's tables, or if the role can write to
+// the tables but can't execute the functions.
 func (p *pgStore) checkFunctions(ctx context.Context) error {
 	return p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		found, err := p.queryFunctionDefects(ctx, conn)
@@ -140,7 +141,7 @@ func (p *pgStore) repairSchema(ctx context.Context) error {
 			case isRepaired:
 				p.logger().WarnContext(ctx, "repaired the schema", "reason", d.Text)
 				continue
-			case errors.As(err, &refusal): // usually the role does not own the object
+			case errors.As(err, &refusal): // usually because the role doesn't own the object
 				d.Text += " This program cannot repair it: " + refusal.Message + "."
 			case err != nil:
 				return err
@@ -156,7 +157,8 @@ func (p *pgStore) repairSchema(ctx context.Context) error {
 	return nil
 }
 
-// repairDefect changes nothing in a schema with newer migrations, because it would put back older texts.
+// repairDefect repairs a defect if it still exists. It leaves a schema with newer migrations alone, because the repair
+// would restore outdated definitions.
 func (p *pgStore) repairDefect(ctx context.Context, d defect) (isRepaired bool, err error) {
 	isSame := func(other defect) bool { return other.Text == d.Text }
 	err = p.changeSchema(ctx, func(ctx context.Context, tx pgx.Tx) ([]string, error) {
@@ -177,18 +179,17 @@ func (p *pgStore) repairDefect(ctx context.Context, d defect) (isRepaired bool, 
 	return err == nil && !slices.ContainsFunc(left, isSame), err
 }
 
-// repairable returns a defect that EnsureSchema repairs.
 func repairable(severity store.Severity, text string, repair ...string) defect {
 	const remedy = "To repair it, call EnsureSchema or run rheo migrate, with the role that owns the tables and the newest Rheo that uses them."
 	return defect{Defect: store.Defect{Severity: severity, Text: text, Remedy: remedy}, repair: repair}
 }
 
-// unrepairable returns a defect about which a person must decide.
 func unrepairable(severity store.Severity, text, remedy, command string) defect {
 	return defect{Defect: store.Defect{Severity: severity, Text: text, Remedy: remedy, Command: command}}
 }
 
-// partitionedTables has the tables that work if somebody partitions them. The others are small, and are locked or searched as a whole.
+// partitionedTables lists the tables that still work if an administrator partitions them. The others are small, and are
+// locked or searched as a whole.
 var partitionedTables = []string{"events", "kept", "rejected", "scheduled"}
 
 func (p *pgStore) describeDefect(r defectRow) defect {
@@ -241,7 +242,8 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 			"so events of transactions can change their order.", p.sql("repair_serials"))
 	case "lost privileges":
 		return repairable(problem, "Every role may call "+r.Object+", as after a restore without privileges.",
-			"ALTER FUNCTION "+r.Object+" SECURITY DEFINER", // changes nothing, but fails unless the role owns it; REVOKE would only warn
+			// This no-op fails unless the role owns the function, whereas REVOKE would only warn.
+			"ALTER FUNCTION "+r.Object+" SECURITY DEFINER",
 			r.Detail)
 	case "open function":
 		return unrepairable(warning, "Every role may call "+r.Object+", which writes with its owner's privileges.",
@@ -261,19 +263,19 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 	return unrepairable(problem, r.Kind+": "+r.Object, r.Detail, "")
 }
 
-// readTriggerRepair returns the SQL of a file that creates triggers. It takes its locks as a migration does.
+// readTriggerRepair returns the SQL of a file that creates triggers, preceded by the locks that a migration would take.
 func (p *pgStore) readTriggerRepair(file string) string {
 	return p.names.fillNames(prependLocks(readSQL(file), tableNames()))
 }
 
-// listFunctionRepairs returns the present text of the functions in a list such as "rheo_append, rheo_schedule".
+// listFunctionRepairs returns the current definitions of the functions in a list such as "rheo_append, rheo_schedule".
 func (p *pgStore) listFunctionRepairs(list string) (steps []string) {
 	for _, f := range p.names.allFunctions() {
 		if strings.Contains(", "+list+", ", ", "+p.names.prefix+f.name+", ") {
 			steps = append(steps, f.sql)
 		}
 	}
-	for _, name := range retiredFunctions { // they have no present text, and must not keep using another schema
+	for _, name := range retiredFunctions { // these can't be redefined, and must not keep using the other schema
 		steps = append(steps, "DROP FUNCTION IF EXISTS "+p.names.quoteName(name))
 	}
 	return steps

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// A migration locks tables while consumers lock the same tables in each order. If it holds rheo_groups and waits for
-// rheo_ledgers, a busy fleet always has a fetch that holds rheo_ledgers and waits for rheo_groups. So this file arranges
-// the statements of a migration by three rules:
+// A migration locks tables that consumers are locking in every possible order. If it holds rheo_groups and waits for
+// rheo_ledgers, a busy fleet always has a fetch that holds rheo_ledgers and waits for rheo_groups. This file therefore
+// rearranges a migration's statements according to three rules:
 //
-//   - A new column needs a lock that blocks even readers. It gets a transaction of its own, with no second such lock.
-//     A new primary key needs the same lock, so give it a migration of its own.
-//   - The groups pause meanwhile. Otherwise even one such lock never comes: a settlement locks a ledger's row and queues
-//     behind the migration for rheo_groups, while a fetch that has read rheo_groups waits for that row.
-//   - Each transaction takes all its locks first, with sql/schema_lock.sql.
+//   - Adding a column needs a lock that blocks even readers, so each new column gets its own transaction with no second
+//     lock of that kind. A new primary key needs the same lock, so put it in a separate migration.
+//   - The groups are paused meanwhile, or even that one lock would never be granted: a settlement locks a ledger's row
+//     and queues behind the migration for rheo_groups, while a fetch that has read rheo_groups waits for that row.
+//   - Each transaction takes all its locks up front, with sql/schema_lock.sql.
 //
-// TestUpgradeTakesItsLocksFirst fails if a migration needs a lock that the patterns here do not find.
+// TestUpgradeTakesItsLocksFirst fails if a migration needs a lock that the patterns below don't detect.
 
 var (
 	addColumn     = regexp.MustCompile(`(?m)^(?:--.*\n)*ALTER TABLE \{(\w+)\} ADD COLUMN (\w+) .*;$`)
@@ -24,8 +24,8 @@ var (
 	attachToTable = regexp.MustCompile(`(?m)^ *CREATE [A-Z ]*(?:TRIGGER|INDEX) .*? ON \{(\w+)\}`)
 )
 
-// splitIntoTransactions returns the SQL of each transaction of a migration. All but the last are idempotent. Older has
-// the objects that exist before the migration.
+// splitIntoTransactions returns the SQL for each of a migration's transactions. All but the last are idempotent. older
+// lists the objects that exist before the migration.
 func splitIntoTransactions(text string, older []string) (transactions []string) {
 	columns := addColumn.FindAllStringSubmatch(text, -1)
 	if len(columns) == 0 && !replaceKey.MatchString(text) {
@@ -45,11 +45,12 @@ func splitIntoTransactions(text string, older []string) (transactions []string) 
 	return append(transactions, prependLocks(rest, older))
 }
 
-// prependLocks returns SQL that first locks those of the older tables and views that it changes.
+// prependLocks prefixes text with statements that lock the existing tables and views that it changes.
 func prependLocks(text string, older []string) string {
 	var commands []string
 	for _, view := range findObjects(createView, text, older) {
-		commands = append(commands, "ALTER VIEW "+view+" RESET (check_option)") // LOCK would lock its tables, too
+		// This no-op locks only the view, whereas LOCK would also lock its tables.
+		commands = append(commands, "ALTER VIEW "+view+" RESET (check_option)")
 	}
 	tables := findObjects(replaceKey, text, older)
 	for _, table := range tables {
@@ -69,7 +70,7 @@ func prependLocks(text string, older []string) string {
 	return formatLocks(tables, commands) + text
 }
 
-// findObjects returns a placeholder for each of the older objects that the pattern finds.
+// findObjects returns a placeholder for each object in older that the pattern matches in text.
 func findObjects(pattern *regexp.Regexp, text string, older []string) (found []string) {
 	for _, match := range pattern.FindAllStringSubmatch(text, -1) {
 		object := "{" + match[1] + "}"
@@ -80,7 +81,7 @@ func findObjects(pattern *regexp.Regexp, text string, older []string) (found []s
 	return found
 }
 
-// formatLocks returns a statement that makes autovacuum leave the tables, and then runs the commands that lock.
+// formatLocks returns a statement that makes autovacuum yield the tables, and then runs the locking commands.
 func formatLocks(tables, commands []string) string {
 	fill := strings.NewReplacer("TABLES", joinLiterals(tables), "COMMANDS", joinLiterals(commands))
 	return fill.Replace(readSQL("schema_lock")) + "\n\n"

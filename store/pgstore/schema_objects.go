@@ -8,8 +8,9 @@ import (
 	"sync"
 )
 
-// The checks of the schema need to know its tables and views. They read them from the migrations, so that no second list can become outdated.
-// The patterns also decide which locks and privileges a migration gets, so a change can alter a released one.
+// The schema checks get their lists of tables and views by parsing the migrations, so that there is no second list to
+// keep up to date. The same patterns decide which locks and privileges a migration gets, so changing them can alter a
+// released migration.
 
 var (
 	createTable = regexp.MustCompile(`(?m)^CREATE TABLE \{(\w+)\}`)
@@ -20,8 +21,8 @@ var (
 var changeObject = regexp.MustCompile(
 	`(?m)^ *(CREATE|DROP) (?:OR REPLACE )?(?:UNLOGGED )?(?:TABLE|VIEW|SEQUENCE|FUNCTION|PROCEDURE) (?:IF (?:NOT )?EXISTS )?\{(\w+)\}`)
 
-// listCreated returns the objects that a migration creates, without those that it only replaces. Known has the objects of the migrations
-// before it, and gets the new ones.
+// listCreated returns the objects that a migration creates, excluding those that it only replaces. known has the
+// objects of the earlier migrations, and is updated in place.
 func listCreated(migration string, known map[string]bool) (created []string) {
 	if len(known) == 0 {
 		created = append(created, "migrations")
@@ -37,8 +38,9 @@ func listCreated(migration string, known map[string]bool) (created []string) {
 	return created
 }
 
-// revokeFromWebRoles returns the statement that follows a migration, so that nobody gets access by accident. It leaves older objects alone,
-// because a program may rely on their privileges. [Store.Inspect] reports those.
+// revokeFromWebRoles returns a statement to append to a migration, so that web roles don't get access to its new
+// objects by accident. Older objects are left alone, because an application may rely on their privileges;
+// [Store.Inspect] reports those instead.
 func revokeFromWebRoles(created []string) string {
 	if len(created) == 0 {
 		return ""
@@ -46,13 +48,13 @@ func revokeFromWebRoles(created []string) string {
 	return "\n\n" + strings.Replace(readSQL("revoke_web_roles"), "CREATED", strings.Join(created, " "), 1)
 }
 
-// grantFunctions returns the statement that follows a migration, so that the roles that use Rheo may call its functions.
+// grantFunctions returns a statement to append to a migration, which lets the roles that already use Rheo call its
+// functions.
 func grantFunctions(older, created []string) string {
 	fill := strings.NewReplacer("OLDER", strings.Join(older, " "), "CREATED", strings.Join(created, " "))
 	return "\n\n" + fill.Replace(readSQL("schema_grant"))
 }
 
-// findInMigrations returns the matches of a pattern in all migrations, in order.
 func findInMigrations(pattern *regexp.Regexp) (matches [][]string) {
 	for _, m := range allMigrations() {
 		matches = append(matches, pattern.FindAllStringSubmatch(readSQL("migrations/"+m.name), -1)...)
@@ -69,7 +71,7 @@ var tableNames = sync.OnceValue(func() []string {
 	return tables
 })
 
-// viewStatements returns the statement that gives each view its present text, by the name of the view.
+// viewStatements maps each view's name to the statement with its current definition.
 var viewStatements = sync.OnceValue(func() map[string]string {
 	statements := make(map[string]string)
 	for _, match := range findInMigrations(createView) {
@@ -87,7 +89,6 @@ var functionNames = sync.OnceValue(func() (all []string) {
 	return all
 })
 
-// addPrefix returns the names as the catalog has them.
 func (n names) addPrefix(objects []string) (prefixed []string) {
 	for _, name := range objects {
 		prefixed = append(prefixed, n.prefix+name)

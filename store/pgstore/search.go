@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file lets Rheo search a long log by time; see store.TimeMarks. The database measures a block, such as the events
-// 257 to 512, with min and max of its timestamps, so no event crosses the network.
+// This file supports searching a long log by time; see store.TimeMarks. The server computes the oldest and newest
+// timestamp of each block, such as events 257 to 512, so no events cross the network.
 
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
@@ -23,7 +23,6 @@ func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, err
 	return searchLog{s.store, found}, nil
 }
 
-// searchLog implements [rheo.SearchLog].
 type searchLog struct {
 	db     *pgStore
 	stream *stream
@@ -87,7 +86,7 @@ func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error 
 	})
 }
 
-// blockColumns are blocks in the form in which statements take them.
+// blockColumns holds blocks as one slice per column.
 type blockColumns struct {
 	partitions    []int
 	firsts, lasts []int64

@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A few settings of PostgreSQL break a promise without causing an error. For example, with session_replication_role =
-// replica no trigger runs, so nothing checks a lease at your commit. This file finds such settings, and
-// storekit.SettingsCheck refuses them or warns.
+// A few PostgreSQL settings break Rheo's guarantees without causing an error. With session_replication_role = replica,
+// for example, triggers don't fire, so nothing checks a lease when the user commits. This file detects such settings,
+// and storekit.SettingsCheck decides whether to refuse them or warn.
 
 // Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. A new
 // store, which has no streams yet, refuses to run with these settings; an existing one logs them at startup.
@@ -76,8 +76,8 @@ func (p *pgStore) hasStreams(ctx context.Context) (has bool, err error) {
 	return has, err
 }
 
-// checkEncoding refuses a payload that would not come back as it is. PostgreSQL turns an escape such as \u00eb into the encoding of
-// the connection, and passes all other bytes on.
+// checkEncoding refuses a payload that wouldn't be read back unchanged. Without UTF8, PostgreSQL converts an escape
+// such as \u00eb to the connection's encoding, but passes all other bytes through.
 func (c *poolConn) checkEncoding(events ...rheo.Event) error {
 	if !c.changesEscapes.Load() {
 		return nil

@@ -15,17 +15,17 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The statements are files in the folder sql, with placeholders for the names of tables, because Options.Prefix changes
-// them. With the prefix "events.rheo_", {streams} becomes "events"."rheo_streams".
+// The statements are files in the sql directory, with placeholders for the names that depend on Options.Prefix. With
+// the prefix "events.rheo_", {streams} becomes "events"."rheo_streams".
 
 //go:embed sql
 var sqlFiles embed.FS
 
-// sqlHead matches the comment that begins a file, if an empty line follows it.
+// sqlHead matches a file's header: a leading comment followed by an empty line.
 var sqlHead = regexp.MustCompile(`^(?:--.*\n)+\r?\n`)
 
-// readSQL returns the text of a file without its head, which a pool without prepared statements would send with each
-// call. A migration stays whole, because users read it.
+// readSQL returns a file's text without its header, which a pool without prepared statements would otherwise send on
+// every call. Migrations keep their headers, because users read them.
 func readSQL(file string) string {
 	text, err := sqlFiles.ReadFile("sql/" + file + ".sql")
 	if err != nil {
@@ -37,7 +37,7 @@ func readSQL(file string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// sql returns the statement in the file sql/NAME.sql, with the names of your tables.
+// sql returns the statement in sql/NAME.sql, with its placeholders filled in.
 func (p *pgStore) sql(name string) string {
 	if found, ok := p.statements.Load(name); ok {
 		return found.(string)
@@ -47,15 +47,15 @@ func (p *pgStore) sql(name string) string {
 	return statement
 }
 
-// names has what the names of all tables, indexes, functions and views begin with.
+// names holds the schema and prefix of all tables, indexes, functions and views.
 type names struct {
-	schema string // if it is empty, PostgreSQL uses the first schema of search_path
+	schema string // if empty, PostgreSQL uses search_path
 	prefix string
 }
 
 // parsePrefix splits a prefix such as "rheo_" or "events.rheo_".
 func parsePrefix(prefix string) (names, error) {
-	const maxBytes = 40 // PostgreSQL cuts names after 63 bytes
+	const maxBytes = 40 // PostgreSQL truncates names to 63 bytes
 	n := names{prefix: prefix}
 	if dot := strings.LastIndexByte(prefix, '.'); dot >= 0 {
 		n.schema = prefix[:dot]
@@ -75,8 +75,8 @@ func parsePrefix(prefix string) (names, error) {
 
 var placeholder = regexp.MustCompile(`\{(=?)([a-z_]+)\}`)
 
-// fillNames replaces {x} with the name of the table, view or function x. It replaces {=x} with the name without the schema, as
-// CREATE INDEX needs it.
+// fillNames replaces {x} with the full name of the table, view or function x. {=x} gives the name without the schema,
+// which CREATE INDEX requires.
 func (n names) fillNames(statement string) string {
 	return placeholder.ReplaceAllStringFunc(statement, func(match string) string {
 		name := match[1 : len(match)-1]
@@ -94,8 +94,8 @@ func (n names) quoteName(name string) string {
 	return pgx.Identifier{n.schema, n.prefix + name}.Sanitize()
 }
 
-// sharedChannel returns the channel that earlier releases notify. Stores that differ only in their search_path share it,
-// so this release listens on it, but notifies the channel of sql/channel.sql.
+// sharedChannel returns the channel that earlier releases notify. Stores that differ only in their search_path all
+// share it, so this release only listens on it, and sends on the channel from sql/channel.sql.
 func (n names) sharedChannel() string {
 	const maxBytes = 63
 	name := n.schema + "." + n.prefix + "wake"
@@ -115,7 +115,7 @@ func (n names) lockKey() int64 {
 func encodeJSON(v any) string {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // callers pass only values that always have an encoding
+		panic(err) // callers pass only encodable values
 	}
 	return string(text)
 }

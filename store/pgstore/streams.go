@@ -13,11 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates, finds and describes streams. Statements name a stream by the ID of its row, and the process caches
-// that ID by name. Another process may delete the stream and create it again. A statement then finds no row with the
-// old ID, and withStream looks the name up once more.
+// Statements refer to a stream by its row's ID, which the process caches by name. If another process deletes and
+// recreates the stream, a statement finds no row with the cached ID, and withStream looks the name up again.
 
-// stream has what never changes of a stream, and what this process knows about its events.
+// stream is the process's cached view of a stream.
 type stream struct {
 	id         int64
 	name       string
@@ -29,7 +28,7 @@ type stream struct {
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
 	appended     []atomic.Int64                    // see [delivery.Options]
-	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
+	// checkDuplicatesFirst counts down the upcoming appends that should check for duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
 	nextKept             atomic.Pointer[place] // where removeKept continues
 }
@@ -60,7 +59,7 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 			return err
 		}
 		if !existing.found {
-			continue // somebody has deleted it at once, or the key was taken
+			continue // the stream was just deleted, or the random ID was already taken
 		}
 		stored, err := decodeStreamConfig(existing.encoded, partitions)
 		if err != nil {
@@ -76,14 +75,15 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 	}
 }
 
-// decodeStreamConfig reads the configuration of a stream. Older versions have stored only the number of partitions.
+// decodeStreamConfig decodes a stream's document. The number of partitions is passed separately, because it is the only
+// setting that older versions stored.
 func decodeStreamConfig(encoded []byte, partitions int) (settings.Stream, error) {
 	config, err := settings.DecodeStream(string(encoded))
 	config.Partitions = partitions
 	return config, err
 }
 
-// findStream returns the stream. It asks the database only the first time.
+// findStream returns a stream from the cache or the database.
 func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) {
 	if err := p.begin(ctx); err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	return cached.(*stream), nil
 }
 
-// findSameStream returns an error if the stream has another ID than the request relies on.
+// findSameStream is like findStream, but fails if the stream's ID isn't the one that the caller expects.
 func (p *pgStore) findSameStream(ctx context.Context, name, id string) (s *stream, err error) {
 	p.dropOtherStream(name, id)
 	if s, err = p.findStream(ctx, name); err != nil {
@@ -129,8 +129,8 @@ func (p *pgStore) findSameStream(ctx context.Context, name, id string) (s *strea
 	return s, storekit.CheckStreamID(id, s.identity)
 }
 
-// withStream calls use with the stream. If that was deleted, use must return the error of dropStream. It is then called
-// once more, because there may be a new stream with the same name.
+// withStream calls use with the stream. If use finds that the stream was deleted, it must return the error from
+// dropStream. withStream then retries once, because a new stream may have the same name.
 func (p *pgStore) withStream(ctx context.Context, name string, use func(*stream) error) error {
 	for try := 1; ; try++ {
 		s, err := p.findStream(ctx, name)
@@ -143,21 +143,20 @@ func (p *pgStore) withStream(ctx context.Context, name string, use func(*stream)
 	}
 }
 
-// dropOtherStream removes a stream from the cache if it has another ID.
+// dropOtherStream evicts the cached stream if its ID differs from id.
 func (p *pgStore) dropOtherStream(name, id string) {
 	if cached, ok := p.streams.Load(name); ok && storekit.CheckStreamID(id, cached.(*stream).identity) != nil {
 		p.streams.CompareAndDelete(name, cached)
 	}
 }
 
-// dropStream removes a stream from the cache that the database no longer has, for example because you have restored a backup.
+// dropStream evicts a stream that the database no longer has, for example after a restore, and returns ErrNoStream.
 func (p *pgStore) dropStream(s *stream) error {
 	p.streams.CompareAndDelete(s.name, s)
 	p.forgetGroupsOf(s.name)
 	return storekit.ErrNoStream
 }
 
-// forgetGroupsOf frees what the store has cached beside a stream that is gone.
 func (p *pgStore) forgetGroupsOf(stream string) {
 	p.groups.DeleteFunc(func(key any) bool { return key.(groupKey).stream == stream })
 	p.traffic.Delete(stream)
@@ -188,8 +187,8 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	return infos, err
 }
 
-// readStreamInfos returns a function that reads the description of a stream from each row. It adds the names of streams
-// with staged events to the list staged.
+// readStreamInfos returns a callback that collects the rows of streams.sql in *infos, and the names of streams with
+// staged events in *staged.
 func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) error {
 	*infos = nil
 	*staged = nil
@@ -219,7 +218,8 @@ func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) 
 	}
 }
 
-// checkPartitions returns an error if the stream lacks one of the partitions. Then the caller means an earlier stream with the same name.
+// checkPartitions returns ErrNoStream if a partition is out of range, because the caller must then mean an earlier
+// stream with the same name.
 func (s *stream) checkPartitions(partitions []int) error {
 	for _, partition := range partitions {
 		if partition >= s.partitions {

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The dashboard and the metrics describe all groups of all streams. This file does that with the same few round trips
-// for five streams and for five thousand.
+// The dashboard and the metrics describe all groups of all streams. This file does so in the same few round trips
+// whether there are five streams or five thousand.
 
 // GroupsOf implements [rheo.Surveyor].
 func (p *pgStore) GroupsOf(ctx context.Context, names ...string) ([]rheo.GroupInfo, error) {
@@ -53,7 +53,8 @@ func (p *pgStore) CountScheduledOf(ctx context.Context, names ...string) (map[st
 	}
 	counts := make(map[string]int64)
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("lookups_begin")) // if one stream has all of them, the server would read the whole table for each stream
+		// If one stream had all the scheduled events, the planner would otherwise scan the whole table for each stream.
+		batch.Queue(p.sql("lookups_begin"))
 		batch.Queue(p.sql("scheduled_counts"), names).Query(func(rows pgx.Rows) error {
 			var name string
 			var n int64

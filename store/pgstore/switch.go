@@ -11,10 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has Store.Switch, with which an operator moves consumer groups between the two layouts of their progress: to rows after an upgrade,
-// and back to ledgers before a rollback. It chooses the groups, and the layout of future ones.
-//
-// For each group, it begins a pause (switch_pause.go), ends the leases (switch_leases.go), and converts the progress
+// Operators use Store.Switch to convert groups to rows after an upgrade, and back to ledgers before a rollback. For
+// each group, it starts a pause (switch_pause.go), ends the leases (switch_leases.go), and converts the progress
 // (ledger_convert.go).
 
 // Layout is the format in which a group stores its progress in PostgreSQL.
@@ -69,7 +67,7 @@ func (s *Store) Switch(ctx context.Context, to Layout, groups ...store.GroupName
 	return switched, err
 }
 
-// switchAll looks again until no group is left, because programs may create groups meanwhile.
+// switchAll repeats until no group is left, because applications may create groups in the meantime.
 func (p *pgStore) switchAll(ctx context.Context, to Layout) (switched []store.GroupName, err error) {
 	for {
 		if err := p.chooseLayout(ctx, to); err != nil {
@@ -91,7 +89,6 @@ func (p *pgStore) switchAll(ctx context.Context, to Layout) (switched []store.Gr
 	}
 }
 
-// listGroupsToSwitch returns the groups whose layout differs from to.
 func (p *pgStore) listGroupsToSwitch(ctx context.Context, to Layout) (groups []store.GroupName, err error) {
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("ledger/groups_to_switch"), to == Rows).Query(func(rows pgx.Rows) (err error) {
@@ -102,7 +99,7 @@ func (p *pgStore) listGroupsToSwitch(ctx context.Context, to Layout) (groups []s
 	return groups, err
 }
 
-// chooseLayout sets the layout of new groups. It sets rows only if no group has ledgers.
+// chooseLayout sets the layout for new groups. Rows takes effect only if no group still uses ledgers.
 func (p *pgStore) chooseLayout(ctx context.Context, layout Layout) error {
 	return p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { batch.Queue(p.sql("ledger/choose_layout"), layout == Rows) })
 }
@@ -124,12 +121,13 @@ func (p *pgStore) switchGroup(ctx context.Context, name store.GroupName, to Layo
 	return isChanged, nil
 }
 
-// unlockedTries is how often a switch copies without a lock. Then it locks first, or frequent erasures could starve it.
+// unlockedTries is how many times a switch copies optimistically. Later attempts lock first, so that frequent erasures
+// can't starve the switch.
 const unlockedTries = 3
 
-// trySwitch returns false if the group has the layout already.
+// trySwitch makes one attempt to switch a group. It returns false if the group already has the layout.
 func (p *pgStore) trySwitch(ctx context.Context, name store.GroupName, to Layout, pause *switchPause, locksFirst bool) (isChanged bool, err error) {
-	p.streams.Delete(name.Stream) // the name may mean another group by now
+	p.streams.Delete(name.Stream) // the group may have been recreated since it was cached
 	g, err := p.findGroup(ctx, name.Stream, name.Group)
 	if err != nil || (g.rows != nil) == (to == Rows) {
 		return false, err

@@ -7,11 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file advises the operator to switch groups from ledgers to the faster rows; see switch.go. Rheo does not switch
-// by itself: an earlier release cannot consume a group in rows, and only the operator knows when none is running any
-// more.
+// This file advises the operator to switch groups from ledgers to the faster row layout. Rheo never switches on its
+// own, because earlier releases can't consume a group in rows, and only the operator knows when they have all stopped.
 
-// findDueSwitch returns one warning for all groups that have ledgers, or nothing.
+// findDueSwitch returns a single warning that covers all groups still in ledgers, if there are any.
 func (p *pgStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
 	groups, err := p.listGroupsToSwitch(ctx, Rows)
 	if err != nil || len(groups) == 0 {
@@ -30,12 +29,13 @@ func (p *pgStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
 	}}, nil
 }
 
-// logDueSwitch logs that advice, at most once for each store. Each fetch of a group with ledgers calls it.
+// logDueSwitch logs the advice to switch. Every fetch from a group in ledgers calls it, so it checks only once per
+// store.
 func (p *pgStore) logDueSwitch(ctx context.Context) {
 	if p.hasLookedForLedgers.Swap(true) {
 		return
 	}
-	defects, _ := p.findDueSwitch(ctx) // the caller's own work matters more than this advice
+	defects, _ := p.findDueSwitch(ctx) // failing to give advice must not fail the caller
 	for _, d := range defects {
 		p.logger().InfoContext(ctx, d.String())
 	}

@@ -13,12 +13,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A switch releases all leases before it copies, as their consumers would. A handler's transaction then fails at once,
-// and does not wait for the copy.
+// A switch releases all leases before it copies, just as their consumers would. A handler's transaction then fails
+// immediately instead of waiting for the copy.
 //
-// But the handler may go on until its lease would have expired, and the store no longer counts it. With MaxPerKey 2, a
-// key could then have four handlers. So a group with such a limit stays paused for that time. Most handlers are much
-// quicker than their lease, so the switch first gives them a moment, which usually makes that pause needless.
+// However, the handler may keep running until its lease would have expired, and the store no longer counts it. With
+// MaxPerKey 2, a key could end up with four handlers. A group with an ordering or concurrency limit therefore stays
+// paused until then. Most handlers finish long before their lease expires, so the switch first waits briefly for them,
+// which usually avoids the longer pause.
 
 // endLeases releases the leases of a paused group.
 func (c *conversion) endLeases(ctx context.Context, pause *switchPause) error {
@@ -37,15 +38,16 @@ func (c *conversion) endLeases(ctx context.Context, pause *switchPause) error {
 	for _, lease := range leases {
 		request.Settlements = append(request.Settlements, store.Settlement{Lease: lease, Outcome: store.Release, InTx: true})
 	}
-	_, err = c.Settle(ctx, request) // it refuses only those that have ended meanwhile
+	_, err = c.Settle(ctx, request) // the only leases that Settle refuses are those that have already ended
 	return err
 }
 
-// awaitHandlers waits a moment for the leases to end. It returns those that remain, and extends the pause for them.
+// awaitHandlers waits briefly for the leases to end. It returns those that remain, and extends the pause until they
+// expire.
 func (c *conversion) awaitHandlers(ctx context.Context, leases []store.Lease, pause *switchPause) (remaining []store.Lease, err error) {
 	const longestWait, interval = 5 * time.Second, 50 * time.Millisecond
 	deadline := time.Now()
-	if c.options.Clock == nil { // the clock of a test stands still
+	if c.options.Clock == nil { // a test's clock stands still, so don't wait for it
 		deadline = deadline.Add(min(c.measureLeaseTime(leases)/3, longestWait))
 	}
 	for len(leases) > 0 && time.Now().Before(deadline) {
@@ -72,7 +74,7 @@ func (c *conversion) measureLeaseTime(leases []store.Lease) (left time.Duration)
 	return left
 }
 
-// listLeases returns all leases of the group, also expired ones. It reads its settings and the time, too.
+// listLeases returns all of the group's leases, including expired ones. It also refreshes c.config and c.now.
 func (c *conversion) listLeases(ctx context.Context) (leases []store.Lease, err error) {
 	err = c.sendRead(ctx, func(batch *pgx.Batch) {
 		c.queueState(batch)
@@ -92,7 +94,7 @@ func (c *conversion) listLeases(ctx context.Context) (leases []store.Lease, err 
 	if err := c.checkLayout(); err != nil {
 		return nil, err
 	}
-	for _, row := range c.ledgers.Rows { // those of a group in rows have no leases
+	for _, row := range c.ledgers.Rows { // for a group in rows, these are stand-ins without leases
 		l, err := storekit.DecodeLedger(row.Encoded, row.Cursor, row.Partition)
 		if err != nil {
 			return nil, err
@@ -106,7 +108,7 @@ func (c *conversion) listLeases(ctx context.Context) (leases []store.Lease, err 
 	return leases, nil
 }
 
-// buildLease is the reverse of [storekit.ParseLease].
+// buildLease is the inverse of [storekit.ParseLease].
 func buildLease(partition int, sequence int64, claim uint64, expires int64) store.Lease {
 	receipt := fmt.Sprintf("%d-%d", partition, sequence)
 	return store.Lease{

@@ -11,23 +11,22 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A group must get no events while it is switched. The switch uses an ordinary pause, which each release obeys. The pause
-// ends soon unless the switch renews it, so the group goes on if the switch is killed. The switch never shortens the
-// pause of an operator, and puts it back if it had to extend it.
+// A group must not receive events while it is being switched. The switch uses an ordinary pause, which every release
+// obeys. The pause expires unless it is renewed, so the group resumes if the switch is killed. The switch never
+// shortens an operator's pause, and restores it afterwards if it had to be extended.
 
 // switchPauseTime is how long the pause lasts without a renewal.
 const switchPauseTime = 10 * time.Second
 
-// switchPause is the pause of one group during its switch.
 type switchPause struct {
 	store  *pgStore
 	group  store.GroupName
 	reason string
 
 	mutex       sync.Mutex
-	written     []storekit.Pause // each that it has tried to store
-	replaced    storekit.Pause   // what the group would have without the switch
-	handlersEnd time.Time        // until when handlers may still work with a lease that the switch has ended
+	written     []storekit.Pause // every pause that this switch has tried to store
+	replaced    storekit.Pause   // the pause that the group would have without the switch
+	handlersEnd time.Time        // how long handlers may keep running on leases that the switch ended
 }
 
 // keepDuring pauses the group, and renews the pause until work returns.
@@ -41,13 +40,13 @@ func (s *switchPause) keepDuring(ctx context.Context, work func() error) error {
 	defer stop()
 	renewer.Go(func() {
 		for sleep(working, switchPauseTime/4) == nil {
-			_ = s.renew(ctx) // if the pause ends too early, the conversion notices the new leases
+			_ = s.renew(ctx) // if the pause lapses, the conversion will notice any new leases
 		}
 	})
 	return work()
 }
 
-// coverHandlers makes the pause last until the given time, even if the switch ends before.
+// coverHandlers makes the pause last until the given time, even if the switch finishes earlier.
 func (s *switchPause) coverHandlers(ctx context.Context, until time.Time) error {
 	s.mutex.Lock()
 	if until.After(s.handlersEnd) {
@@ -77,7 +76,8 @@ func (s *switchPause) renew(ctx context.Context) error {
 	})
 }
 
-// end lets the group go on as soon as its old handlers allow, even if ctx is cancelled. Call it after keepDuring.
+// end lifts the pause, or shortens it to the time that the old handlers may still need. It works even if ctx is
+// cancelled. Call it after keepDuring has returned.
 func (s *switchPause) end(ctx context.Context) {
 	if len(s.written) == 0 {
 		return
@@ -90,7 +90,7 @@ func (s *switchPause) end(ctx context.Context) {
 		s.store.logger().WarnContext(ctx, "the group is paused until the leases of its old handlers would have expired; if they have stopped, you can resume it",
 			"stream", s.group.Stream, "group", s.group.Group, "until", s.handlersEnd)
 	}
-	_ = s.edit(ctx, func(stored storekit.Pause) storekit.Pause { // otherwise the pause ends by itself
+	_ = s.edit(ctx, func(stored storekit.Pause) storekit.Pause { // if this fails, the pause expires anyway
 		if slices.Contains(s.written, stored) {
 			return remaining
 		}
@@ -98,7 +98,7 @@ func (s *switchPause) end(ctx context.Context) {
 	})
 }
 
-// edit replaces the stored pause. After a conflict, it calls choose again.
+// edit replaces the stored pause, calling choose again after each conflict.
 func (s *switchPause) edit(ctx context.Context, choose func(stored storekit.Pause) storekit.Pause) error {
 	return s.store.editGroup(ctx, s.group.Stream, s.group.Group, func(stored settings.Group) (settings.Group, error) {
 		pause := choose(stored.Pause)

@@ -12,9 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file makes your transaction usable for Rheo. PgxTx and SQLTx hide the differences between pgx and database/sql
-// behind a querier. Bind then returns a txStore, whose calls run on that querier: tx_append.go has its Append.
-// docs/design/transactions.md explains the whole.
+// PgxTx and SQLTx wrap the user's transaction in a querier, which hides the differences between pgx and database/sql.
+// Bind then returns a txStore, whose calls run on that querier. See docs/design/transactions.md.
 
 // PgxTx adapts a pgx transaction for use with [rheo.Stream.AppendTx] and [rheo.AckTx]. If you use [NewTransactor],
 // its Tx method does the same.
@@ -54,10 +53,9 @@ type SQLExecutor interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// userTx is a transaction of yours.
 type userTx struct {
 	querier querier
-	err     error // why it cannot be used
+	err     error // set if the transaction is unusable
 }
 
 // Bind implements [rheo.Tx].
@@ -72,7 +70,6 @@ func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return &txStore{pgStore: own, querier: t.querier}, nil
 }
 
-// ownStore refuses a store of another package.
 func ownStore(s rheo.Store) (*pgStore, error) {
 	own, ok := s.(*Store)
 	if !ok {
@@ -81,11 +78,11 @@ func ownStore(s rheo.Store) (*pgStore, error) {
 	return own.store, nil
 }
 
-// querier runs one statement in a transaction. Its parameters are single values, because the drivers of database/sql treat
-// lists in different ways. Scan reads the next row, and is called for each.
+// querier runs statements in the user's transaction. Parameters must be scalars, because database/sql drivers differ in
+// how they treat slices. query calls scan once per row.
 type querier interface {
 	query(ctx context.Context, statement string, parameters []any, scan func(row row) error) error
-	// exec returns the number of rows that the statement has changed. If it cannot tell that, it runs nothing and returns 0.
+	// exec returns the number of affected rows. If the transaction can't report that, exec runs nothing and returns 0.
 	exec(ctx context.Context, statement string, parameters ...any) (rows int64, err error)
 }
 

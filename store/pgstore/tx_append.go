@@ -13,11 +13,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// An append in your transaction must not lock a partition, because the transaction may stay open for a minute. So it
-// only stages its events: it inserts them into the table rheo_pending, without sequences. After the commit, a mover
-// puts them into the log (tx_sequence.go). This file also tells the movers that there will be something to move.
+// An append in the user's transaction must not lock a partition, because the transaction may stay open for a long time.
+// It therefore only stages its events, by inserting them into the pending table without sequences. After the commit, a
+// mover puts them into the log (tx_sequence.go).
 
-// Append implements [rheo.Store]. It locks nothing, so that no transaction waits for another one.
+// Append implements [rheo.Store]. It takes no locks, so user transactions never wait for each other.
 func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	if len(r.Expected) > 0 {
 		return nil, 0, fmt.Errorf("%w: an append in your transaction cannot expect a sequence, because events get theirs after the commit",
@@ -41,7 +41,8 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	return slices.Clone(events), 0, nil
 }
 
-// appendOne is the usual case in a busy stream, and costs little more than a plain insert. If it stores nothing, appendAll finds out why.
+// appendOne is the fast path for a busy stream, and costs little more than a plain insert. If it stores nothing, the
+// caller falls back to appendAll, which finds out why.
 func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.Event, location string) (isStored bool, err error) {
 	metadata, err := encodeMetadata(e)
 	if err != nil {
@@ -64,7 +65,7 @@ type txAppend struct {
 	Stream     string    `json:"stream"`
 	Partitions int       `json:"partitions"`
 	NewIDs     bool      `json:"new_ids"`
-	Notify     string    `json:"notify,omitempty"` // the table that names the channel; see sql/channel.sql
+	Notify     string    `json:"notify,omitempty"` // the table whose OID names the channel; see sql/channel.sql
 	Events     []txEvent `json:"events"`
 }
 
@@ -79,8 +80,8 @@ type txEvent struct {
 	Payload   string            `json:"payload"`
 }
 
-// appendInPieces calls appendAll once, or for each piece of a large append. If a piece fails, it takes back the earlier ones, because you may
-// still commit.
+// appendInPieces calls appendAll, once per piece if the append is large. If a piece fails, it rolls back the earlier
+// pieces, because the user may still commit.
 func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, events []rheo.Event, mustNotify bool, traffic *txTraffic) error {
 	if countUpTo(events, maxStatementBytes) == len(events) {
 		return t.appendAll(ctx, r, events, mustNotify, traffic)
@@ -97,13 +98,14 @@ func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, eve
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	if err != nil {
-		_, _ = t.querier.exec(ctx, "ROLLBACK TO SAVEPOINT rheo_append") // if it fails, your transaction cannot commit
+		// If this fails, the user's transaction can't commit anyway.
+		_, _ = t.querier.exec(ctx, "ROLLBACK TO SAVEPOINT rheo_append")
 	}
 	_, releaseErr := t.querier.exec(ctx, "RELEASE SAVEPOINT rheo_append")
 	return cmp.Or(err, t.txError(ctx, releaseErr))
 }
 
-// countUpTo returns how many of the first events it takes to reach a size.
+// countUpTo returns how many leading events it takes to reach the given size.
 func countUpTo(events []rheo.Event, bytes int) int {
 	n := 0
 	for ; n < len(events) && bytes > 0; n++ {
@@ -140,14 +142,15 @@ func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events [
 	return nil
 }
 
-// txTraffic is what this process knows about its transactions that append to a stream.
+// txTraffic tracks this process's transactional appends to one stream.
 type txTraffic struct {
 	pace     storekit.Pace
 	hintedAt atomic.Pointer[time.Time]
-	location atomic.Pointer[string] // where appendAll has found the row of the stream; to look there costs less than to use an index
+	// location is the ctid at which appendAll last found the stream's row. Looking there is cheaper than an index
+	// lookup.
+	location atomic.Pointer[string]
 }
 
-// trafficOf returns the [txTraffic] of a stream. The first call creates it.
 func (p *pgStore) trafficOf(stream string) *txTraffic {
 	found, ok := p.traffic.Load(stream)
 	if !ok {
@@ -156,12 +159,13 @@ func (p *pgStore) trafficOf(stream string) *txTraffic {
 	return found.(*txTraffic)
 }
 
-// busyNoticeInterval is how often a process says that its transactions do not notify.
+// busyNoticeInterval is how often a process announces that its transactions are appending without notifying.
 const busyNoticeInterval = 100 * time.Millisecond
 
-// announceCommit makes the movers look for the events that a transaction is about to append. In a quiet stream, it reports that
-// the transaction must notify. PostgreSQL commits such transactions one after the other, so in a busy stream it returns false. Then the movers
-// get a hint from outside the transaction from time to time, and keep looking.
+// announceCommit makes sure that a mover will find the events that a transaction is about to append. On a quiet stream
+// it returns true, and the transaction must send a notification itself. On a busy stream that would be too slow,
+// because PostgreSQL serializes the commits of notifying transactions. The process then sends an occasional notice from
+// outside the transaction instead, which keeps the movers polling.
 func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (mustNotify bool) {
 	now := time.Now()
 	isBusy := traffic.pace.Add(now)

@@ -11,12 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Events that your transaction has staged get their sequences after the commit, when a mover puts them into the log.
-// You should still see them in your next query. So readLog also asks whether the stream has staged events.
-// Usually it has none. Otherwise the read moves them, and reads again. Under store.AllowPending it need not wait.
+// Events staged by a user's transaction get their sequences only after the commit, when a mover puts them into the log.
+// The user's next query should still see them, so every read also checks for staged events. In the rare case that there
+// are any, it moves them and reads again. With store.AllowPending, a read doesn't have to wait for that.
 
-// readLog sends statements that read the log, in one round trip. They set hasStaged if the stream has events without a sequence, because a
-// transaction of yours has appended them. If the mover then gives them their sequences, readLog sends the statements again.
+// readLog sends statements that read the log, in one round trip. They must set *hasStaged if the stream has staged
+// events, and are sent again once those events have been moved.
 func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.Batch, hasStaged *bool)) error {
 	var hasStaged bool
 	read := func() error {
@@ -28,7 +28,8 @@ func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.
 	return s.moveAndRepeat(ctx, read)
 }
 
-// moveAndRepeat is for a read that has seen staged events. It reads again if they have their sequences now.
+// moveAndRepeat handles a read that saw staged events. It tries to move them, and repeats the read if they are now in
+// the log.
 func (s *stream) moveAndRepeat(ctx context.Context, read func() error) error {
 	again, err := s.mover.MoveForRead(ctx)
 	if err != nil || !again {
@@ -37,7 +38,7 @@ func (s *stream) moveAndRepeat(ctx context.Context, read func() error) error {
 	return read()
 }
 
-// readStream is like readLog, and checks that the stream exists.
+// readStream is like readLog, but adds the check for staged events itself, and fails if the stream is gone.
 func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Batch)) error {
 	var exists bool
 	err := p.readLog(ctx, s, func(batch *pgx.Batch, hasStaged *bool) {
@@ -50,7 +51,8 @@ func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Bat
 	return err
 }
 
-// newCallMover returns a mover without watchers, which therefore moves only during a call. It leaves the rest to mover.go.
+// newCallMover returns a mover that runs only during calls, because it has no watchers. Background moves are left to
+// mover.go.
 func (p *pgStore) newCallMover(s *stream) *storekit.Mover {
 	return storekit.NewMover(&p.life, new(storekit.Hub), func(ctx context.Context, wait bool) (storekit.Moved, error) {
 		if !wait && p.isMoverPolling(s.name) {
@@ -64,16 +66,15 @@ func (p *pgStore) newCallMover(s *stream) *storekit.Mover {
 	})
 }
 
-// moved is the result of one step of a mover.
 type moved struct {
 	storekit.Moved
 	events int
 }
 
-// moveStaged makes one step. It is safe to repeat, so an interrupted call counts as reading.
-// IsBusy in the result means that the step could not run, unlike that of a notice.
+// moveStaged moves one batch of staged events into the log. The move is idempotent, so it uses the reading intent.
+// IsBusy in the result means that the move couldn't run, and is unrelated to notice.IsBusy.
 func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, error) {
-	var types []string // of each event
+	var types []string // one per moved event
 	var last, newest *int64
 	var dropped []store.DroppedEvent
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
@@ -110,7 +111,7 @@ func (p *pgStore) OnDrop(report func(context.Context, store.DroppedEvent)) {
 	p.reportDropped.Store(&report)
 }
 
-// moveStagedOf gives the events of committed transactions their sequences, so that a description of their streams includes them.
+// moveStagedOf moves the streams' staged events into the log, so that a description of the streams includes them.
 func (p *pgStore) moveStagedOf(ctx context.Context, streams []string) error {
 	for _, name := range streams {
 		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })

@@ -15,17 +15,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the store that runs in your transaction. rows_tx.go and ledger_tx.go have its acknowledgement.
-
-// txStore is the store in your transaction. Its own methods, also in tx_append.go and schedule.go, wait for no other
-// connection, because your transaction may have the last one of the pool. A method that it only inherits would run
-// outside the transaction, so Rheo calls none of these.
+// txStore is a store whose calls run in the user's transaction. Its own methods (also in tx_append.go and schedule.go)
+// never wait for another connection, because the transaction may hold the pool's last one. The methods promoted from
+// pgStore would run outside the transaction, so Rheo never calls them.
 type txStore struct {
 	*pgStore
 	querier querier
 }
 
-// runStatement runs the statement in the file sql/NAME.sql. Its parameter is the request as JSON.
+// runStatement runs sql/NAME.sql with the request, encoded as JSON, as its only parameter.
 func (t *txStore) runStatement(ctx context.Context, name string, request any, scan func(row) error) error {
 	parameter, err := json.Marshal(request)
 	if err != nil {
@@ -41,7 +39,7 @@ func (t *txStore) runQuery(ctx context.Context, statement string, scan func(row)
 	return t.txError(ctx, t.querier.query(ctx, statement, parameters, scan))
 }
 
-// txError turns an error of your transaction into one of package rheo.
+// txError is like storeError, for errors in the user's transaction.
 func (t *txStore) txError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -50,13 +48,13 @@ func (t *txStore) txError(ctx context.Context, err error) error {
 		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
 	}
 	var server interface{ SQLState() string }
-	if errors.As(err, &server) { // from any driver
+	if errors.As(err, &server) { // works for any driver
 		if server.SQLState() == codeNoTable && t.names.schema == "" {
 			err = fmt.Errorf("%w; if your transaction has its own search_path, name the schema in Options.Prefix, as in %q", err, "public."+t.names.prefix)
 		}
 		return serverError(err, &pgconn.PgError{Code: server.SQLState()})
 	}
-	return storeError(ctx, err, reading) // nothing changes before your commit
+	return storeError(ctx, err, reading) // nothing takes effect until the user commits
 }
 
 // Streams implements [rheo.Store].
@@ -72,7 +70,7 @@ func (t *txStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	return infos, err
 }
 
-// Settle implements [rheo.Store]. It only acknowledges, as [rheo.AckTx] needs it.
+// Settle implements [rheo.Store] for [rheo.AckTx]. It supports only acknowledgements.
 func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
 		return nil, fmt.Errorf("%w: a transaction can only acknowledge events", rheo.ErrUnsupported)

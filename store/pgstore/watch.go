@@ -14,11 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Consumers should get a new event at once, and not at their next poll. So a process that appends sends a notification
-// (notice.go), and each process with consumers listens on one connection of its own. A notification is only a
-// hint. If the connection breaks, consumers poll until it is back.
+// To get new events to consumers without waiting for a poll, an appending process sends a notification (notice.go), and
+// each process with consumers listens on a dedicated connection. Notifications are only an optimization: if that
+// connection breaks, consumers poll until it is back.
 
-// startListener starts to listen for the notifications of other processes, unless the store does so already.
 func (p *pgStore) startListener() {
 	if p.err == nil && !p.options.WithoutNotify {
 		p.listen.Do(func() {
@@ -29,11 +28,11 @@ func (p *pgStore) startListener() {
 	}
 }
 
-// callTimeout limits what the store does between calls, so that a silent server does not stop it.
+// callTimeout limits the store's background calls, so that an unresponsive server can't block them forever.
 const callTimeout = 3 * time.Second
 
-// receiveNotifications listens on a connection of its own until that is lost, or until the channel changes because
-// a restore has recreated the tables. Consumers poll meanwhile.
+// receiveNotifications listens on a dedicated connection until the connection is lost, or until the channel changes
+// because a restore has recreated the tables.
 func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.FailureLog) error {
 	channel, err := p.findChannel(ctx)
 	if err != nil {
@@ -50,7 +49,7 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 		return err
 	}
 	failures.NoteSuccess(ctx)
-	p.watches.wakeAll() // there may have been notifications before
+	p.watches.wakeAll() // notifications may have been missed while disconnected
 	var repeats []string
 	for *p.notifier.channel.Load() == channel {
 		n, err := waitForNotification(ctx, conn)
@@ -58,7 +57,8 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 			return err
 		}
 		if n == nil {
-			if err := startListening(ctx, conn, listen); err != nil { // it does so already, but this checks the connection
+			// Repeating LISTEN has no effect, but checks that the connection is alive.
+			if err := startListening(ctx, conn, listen); err != nil {
 				return err
 			}
 			continue
@@ -75,7 +75,7 @@ func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeCon
 		conn, err = p.pool.connect(ctx)
 		return conn, func() { p.pool.closeAside(conn) }, err
 	}
-	const patience = 15 * time.Second // it may have to fetch a password first
+	const patience = 15 * time.Second // the connector may have to fetch a password first
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	conn, err = p.options.ConnectListener.Connect(ctx)
@@ -88,8 +88,9 @@ func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeCon
 	return conn, func() { closeInBackground(&p.life, conn) }, nil
 }
 
-// hear passes a notification on to those whom it concerns. It returns the plain hints that will repeat it, for the next
-// call. PostgreSQL delivers the notifications of a transaction in order, and none of another between them.
+// hear delivers a notification to the watchers that it concerns. A notice is followed by plain hints that repeat it for
+// earlier releases, so hear returns those hints, and skips them when they are passed back in repeats. This relies on
+// PostgreSQL delivering a transaction's notifications in order, with no others in between.
 func (p *pgStore) hear(notification *pgconn.Notification, repeats []string) []string {
 	payload := notification.Payload
 	if len(repeats) > 0 && repeats[0] == payload {
@@ -114,7 +115,7 @@ func (p *pgStore) hear(notification *pgconn.Notification, repeats []string) []st
 func (p *pgStore) hearPlainHint(payload string) {
 	stream, isStaged := strings.CutPrefix(payload, stagedHint)
 	if !isStaged {
-		stream = strings.TrimPrefix(payload, eventsHint) // the name of a stream alone means the same
+		stream = strings.TrimPrefix(payload, eventsHint) // a bare stream name means the same
 	}
 	w := p.watches.find(stream)
 	switch {
@@ -126,7 +127,6 @@ func (p *pgStore) hearPlainHint(payload string) {
 	}
 }
 
-// findChannel returns the name of the store's own channel.
 func (p *pgStore) findChannel(ctx context.Context) (channel string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -139,7 +139,8 @@ func (p *pgStore) findChannel(ctx context.Context) (channel string, err error) {
 // listenStatement listens on the store's own channel, and on the one that earlier releases notify.
 func (p *pgStore) listenStatement(channel string) string {
 	listen := "LISTEN " + pgx.Identifier{p.names.sharedChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize()
-	return p.sql("check_primary") + "; " + listen // a former primary would stay silent forever
+	// Check for a former primary, where no notification would ever arrive.
+	return p.sql("check_primary") + "; " + listen
 }
 
 func startListening(ctx context.Context, conn *pgx.Conn, listen string) error {
@@ -148,7 +149,7 @@ func startListening(ctx context.Context, conn *pgx.Conn, listen string) error {
 	return conn.PgConn().Exec(ctx, listen).Close()
 }
 
-// waitForNotification returns the next notification, or nil if there is none for 5s.
+// waitForNotification returns the next notification, or nil if none arrives within 5 seconds.
 func waitForNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification, error) {
 	const quiet = 5 * time.Second
 	waiting, cancel := context.WithTimeout(ctx, quiet)

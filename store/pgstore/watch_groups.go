@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A group should pay only for the events that it wants. So a notice calls its consumers only for the types of its
-// filter. The cursor must pass the other events, too, or the lag would grow and retention would keep them. One process
-// does that for all events of a second, in one fetch.
+// A group should pay only for the events that it wants, so a notice wakes its consumers only for the types in its
+// filter. The cursor still has to skip the other events, or the lag would grow and they could never be trimmed. One
+// process skips them with a single fetch, after a delay of up to a second.
 
 // groupWatch exists while a group has consumers or receivers in this process.
 type groupWatch struct {
@@ -22,11 +22,11 @@ type groupWatch struct {
 	watchers  int
 	consumers storekit.Hub
 	member    *rotation.Member
-	passDelay time.Duration // how long events of other types may stay before the cursor
+	passDelay time.Duration // how long to wait before skipping events of other types
 
 	mu      sync.Mutex
-	types   []string  // of the stored filter, as the last fetch has seen it; nil stands for all
-	heardAt time.Time // of new events
+	types   []string  // the stored filter's types as of the last fetch; nil means all
+	heardAt time.Time // when a notice last announced new events
 }
 
 func (p *pgStore) newGroupWatch(stream, name string) *groupWatch {
@@ -58,7 +58,8 @@ func (g *groupWatch) hear(n *notice) {
 	}
 }
 
-// passOtherTypes makes the groups pass the events that they do not want now, because somebody waits for that.
+// passOtherTypes makes the groups skip their unwanted events immediately, because a caller is waiting for them to catch
+// up.
 func (p *pgStore) passOtherTypes(groups []rheo.GroupInfo) {
 	for i := range groups {
 		g := &groups[i]
@@ -68,15 +69,16 @@ func (p *pgStore) passOtherTypes(groups []rheo.GroupInfo) {
 	}
 }
 
-// isServed reports whether notices call processes for the new events of the group. A poll then leaves these out: in a
-// busy stream it would always find some, and wake each group in each process.
+// isServed reports whether notices have recently been announcing the group's new events. Polls then ignore new events,
+// because on a busy stream they would always find some and wake every group in every process.
 func (g *groupWatch) isServed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return time.Since(g.heardAt) < g.passDelay
 }
 
-// useTypes notes the types of the filter. If they have changed, the old ones may have hidden a notice during the fetch.
+// useTypes records the filter's types. If they have changed, it wakes the consumers, because a notice may have been
+// dropped under the old types during the fetch.
 func (g *groupWatch) useTypes(types []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -86,14 +88,14 @@ func (g *groupWatch) useTypes(types []string) {
 	g.types = types
 }
 
-// fetchOutcome describes a fetch for the watch of its group.
+// fetchOutcome is what a groupWatch needs to know about a finished fetch.
 type fetchOutcome struct {
 	leased int
-	left   int      // about how many events another fetch would find
-	types  []string // of the stored filter
+	left   int      // roughly how many events another fetch would find
+	types  []string // the stored filter's types
 }
 
-// watchFetch notes that a fetch begins. Call end after it.
+// watchFetch tells the group's rotation that a fetch is starting. Call end when the fetch returns.
 func (p *pgStore) watchFetch(r *store.FetchRequest) (end func(fetchOutcome, *store.FetchReport, error)) {
 	g := p.watches.findGroup(r.Stream, r.Group)
 	if g == nil || r.Alone {

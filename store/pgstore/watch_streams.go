@@ -10,12 +10,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file passes notices on to the watchers of this process. Readers, such as Tail, get all that are about their
-// stream. The consumers of a group, and the mover, get those for which package rotation calls them.
+// This file delivers notices to the watchers in this process. Readers such as Tail wake for every notice that brings
+// work to their stream. A group's consumers and the mover wake only when package rotation picks this process.
 
-// watches has the streams that somebody watches. The zero value is ready.
+// watches holds the streams that have watchers. The zero value is ready to use.
 type watches struct {
-	mu       sync.Mutex // also guards the counts of watchers, and changes of streamWatch.groups
+	mu       sync.Mutex // also guards the watcher counts and writes to streamWatch.groups
 	byStream map[string]*streamWatch
 }
 
@@ -24,7 +24,7 @@ type streamWatch struct {
 	watchers int
 	readers  storekit.Hub
 	mover    *mover
-	groups   atomic.Pointer[map[string]*groupWatch] // a change replaces the map
+	groups   atomic.Pointer[map[string]*groupWatch] // copy on write
 }
 
 func (ws *watches) find(stream string) *streamWatch {
@@ -90,7 +90,7 @@ func (p *pgStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop
 	})
 }
 
-// addWatcher and removeWatcher count the watchers of a stream. The caller holds the lock.
+// addWatcher counts a new watcher of the stream. The caller must hold p.watches.mu, as for removeWatcher.
 func (p *pgStore) addWatcher(stream string) *streamWatch {
 	if p.watches.byStream == nil {
 		p.watches.byStream = make(map[string]*streamWatch)
@@ -111,11 +111,12 @@ func (p *pgStore) removeWatcher(stream string) {
 	if w.watchers == 0 {
 		delete(p.watches.byStream, stream)
 		w.mover.stop()
-		p.fetchConn.giveBackIdle(nil) // the pool may be closed next, which would wait for it
+		// The user may close the pool next, which would block on this connection.
+		p.fetchConn.giveBackIdle(nil)
 	}
 }
 
-// joinRotation returns this process as one of those that fetch for a group, or that move staged events.
+// joinRotation adds this process to those that take turns fetching for a group, or moving staged events.
 func (p *pgStore) joinRotation(stream, group string, wake func()) *rotation.Member {
 	return rotation.New(rotation.Process{ID: p.id, Wake: wake, Send: func(r rotation.Report) {
 		p.sendNotice(&notice{Stream: stream, Reports: map[string]rotation.Report{group: r}})
@@ -130,8 +131,8 @@ func (w *streamWatch) changeGroups(change func(map[string]*groupWatch)) {
 	w.groups.Store(&groups)
 }
 
-// takeEvents offers new events to the consumers of this process, which need no notification. It returns how many each
-// group takes.
+// takeEvents offers new events to this process's consumers before other processes are notified. It returns how many
+// each group takes.
 func (w *streamWatch) takeEvents(n *notice) map[string]int {
 	byGroup := make(map[string]int)
 	for name, g := range w.listGroups() {
