@@ -14,8 +14,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about what an append promises: a batch stays together, an ID is stored once however often and from
-// wherever it comes, and an append that expects a last sequence fails if another one was first.
+// These cases check that a batch stays contiguous in the log, that appends are idempotent by ID, and that an append
+// with an expected sequence fails if another append got there first.
 
 func appendCases() []testCase {
 	return []testCase{
@@ -46,7 +46,7 @@ func appendCases() []testCase {
 	}
 }
 
-// A store may read the time from a UUIDv7. Each ID here differs from one in a single character.
+// A store may parse the timestamp out of a UUIDv7, so each ID here differs from a valid UUID in a single character.
 func idsResembleUUID(s *subject) {
 	const uuid = "019b6f00-0000-7000-8000-000000000001"
 	s.createStream(1)
@@ -64,7 +64,6 @@ func idsResembleUUID(s *subject) {
 	equalList(s, "log", idsOf(s.readPartition(0)), want)
 }
 
-// Six writers append batches at the same time. In the log nothing may lie between the events of a batch.
 func batchStaysTogether(s *subject) {
 	s.createStream(1)
 	const (
@@ -100,7 +99,7 @@ func batchStaysTogether(s *subject) {
 	}
 }
 
-// appendConflicting appends two events to each of two partitions. The second partition does not have the expected sequence.
+// appendConflicting appends a batch that spans two partitions, with the wrong expected sequence for partition 1.
 func (s *subject) appendConflicting() (batch, stored []rheo.Event) {
 	s.Helper()
 	batch = slices.Concat(eventsIn(0, "a1"), eventsIn(1, "b1"), eventsIn(0, "a2"), eventsIn(1, "b2"))
@@ -137,7 +136,7 @@ func batchIsAtomic(s *subject) {
 	s.appendConflicting()
 	equal(s, "events in the partition without conflict", len(s.readPartition(0)), 0)
 
-	// If a reader sees the part of a batch in one partition, it can read the part in the other.
+	// A reader that sees a batch's event in partition 0 must also see its event in partition 1.
 	n := s.scaleCount(50)
 	s.runTogether(2, func(i int) error {
 		for b := range n {
@@ -231,7 +230,7 @@ func batchWithDuplicates(s *subject) {
 	equalList(s, "log", idsOf(s.readPartition(0)), []string{"b", "d", "a", "c", "e"})
 }
 
-// Eight callers append events with the same IDs. Each of them must get the event that is in the log.
+// Every caller must get back the event that was stored, whoever won the race.
 func concurrentAppendsOfOneID(s *subject) {
 	s.createStream(1)
 	const callers = 8
@@ -266,8 +265,7 @@ func concurrentAppendsOfOneID(s *subject) {
 	}
 }
 
-// Eight callers append events with the same IDs and different payloads. One of them succeeds, and seven get ErrConflict. None of them
-// disturbs an append that arrives at the same time.
+// The callers that lose the race get ErrConflict, which must not make unrelated concurrent appends fail.
 func concurrentAppendsInConflict(s *subject) {
 	s.createStream(1)
 	const callers = 8
@@ -296,7 +294,7 @@ func concurrentAppendsInConflict(s *subject) {
 	equal(s, "events", len(log), rounds+rounds*callers)
 	for _, e := range log {
 		if caller, shared := successes[e.ID]; shared {
-			s.checkJSON(e.Payload, caller) // a second success would make it two digits
+			s.checkJSON(e.Payload, caller) // a second success would have added a second digit
 		}
 	}
 }
@@ -318,11 +316,11 @@ func idWithOtherContent(s *subject) {
 	equalList(s, "log", idsOf(s.readPartition(0)), []string{"e"})
 	_, err := s.stream.Append(s.Context(), newEvent("twice"), rheo.Event{ID: "twice", Payload: []byte("2")})
 	s.checkError("two contents in one append", err, rheo.ErrConflict)
-	s.appendEvents(first) // it can still be repeated
+	s.appendEvents(first) // the original can still be repeated
 	equalList(s, "log", idsOf(s.readPartition(0)), []string{"e"})
 }
 
-// The timestamp and the metadata differ when a program repeats an append, because Rheo fills them in.
+// Rheo fills in the timestamp and the metadata, so both may differ when a program repeats an append.
 func idWithSameContent(s *subject) {
 	s.createStream(1)
 	s.appendEvents(rheo.Event{ID: "e", Payload: []byte(`{"a": 1, "b": "A"}`), Timestamp: s.clock.Now(), Metadata: map[string]string{"trace": "1"}})
@@ -353,7 +351,6 @@ func sameIDInTwoPartitions(s *subject) {
 	}
 }
 
-// appendExpecting appends events if the last sequences of the partitions are as expected.
 func (s *subject) appendExpecting(expected map[int]int64, events ...rheo.Event) error {
 	_, _, err := s.tryAppend(s.store, expected, events...)
 	return err
@@ -383,7 +380,6 @@ func expectedSequences(s *subject) {
 	equalList(s, "partition 2", idsOf(s.readPartition(2)), []string{"c"})
 }
 
-// Eight writers append with an expected sequence until the log is long enough. Only one of them can get each sequence.
 func oneExpectedAppendSucceeds(s *subject) {
 	s.createStream(1)
 	length := int64(s.scaleCount(60))
@@ -428,7 +424,7 @@ func expectedAppendRepeated(s *subject) {
 	equal(s, "events", len(s.readPartition(0)), 4)
 }
 
-// Some writers count in the events of a few keys, which are all in one partition. Each event has the number that follows those before it.
+// The writers use optimistic concurrency to increment a few counters, one per key, that share a partition.
 func keysConflictAlone(s *subject) {
 	const keys = 4
 	s.createStream(1)
@@ -460,7 +456,7 @@ func keysConflictAlone(s *subject) {
 		}
 	}
 
-	// While one key changes, an append to another one succeeds at the first attempt.
+	// An event with a different key must not cause a conflict.
 	first, err := s.stream.AppendExpecting(s.Context(), "alone", 0, newEvent("a1"))
 	s.noError(err)
 	s.appendEvents(rheo.Event{Key: "key 0"})

@@ -8,10 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about an append that expects no new event of one key, and does not mind events of other keys; see
+// These cases cover conditional appends that conflict only with new events of the same key; see
 // [store.AppendRequest].OnlyKey.
 
-// tryAppendForKey appends an event with the key to partition 0, if the key has none after seen.
+// tryAppendForKey appends an event to partition 0, provided that its key has no event after the sequence seen.
 func (s *subject) tryAppendForKey(key, id string, seen int64) (sequence int64, err error) {
 	r := store.AppendRequest{Stream: s.stream.Name(), Expected: map[int]int64{0: seen}, OnlyKey: key}
 	e := rheo.Event{Stream: r.Stream, ID: id, Key: key, Timestamp: s.clock.Now(), Payload: []byte("null")}
@@ -22,7 +22,7 @@ func (s *subject) tryAppendForKey(key, id string, seen int64) (sequence int64, e
 	return stored[0].Sequence, nil
 }
 
-// appendAroundAlice appends 250 events in one batch. Only the event with the sequence 240 has the key "alice". The others have similar ones.
+// appendAroundAlice appends 250 events, of which only the 240th has the key "alice". The other keys are near misses.
 func (s *subject) appendAroundAlice() {
 	events := make([]rheo.Event, 250)
 	for i := range events {

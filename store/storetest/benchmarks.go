@@ -74,7 +74,7 @@ func newBenchmark(b *testing.B, open func(b *testing.B) rheo.Store, partitions i
 			b.Fatal(err)
 		}
 	}
-	quiet := &rheo.Options{Logger: slog.New(slog.DiscardHandler)} // a line of the log would break the line of the result
+	quiet := &rheo.Options{Logger: slog.New(slog.DiscardHandler)} // log output would break up the result lines
 	stream, err := rheo.New(s, quiet).EnsureStream(ctx, "benchmark", &rheo.StreamConfig{Partitions: partitions})
 	if err != nil {
 		b.Fatal(err)
@@ -90,7 +90,7 @@ func newBenchmark(b *testing.B, open func(b *testing.B) rheo.Store, partitions i
 	return &benchmark{B: b, store: s, stream: stream, group: group, payload: append(payload, `"}`...)}
 }
 
-// newEvents returns n events without keys, which spread over the partitions.
+// newEvents returns n events without keys, so that they spread over the partitions.
 func (b *benchmark) newEvents(n int) []rheo.Event {
 	events := make([]rheo.Event, n)
 	for i := range events {
@@ -114,7 +114,7 @@ func (b *benchmark) reportRate() {
 	b.ReportAllocs()
 }
 
-// appendShared appends b.N events in batches with several callers, and waits for them.
+// appendShared divides the appending of b.N events among concurrent callers.
 func (b *benchmark) appendShared(callers, batch int) {
 	var left atomic.Int64
 	left.Store(int64(b.N))
@@ -187,7 +187,6 @@ func benchmarkConsumer(b *benchmark, concurrency int) {
 	b.reportRate()
 }
 
-// benchmarkOrdering handles events with 10,000 keys, which are used evenly.
 func benchmarkOrdering(b *benchmark, ordering rheo.Ordering) {
 	const batch = 1000
 	for done := 0; done < b.N; done += batch {
@@ -218,7 +217,7 @@ func benchmarkCycle(b *benchmark, callers int) {
 	b.reportRate()
 }
 
-// benchmarkLatency appends an event after the one before was handled, and measures the time from the append to the handler.
+// benchmarkLatency measures the time from append to handler, with one event in flight at a time.
 func benchmarkLatency(b *benchmark) {
 	times := make([]time.Duration, 0, b.N)
 	handled := make(chan struct{})

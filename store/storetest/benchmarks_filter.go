@@ -8,7 +8,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// benchmarkFilters consumes a stream of which one event in a hundred concerns the group. Without a filter, the handler ignores the others.
+// benchmarkFilters consumes a stream in which the group needs one event in a hundred. In the baseline without a filter,
+// the handler receives every event.
 func benchmarkFilters(b *testing.B, open func(b *testing.B) rheo.Store) {
 	b.Helper()
 	b.Run("filter=none", func(b *testing.B) { benchmarkFilter(newBenchmark(b, open, 1), rheo.Filter{}) })
@@ -18,7 +19,7 @@ func benchmarkFilters(b *testing.B, open func(b *testing.B) rheo.Store) {
 
 func benchmarkFilter(b *benchmark, filter rheo.Filter) {
 	const batch = 1000
-	var rare atomic.Int64 // events that are left
+	var rare atomic.Int64 // rare events not handled yet
 	for done := 0; done < b.N; done += batch {
 		events := b.newEvents(min(batch, b.N-done))
 		for i := len(events) - 1; i >= 0; i -= 100 {

@@ -10,17 +10,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Some promises hold for every call: it ends with its context, and it says so if its stream or group does not exist.
-// This file lists all calls with valid arguments, so that one case can check such a promise for all of them.
+// Some guarantees apply to every call, such as honoring its context and reporting a missing stream or group. This file
+// lists all the calls, so that a single case can check such a guarantee for each of them.
 
-// call is one call with valid arguments. It succeeds if the stream and the group exist.
+// A call has valid arguments, so it succeeds if the stream and the group exist.
 type call struct {
-	name  string // begins with "Store." if the call goes to the store without the client
+	name  string // starts with "Store." if the call bypasses the client
 	needs scope
 	do    func(ctx context.Context, s rheo.Store, stream, group string) error
 }
 
-// scope says what must exist for a call.
+// scope is what must exist for a call to succeed.
 type scope int
 
 const (
@@ -31,7 +31,6 @@ const (
 
 func (c *call) usesClient() bool { return !strings.HasPrefix(c.name, "Store.") }
 
-// allCalls returns every call of the client and of the store that can return an error.
 func allCalls() []call {
 	return slices.Concat(clientCalls(), clientGroupCalls(), storeCalls(), storeGroupCalls())
 }
@@ -226,7 +225,6 @@ func storeGroupCalls() []call {
 	}
 }
 
-// inventedLease returns a lease that no fetch has returned.
 func inventedLease() store.Lease {
 	return store.Lease{ID: "invented", Receipt: "invented", Sequence: 1}
 }

@@ -31,7 +31,8 @@ func Changes() map[string]Change {
 			return s.EnsureGroup(ctx, changedStream, "new", rheo.GroupConfig{}, []int64{0, 0})
 		},
 		"append": func(ctx context.Context, s rheo.Store, _ []*rheo.Delivery) error {
-			events := []rheo.Event{changedEvent(0, "new"), changedEvent(1, "1"), changedEvent(1, "new")} // the second is a duplicate
+			// The second event is a duplicate.
+			events := []rheo.Event{changedEvent(0, "new"), changedEvent(1, "1"), changedEvent(1, "new")}
 			_, _, err := s.Append(ctx, store.AppendRequest{Stream: changedStream}, events)
 			return err
 		},
@@ -59,7 +60,7 @@ func Changes() map[string]Change {
 	}
 }
 
-// settleChanged settles each event in another way.
+// settleChanged settles four events, each with a different outcome.
 func settleChanged(ctx context.Context, s rheo.Store, leased []*rheo.Delivery) error {
 	r := store.SettleRequest{Stream: changedStream, Group: changedGroup}
 	for i, outcome := range []store.Outcome{store.Acknowledge, store.Retry, store.Reject, store.Release} {
@@ -93,11 +94,12 @@ func fetchChanged(limit int, partitions ...int) store.FetchRequest {
 	}
 }
 
-// PrepareChanges fills an empty store with events in every state, for [Changes]. The store must use the clock.
+// PrepareChanges fills an empty store with events in every state, ready for [Changes]. The store must use the given
+// clock.
 //
-// In partition 0, the first event has crashed its process so often that the next fetch makes it a dead letter. In
-// partition 1, one event is a dead letter, one is waiting for a retry, and those that PrepareChanges returns are
-// leased. Both partitions also have new events.
+// In partition 0, the first event has crashed its process so often that the next fetch dead-letters it. In partition 1,
+// one event is a dead letter, one is waiting for a retry, and the returned events are leased. Both partitions also have
+// new events.
 func PrepareChanges(t *testing.T, s rheo.Store, clock *Clock) (leased []*rheo.Delivery) {
 	t.Helper()
 	ctx := t.Context()

@@ -11,8 +11,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the assertions that all cases use.
-
 func (s *subject) noError(err error) {
 	s.Helper()
 	if err != nil {
@@ -25,7 +23,8 @@ var errorKinds = []error{
 	rheo.ErrUnsupported, rheo.ErrClosed, store.ErrReceiptMismatch,
 }
 
-// checkError fails the test unless err is of this kind and of no other. A receipt mismatch is also a stale lease.
+// checkError fails the test unless err wraps kind and none of the other errorKinds. The exception is a receipt
+// mismatch, which also counts as a stale lease.
 func (s *subject) checkError(what string, err, kind error) {
 	s.Helper()
 	for _, other := range errorKinds {
@@ -45,7 +44,7 @@ func (s *subject) checkInvalid(what string, err error, field string) {
 	}
 }
 
-// checkMissing fails the test unless err says that the stream or the group does not exist. Missing is "stream" or "group".
+// checkMissing fails the test unless err reports that the "stream" or "group", as named by missing, does not exist.
 func (s *subject) checkMissing(what string, err error, missing string) {
 	s.Helper()
 	s.checkError(what, err, rheo.ErrNotFound)
@@ -61,7 +60,6 @@ func equal[T comparable](s *subject, what string, got, want T) {
 	}
 }
 
-// equalConfig compares configurations of groups, which have slices.
 func equalConfig(s *subject, what string, got, want rheo.GroupConfig) {
 	s.Helper()
 	if !reflect.DeepEqual(got, want) {
@@ -78,14 +76,13 @@ func equalList[T comparable](s *subject, what string, got, want []T) {
 	}
 }
 
-// shortenList returns the elements around an index, as text.
 func shortenList[T any](list []T, index int) string {
 	from := min(len(list), max(0, index-20))
 	to := min(len(list), index+20)
 	return fmt.Sprintf("%v (%d of %d)", list[from:to], to-from, len(list))
 }
 
-// checkTime compares times to the millisecond, because some stores keep their own times no better.
+// checkTime allows a millisecond of difference, because some stores record their own times only to the millisecond.
 func (s *subject) checkTime(what string, got, want time.Time) {
 	s.Helper()
 	if got.Sub(want).Abs() > time.Millisecond {
@@ -93,7 +90,7 @@ func (s *subject) checkTime(what string, got, want time.Time) {
 	}
 }
 
-// checkEachOnce fails the test if an ID occurs twice in got, or if one of wanted is missing.
+// checkEachOnce fails the test if got contains an ID twice or lacks a wanted ID.
 func (s *subject) checkEachOnce(what string, got, wanted []string) {
 	s.Helper()
 	seen := make(map[string]int)

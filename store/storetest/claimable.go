@@ -8,10 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Round-robin moves a whole backlog into the queues of its keys. An autoscaler must still see that backlog if more
-// processes would help with it, and should not see it otherwise. Stores may estimate, so these cases allow a wide margin.
+// Round-robin scheduling moves a whole backlog into per-key queues. An autoscaler must still see that backlog if more
+// processes would help, and should not see it otherwise. Stores may estimate, so these cases allow a wide margin.
 
-// queuedBacklog is the number of events with which each case starts.
 const queuedBacklog = 600
 
 func claimableCases() []testCase {
@@ -33,7 +32,7 @@ func claimableCases() []testCase {
 	}
 }
 
-// queueBacklog spreads queuedBacklog over keys named 0, 1, 2 and so on, and puts it into their queues.
+// queueBacklog spreads queuedBacklog events over keys named 0, 1, 2 and so on, and moves them into per-key queues.
 func (s *subject) queueBacklog(config rheo.GroupConfig, keys int) {
 	s.Helper()
 	s.createStream(1)

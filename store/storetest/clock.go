@@ -11,8 +11,8 @@ type Clock struct {
 	now time.Time
 }
 
-// NewClock returns a clock that always starts at the same time. This time has nanoseconds and a time zone, so that the suite
-// notices if a store returns them.
+// NewClock returns a clock that always starts at the same time. That time has nanoseconds and a zone other than UTC, so
+// that the suite notices if a store fails to normalize them.
 func NewClock() *Clock {
 	zone := time.FixedZone("UTC+5:30", 5*60*60+30*60)
 	return &Clock{now: time.Date(2026, 1, 31, 23, 59, 30, 123_456_789, zone)}

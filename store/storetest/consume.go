@@ -9,20 +9,18 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Most cases play a consumer by hand, so that they decide when an event is fetched and how its lease ends. This file
-// has these steps:
+// Most cases act as the consumer themselves, so that they control when an event is fetched and how its lease ends:
 //
-//	deliveries := s.fetchNext("g", 1, 2)   // the group must get exactly the events 1 and 2
+//	deliveries := s.fetchNext("g", 1, 2)   // the group must get exactly events 1 and 2
 //	s.ack(deliveries[0])
-//	s.expireLeases()                       // as if the process of event 2 had ended
+//	s.expireLeases()                       // as if the process had died while handling event 2
 
-// tryFetch fetches once. Fields of the request that are zero get a default.
+// tryFetch makes one fetch, with defaults for the fields that r leaves unset.
 func (s *subject) tryFetch(from rheo.Store, group string, r store.FetchRequest) ([]*rheo.Delivery, error) {
 	deliveries, _, err := s.tryFetchReport(from, group, r)
 	return deliveries, err
 }
 
-// tryFetchReport is like tryFetch. It also returns the report.
 func (s *subject) tryFetchReport(from rheo.Store, group string, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	r.Stream = s.stream.Name()
 	r.Group = group
@@ -32,14 +30,13 @@ func (s *subject) tryFetchReport(from rheo.Store, group string, r store.FetchReq
 	return from.Fetch(s.Context(), r)
 }
 
-// fetchOnce fetches once. The store may return fewer events than are due.
+// fetchOnce makes a single fetch, which may return fewer events than are due.
 func (s *subject) fetchOnce(group string, r store.FetchRequest) []*rheo.Delivery {
 	s.Helper()
 	deliveries, _ := s.fetchReport(group, r)
 	return deliveries
 }
 
-// fetchReport is like fetchOnce. It also returns the report.
 func (s *subject) fetchReport(group string, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport) {
 	s.Helper()
 	deliveries, report, err := s.tryFetchReport(s.store, group, r)
@@ -50,7 +47,7 @@ func (s *subject) fetchReport(group string, r store.FetchRequest) ([]*rheo.Deliv
 	return deliveries, report
 }
 
-// fetchEvents fetches until it has n events, or until nothing is due.
+// fetchEvents keeps fetching until it has n events or nothing more is due.
 func (s *subject) fetchEvents(group string, n int) []*rheo.Delivery {
 	s.Helper()
 	return s.fetchEventsFor(group, n, leaseDuration)
@@ -69,8 +66,8 @@ func (s *subject) fetchEventsFor(group string, n int, d time.Duration) []*rheo.D
 	return deliveries
 }
 
-// fetchNext fetches as many events as there are sequences, and fails the test unless it gets exactly these. The stream must have
-// one partition.
+// fetchNext fails the test unless the next events fetched have exactly the given sequences. The stream must have a
+// single partition.
 func (s *subject) fetchNext(group string, sequences ...int64) []*rheo.Delivery {
 	s.Helper()
 	deliveries := s.fetchEvents(group, len(sequences))
@@ -78,7 +75,7 @@ func (s *subject) fetchNext(group string, sequences ...int64) []*rheo.Delivery {
 	return deliveries
 }
 
-// fetchAll fetches all events that are due, and fails the test unless they are exactly these, in this order.
+// fetchAll fetches every event that is due, and fails the test unless they have exactly the given sequences, in order.
 func (s *subject) fetchAll(group string, sequences ...int64) []*rheo.Delivery {
 	s.Helper()
 	deliveries := s.fetchEvents(group, 2*store.MaxBatch)
@@ -102,7 +99,7 @@ func deliveredIDs(deliveries []*rheo.Delivery) []string {
 	return ids
 }
 
-// settlementsOf returns a settlement like s for each delivery.
+// settlementsOf returns a copy of s for each delivery's lease.
 func settlementsOf(s store.Settlement, deliveries ...*rheo.Delivery) []store.Settlement {
 	settlements := make([]store.Settlement, len(deliveries))
 	for i, d := range deliveries {
@@ -112,13 +109,13 @@ func settlementsOf(s store.Settlement, deliveries ...*rheo.Delivery) []store.Set
 	return settlements
 }
 
-// settleAll ends the leases of the deliveries in the same way. There may be deliveries of several groups.
+// settleAll settles the deliveries, which may belong to different groups, with the same outcome.
 func (s *subject) settleAll(how store.Settlement, deliveries []*rheo.Delivery) {
 	s.Helper()
 	s.noError(s.trySettle(s.store, how, deliveries...))
 }
 
-// trySettle is like settleAll. It returns the errors of all leases, joined.
+// trySettle is like settleAll, but returns the errors instead of failing the test.
 func (s *subject) trySettle(in rheo.Store, how store.Settlement, deliveries ...*rheo.Delivery) error {
 	for len(deliveries) > 0 {
 		first := deliveries[0]
@@ -161,7 +158,6 @@ func (s *subject) release(deliveries ...*rheo.Delivery) {
 	s.settleAll(store.Settlement{Outcome: store.Release}, deliveries)
 }
 
-// settle returns the result for each settlement.
 func (s *subject) settle(group string, settlements ...store.Settlement) []error {
 	s.Helper()
 	results, err := s.store.Settle(s.Context(), store.SettleRequest{Stream: s.stream.Name(), Group: group, Settlements: settlements})
@@ -170,7 +166,6 @@ func (s *subject) settle(group string, settlements ...store.Settlement) []error 
 	return results
 }
 
-// renew returns the result for each lease. All deliveries must be of the group.
 func (s *subject) renew(group string, d time.Duration, deliveries ...*rheo.Delivery) []error {
 	s.Helper()
 	results, err := s.tryRenew(group, d, deliveries...)
@@ -187,10 +182,9 @@ func (s *subject) tryRenew(group string, d time.Duration, deliveries ...*rheo.De
 	return s.store.Renew(s.Context(), store.RenewRequest{Stream: s.stream.Name(), Group: group, Leases: leases, LeaseDuration: d})
 }
 
-// expireLeases lets the time of all leases end.
 func (s *subject) expireLeases() { s.clock.Advance(leaseDuration + time.Second) }
 
-// finishAll acknowledges all events that are due until none is left. It returns their IDs in the order of the deliveries.
+// finishAll fetches and acknowledges events until nothing is due, and returns their IDs in delivery order.
 func (s *subject) finishAll(group string) []string {
 	s.Helper()
 	var ids []string

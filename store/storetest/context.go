@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about contexts and about Close. A call whose context has ended changes nothing, and one whose context
-// ends in the middle can be repeated.
+// These cases cover cancellation and Close. A call whose context is already cancelled changes nothing, and a call that
+// is cancelled midway is safe to repeat.
 
 func contextCases() []testCase {
 	return []testCase{
@@ -25,7 +25,7 @@ func contextCases() []testCase {
 	}
 }
 
-// describeAll returns a description of all streams and groups, to check that a call has changed nothing.
+// describeAll returns a snapshot of all streams and groups, for checking that a call has changed nothing.
 func (s *subject) describeAll() string {
 	s.Helper()
 	streams, err := s.client.Streams(s.Context())
@@ -42,7 +42,6 @@ func (s *subject) describeAll() string {
 	return text.String()
 }
 
-// checkEndedContext makes every call with a context that has ended.
 func (s *subject) checkEndedContext(ctx context.Context, cause error) {
 	s.Helper()
 	s.createStream(1, "g")
@@ -88,8 +87,7 @@ func expiredContext(s *subject) {
 	s.checkEndedContext(ctx, context.DeadlineExceeded)
 }
 
-// Contexts end during appends, fetches and settles. An append that is repeated must complete the first one, and no event may be
-// lost.
+// Repeating an interrupted append must complete it, and an interrupted fetch or settlement must not lose an event.
 func contextEndsDuringCall(s *subject) {
 	s.createStream(1, "g")
 	for i := range s.scaleCount(40) {
@@ -129,7 +127,7 @@ func closedStore(s *subject) {
 func closedTwice(s *subject) {
 	s.createStream(1)
 	s.closeStore(s.store)
-	s.closeStore(s.store) // fails the test if there is an error
+	s.closeStore(s.store)
 }
 
 func severalClients(s *subject) {

@@ -8,9 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each unfinished event is in exactly one of five counts. These cases put events into each state, and compare the counts.
+// A group reports every unfinished event in exactly one of five counts: not reached, ready, in flight, waiting for a
+// time, or waiting for its key.
 
-// fiveCounts has the counts of a group, and how many events another consumer could take.
+// fiveCounts also includes claimable, the number of events that another consumer could take.
 type fiveCounts struct{ notReached, ready, inFlight, forTime, forKey, claimable int64 }
 
 func (s *subject) checkFiveCounts(when string, want fiveCounts) {
@@ -18,13 +19,13 @@ func (s *subject) checkFiveCounts(when string, want fiveCounts) {
 	g := s.groupInfo("g")
 	equal(s, "the sum of the five counts "+when, g.NotReached+g.Ready+g.InFlight+g.WaitingForTime+g.WaitingForKey, g.Unfinished)
 	if g.Estimated && !s.config.UnlimitedWaiting {
-		return // the store need not know why events wait
+		return // a store that estimates need not know why events are waiting
 	}
 	got := fiveCounts{g.NotReached, g.Ready, g.InFlight, g.WaitingForTime, g.WaitingForKey, g.Claimable}
 	equal(s, "the counts "+when, fmt.Sprintf("%+v", got), fmt.Sprintf("%+v", want))
 }
 
-// withoutFiveCounts leaves the fields that every store reports exactly.
+// withoutFiveCounts clears the fields that a store may estimate.
 func withoutFiveCounts(p rheo.PartitionInfo) rheo.PartitionInfo {
 	p.NotReached = 0
 	p.Ready = 0
@@ -51,7 +52,7 @@ func fiveCountsFollowEvents(s *subject) {
 }
 
 func fiveCountsOfManyRetries(s *subject) {
-	const events = 300 // so many that a store moves them out of the way
+	const events = 300 // enough that a store moves them out of its ledger
 	s.createStream(1, "g")
 	s.fillPartition(0, events)
 	s.settleAll(store.Settlement{Outcome: store.Retry, Reason: "boom", Delay: time.Hour}, s.fetchEvents("g", events))

@@ -8,17 +8,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// If many events of a partition wait, a store keeps them in another way: in rows beside the ledger, or in the lanes of Redis. Each feature
-// must work then, too. So the group "crowded" runs the cases of other groups once more, on a [crowdedStore]. The case "seek/all leases end"
-// becomes "crowded/seek - all leases end".
+// When many events in a partition are waiting, a store moves them into a different structure: rows outside the ledger,
+// or lanes on Redis. Because every feature must also work in that state, the "crowded" group reruns cases from other
+// groups on a [crowdedStore]. For example, "seek/all leases end" becomes "crowded/seek - all leases end".
 
-// With -short, one crowded case in crowdedSample runs.
+// With -short, only one in every crowdedSample crowded cases runs.
 const crowdedSample = 8
 
-// crowdedGroups are the groups whose cases run in a crowded partition, too.
+// crowdedGroups names the groups of cases that are rerun.
 var crowdedGroups = []string{"replay", "seek", "deadletters", "pending", "give-up", "progress", "missing", "restore", "retention", "erase", "transactions"}
 
-// neverCrowded has the cases that would gain nothing from a second run: they have no group, or take long and have many events of their own.
+// neverCrowded lists cases that gain nothing from a second run, because they use no consumer group, or because they are
+// slow and already have many events of their own.
 var neverCrowded = []string{
 	"replay - any number of separate events is replayed, in steps",
 	"replay - an event that is acknowledged during the replay comes once more",
@@ -54,7 +55,8 @@ var neverCrowded = []string{
 	"transactions - an open transaction holds up only the scheduled events that it has changed",
 }
 
-// alsoCrowded has the cases of other groups that run a second time. Most cases of scheduled events have no group.
+// alsoCrowded lists individual cases outside crowdedGroups that are rerun too. Most "schedule" cases are left out
+// because they use no consumer group.
 var alsoCrowded = []string{
 	"limits - the pause of a key can be seen, ended and erased",
 	"limits - the events of one key can be retried and given up",
@@ -78,7 +80,7 @@ func crowdedCases(groups []group) (cases []testCase) {
 	return cases
 }
 
-// runCrowded runs a case in a crowded partition. If the store lacks a feature that it needs, the first run of the case has reported the skip.
+// runCrowded doesn't report a skip when the store lacks a feature, because the case's first run has already done so.
 func runCrowded(s *subject, tc testCase) {
 	if slices.ContainsFunc(tc.needs, func(a ability) bool { return !a.has(s) }) {
 		s.Logf("the case does not apply to this store")
@@ -89,7 +91,7 @@ func runCrowded(s *subject, tc testCase) {
 	tc.run(s)
 }
 
-// crowdedConfig returns a configuration whose functions take and return stores with a crowd.
+// crowdedConfig adapts the callbacks in c so that they accept and return a crowdedStore.
 //
 //nolint:thelper // in RunCase, t is nil
 func crowdedConfig(c Config) Config {

@@ -13,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has the calls of crowdedStore that concern groups. They make the crowd wait in each new group, and leave it
-// out of every result. crowded.go explains why.
+// These methods of crowdedStore keep the crowd waiting in every group, and hide it from all results. crowded.go
+// explains why.
 
 func (c crowdedStore) EnsureGroup(ctx context.Context, stream, name string, config rheo.GroupConfig, after []int64) error {
 	existing, err := c.Store.Groups(ctx, stream, name)
@@ -34,8 +34,8 @@ func (c crowdedStore) Seek(ctx context.Context, stream, group string, after []in
 	return c.openCrowd(ctx, stream, group)
 }
 
-// openCrowd makes the crowd wait in a group that has nothing open. An ordered partition gets none, because the crowd would stop it. Nor does a
-// partition whose crowd was trimmed.
+// openCrowd makes the crowd wait in a group that has no pending events. It skips groups with OrderingPartition, which
+// the crowd would block, and partitions whose crowd has been trimmed.
 func (c crowdedStore) openCrowd(ctx context.Context, stream, group string) error {
 	groups, err := c.Store.Groups(ctx, stream, group)
 	if err != nil || groups[0].Config.Ordering == rheo.OrderingPartition {
@@ -56,7 +56,7 @@ func (c crowdedStore) openCrowd(ctx context.Context, stream, group string) error
 	return nil
 }
 
-// delayAgain replays the first n events of the crowd, fetches them, and releases them for a year.
+// delayAgain replays the first n events of the crowd, fetches them, and releases them with a year's delay.
 func (c crowdedStore) delayAgain(ctx context.Context, stream, group string, partition, n int) error {
 	ranges := map[int][]store.Range{partition: {{From: 1, To: int64(n)}}}
 	if _, err := c.Store.Repair(ctx, store.RepairRequest{Stream: stream, Group: group, Action: store.Replay, Ranges: ranges}); err != nil {
@@ -81,8 +81,9 @@ func (c crowdedStore) delayAgain(ctx context.Context, stream, group string, part
 	return nil
 }
 
-// parkWaiting makes the store move the waiting events of the case to the crowd. Only a fetch does that, so it fetches one event of the crowd.
-// It leaves out partitions in which this fetch could get an event of the case. There the next fetch of the case does the same.
+// parkWaiting makes the store move the case's waiting events into the structure that holds the crowd. Only a fetch
+// triggers that move, so parkWaiting refetches one event of the crowd. It skips a partition if that fetch could return
+// one of the case's events, and leaves the move to the case's next fetch.
 func (c crowdedStore) parkWaiting(ctx context.Context, stream, group string, partitions []int) error {
 	for _, partition := range partitions {
 		crowd, others, err := c.listPending(ctx, stream, group, partition)
@@ -100,7 +101,8 @@ func (c crowdedStore) parkWaiting(ctx context.Context, stream, group string, par
 	return nil
 }
 
-// listPending returns how many events of the crowd are pending in a partition, and the other pending events. A crowd is whole or absent.
+// listPending counts the crowd's pending events in a partition, and lists the other pending events. It fails if only
+// part of the crowd is pending.
 func (c crowdedStore) listPending(ctx context.Context, stream, group string, partition int) (crowd int64, others []store.PendingEvent, err error) {
 	events, err := c.Store.Pending(ctx, store.PendingRequest{Stream: stream, Group: group, AfterPartition: partition, Limit: store.MaxBatch})
 	for _, e := range events {
@@ -128,8 +130,8 @@ func (c crowdedStore) Groups(ctx context.Context, stream string, names ...string
 	return infos, err
 }
 
-// hideCrowd describes a group as if it had no crowd. The frontier of the store stays before the crowd, so it finds the frontier of the case
-// among the pending events.
+// hideCrowd rewrites info as if the group had no crowd. The real frontier is stuck before the crowd, so the frontier
+// that the case expects has to be derived from the pending events.
 func (c crowdedStore) hideCrowd(ctx context.Context, info *rheo.GroupInfo) error {
 	var sums rheo.GroupInfo
 	for i := range info.Partitions {
@@ -145,7 +147,7 @@ func (c crowdedStore) hideCrowd(ctx context.Context, info *rheo.GroupInfo) error
 			p.Ready += p.WaitingForTime
 			p.WaitingForTime = 0
 		}
-		p.PutOff = max(p.PutOff-crowd, 0) // not every store counts them
+		p.PutOff = max(p.PutOff-crowd, 0) // some stores don't count deferred events
 		if len(others) > 0 {
 			p.Frontier = others[0].Sequence - 1
 		} else if crowd > 0 {
@@ -164,7 +166,8 @@ func (c crowdedStore) hideCrowd(ctx context.Context, info *rheo.GroupInfo) error
 	return nil
 }
 
-// Fetch keeps the order that the cases expect. In a crowded partition, new events would otherwise get half of each fetch.
+// Fetch sets OpenFirst to keep the order that the cases expect. In a crowded partition, new events would otherwise get
+// half of each fetch.
 func (c crowdedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	r.OpenFirst = true
 	deliveries, report, err := c.Store.Fetch(ctx, r)
@@ -197,7 +200,7 @@ func (c crowdedStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 
 func (c crowdedStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	r.Settlements = slices.Clone(r.Settlements)
-	var delayed []int // partitions
+	var delayed []int // partitions with a delayed settlement
 	for i := range r.Settlements {
 		s := &r.Settlements[i]
 		s.Lease.Sequence = shift(s.Lease.Sequence)
@@ -243,7 +246,7 @@ func (c crowdedStore) Pending(ctx context.Context, r store.PendingRequest) (page
 }
 
 func (c crowdedStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
-	if r.Action == store.OpenKeys { // it has no ranges
+	if r.Action == store.OpenKeys { // this action takes no ranges
 		return c.Store.Repair(ctx, r)
 	}
 	if r.Ranges == nil {
@@ -273,7 +276,7 @@ func (c crowdedStore) DeadLetters(ctx context.Context, stream, group string, aft
 	return letters, err
 }
 
-// The records of limits have no sequences, so these calls only pass them on.
+// Limit records contain no sequences, so the following methods simply forward the call.
 
 func (c crowdedStore) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) ([]store.LimitRecord, time.Time, error) {
 	keeper, ok := wrapped.As[store.LimitKeeper](c.Store)

@@ -17,16 +17,17 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// crowdSize is the number of events in a crowd. Even while one of them is in flight, more than ledger.FewDelayed wait.
+// crowdSize is chosen so that more than ledger.FewDelayed events are waiting even while one of the crowd is in flight.
 const crowdSize = ledger.FewDelayed + 2
 
-// crowdedStore begins each partition with a crowd: events that wait for a year in each group. It hides them from its caller, and subtracts
-// them from all sequences and counts. So event 1 of a case is event 67 of the store, and the case needs no change.
+// crowdedStore starts each partition with a crowd: events that are delayed for a year in every group. It hides them by
+// subtracting them from all sequences and counts, so that a case runs unchanged even though its event 1 is the store's
+// event 67.
 //
-// This file has the calls on the log, and crowded_groups.go those on groups.
+// The methods for groups are in crowded_groups.go.
 type crowdedStore struct{ rheo.Store }
 
-// crowdedScheduler is a crowdedStore for a store that has scheduled events.
+// crowdedScheduler is a crowdedStore that also implements rheo.Scheduler.
 type crowdedScheduler struct {
 	crowdedStore
 	rheo.Scheduler
@@ -39,7 +40,6 @@ func addCrowd(s rheo.Store) rheo.Store {
 	return crowdedStore{s}
 }
 
-// withoutCrowd returns the store that addCrowd has got.
 func withoutCrowd(s rheo.Store) rheo.Store {
 	switch s := s.(type) {
 	case crowdedStore:
@@ -50,7 +50,6 @@ func withoutCrowd(s rheo.Store) rheo.Store {
 	return s
 }
 
-// crowdedTx is a transaction for a crowdedStore.
 type crowdedTx struct{ rheo.Tx }
 
 func (t crowdedTx) Bind(s rheo.Store) (rheo.Store, error) {
@@ -61,7 +60,7 @@ func (t crowdedTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return addCrowd(bound), nil
 }
 
-// shift returns the sequence that the store has for a sequence of the case.
+// shift converts a sequence as the case sees it into the store's sequence.
 func shift(sequence int64) int64 { return min(sequence, math.MaxInt64-crowdSize) + crowdSize }
 
 func shiftAll(sequences []int64) []int64 {
@@ -82,7 +81,6 @@ func shiftRanges(ranges map[int][]store.Range) map[int][]store.Range {
 	return shifted
 }
 
-// unshiftEvents gives events the sequences of the case.
 func unshiftEvents(events []rheo.Event) []rheo.Event {
 	for i := range events {
 		if events[i].Sequence > 0 {
@@ -105,7 +103,7 @@ func (c crowdedStore) OnDrop(report func(context.Context, store.DroppedEvent)) {
 	}
 }
 
-// findStream describes a stream with its crowd.
+// findStream returns the stream's real description, which includes the crowd.
 func (c crowdedStore) findStream(ctx context.Context, name string) (rheo.StreamInfo, error) {
 	infos, err := c.Store.Streams(ctx, name)
 	if err != nil || len(infos) == 0 {
@@ -193,7 +191,8 @@ func (c crowdedStore) Query(ctx context.Context, r store.QueryRequest) ([]rheo.E
 	return unshiftEvents(events), more, err
 }
 
-// Trim first removes the crowd from the log, so that it does not count. The groups keep it, because it is open.
+// Trim removes the crowd from the log first, so that it counts toward neither the limit nor the result. The groups
+// retain copies of the crowd's events, because those are still pending.
 func (c crowdedStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
 	crowd := r
 	crowd.Through = slices.Repeat([]int64{crowdSize}, len(r.Through))

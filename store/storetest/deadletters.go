@@ -10,9 +10,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about dead letters: they keep their event and their reason, can be read page by page, and go away by
-// a redrive or a discard.
-
 func deadLetterCases() []testCase {
 	return []testCase{
 		{name: "a dead letter has the whole event", run: deadLetterHasEvent},
@@ -59,7 +56,6 @@ func deadLetterHasEvent(s *subject) {
 	equal(s, "dead letters counted", s.groupInfo("g").DeadLetters, 1)
 }
 
-// rejectNew appends n events to partition 0 and rejects them.
 func (s *subject) rejectNew(group string, n int) {
 	s.Helper()
 	s.fillPartition(0, n)
@@ -70,7 +66,6 @@ func (s *subject) rejectNew(group string, n int) {
 	}
 }
 
-// readDeadLetterPages reads all dead letters from the store page by page.
 func (s *subject) readDeadLetterPages(group string, size int) []rheo.DeadLetter {
 	s.Helper()
 	var all []rheo.DeadLetter
@@ -135,7 +130,7 @@ func deadLettersInOrder(s *subject) {
 func deadLetterLoop(s *subject) {
 	s.createStream(1, "g")
 	equal(s, "dead letters at first", len(s.deadLetters("g")), 0)
-	const n = 205 // more than two of the pages that the client reads
+	const n = 205 // more than two of the client's pages
 	s.rejectNew("g", n)
 	equal(s, "dead letters", len(s.deadLetters("g")), n)
 	seen := 0
@@ -196,7 +191,7 @@ func redriveOnce(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// The events are finished, in flight, waiting, dead, and new.
+// Events 1 to 5 are finished, in flight, waiting, dead and new, in that order.
 func redriveOnlyDeadLetters(s *subject) {
 	s.createStream(2, "g")
 	s.fillPartition(0, 5)

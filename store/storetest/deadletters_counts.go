@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// rejectMany appends n events to a partition, and makes them dead letters of the group "g" with one call.
+// rejectMany appends n events to a partition and dead-letters them in group "g" with a single call.
 func (s *subject) rejectMany(partition, n int) {
 	s.Helper()
 	s.fillPartition(partition, n)
@@ -19,7 +19,7 @@ func (s *subject) rejectMany(partition, n int) {
 	s.reject("no", deliveries...)
 }
 
-// A store may keep the number of dead letters in place of counting them. Each call that changes them must change that number, too.
+// A store may maintain a counter instead of counting its dead letters, and every call that changes them must update it.
 func deadLetterCountFollows(s *subject) {
 	s.createStream(2, "g")
 	group := s.stream.Group("g")
@@ -49,7 +49,7 @@ func deadLetterCountFollows(s *subject) {
 	s.noError(group.Delete(s.Context()))
 }
 
-// checkLastFailedNow lets a store leave the time zero, unless it can read its last dead letters.
+// checkLastFailedNow also accepts a zero LastFailedAt, unless the store implements rheo.LastDeadLetterReader.
 func (s *subject) checkLastFailedNow() {
 	s.Helper()
 	if at := s.groupInfo("g").LastFailedAt; !at.IsZero() || hasInterface[rheo.LastDeadLetterReader](s.store) {
@@ -114,7 +114,8 @@ func deadLetterAtPlace(s *subject) {
 	equalList(s, "no such partition", find(is("partition", 7)), nil)
 }
 
-// The first dead letters have only copies of their events, and the others have them in the log.
+// After the trim, the first two dead letters of each partition exist only as retained copies, while the others are
+// still in the log.
 func deadLettersByIDAndKey(s *subject) {
 	s.createStream(2, "g")
 	for partition := range 2 {

@@ -5,8 +5,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about deleting streams and groups. Nothing of a deleted one may show in a new one with the same name,
-// also not through the cache of another process.
+// These cases check that nothing from a deleted stream or group shows up in a new one with the same name, not even
+// through another process's cache.
 
 func deletionCases() []testCase {
 	return []testCase{
@@ -32,7 +32,7 @@ func (s *subject) deleteGroup(group string) {
 	s.noError(s.stream.Group(group).Delete(s.Context()))
 }
 
-// checkCallsMissing makes all calls that need the scope.
+// checkCallsMissing checks that every call that depends on the given stream or group reports it as missing.
 func (s *subject) checkCallsMissing(needs scope, missing string) {
 	s.Helper()
 	for _, c := range allCalls() {
@@ -101,7 +101,7 @@ func deletedGroupIsGone(s *subject) {
 	equalList(s, "events", s.finishAll("g"), []string{"0-1", "0-2", "0-3", "0-4"})
 }
 
-// The other process has used the stream and the group before, so it may have them in a cache.
+// The other process uses the stream and the group before they are deleted, so it may have cached them.
 func othersNoticeDeletion(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 4)

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Drain needs no call of its own. It relies on a fetch being empty only if nothing is due.
+// Drain has no store method of its own. It relies on a fetch coming back empty only when nothing is due.
 func drainCases() []testCase {
 	return []testCase{
 		{name: "Drain leaves a failed event to the next run", run: func(s *subject) { drainWithFailure(s, rheo.OrderingNone, 1) }},
@@ -21,8 +21,8 @@ func drainCases() []testCase {
 	}
 }
 
-// untimedFetches ignores the consumer's timeout for a fetch, which a busy machine can exceed. The events of such a fetch
-// may stay leased, and the result of a drain would not be exact.
+// untimedFetches ignores the consumer's fetch timeout, which a busy machine can exceed. A fetch that times out may
+// leave its events leased, which would make Drain's result inexact.
 type untimedFetches struct {
 	rheo.Store
 	subject *subject
@@ -67,7 +67,7 @@ func drainWithFailure(s *subject, ordering rheo.Ordering, waiting int64) {
 	s.checkDrain(handler, rheo.DrainResult{Finished: waiting})
 }
 
-// drainOverrun relies on two things: a release keeps the last error, and RetryNow ends its delay.
+// drainOverrun relies on a release preserving the last error, and on RetryNow cancelling the release's delay.
 func drainOverrun(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})

@@ -10,8 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// These cases close the store and open it again, as a new process would. Whatever a call has confirmed must still be
-// there.
+// These cases close and reopen the store, as a restart would. Every confirmed write must survive.
 
 func durabilityCases() []testCase {
 	return addNeed(durable, []testCase{
@@ -172,7 +171,7 @@ func leasesAfterRestart(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// The handler of event 1 ends its process each time. Event 2 is innocent.
+// Event 1 crashes its process every time it is handled, while event 2 is harmless.
 func strikesAfterRestart(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 1})

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about Erase. An erased event loses its content everywhere, also in dead letters. It keeps its place
-// and its ID, so that a repeated append cannot bring it back.
+// An erased event loses its content everywhere, including in dead letters. It keeps its sequence and its ID, so that
+// repeating the append cannot bring it back.
 
 func eraseCases() []testCase {
 	return []testCase{
@@ -23,7 +23,6 @@ func eraseCases() []testCase {
 	}
 }
 
-// appendPeople appends an event for each key to partition 0.
 func (s *subject) appendPeople(keys ...string) {
 	s.Helper()
 	for i, key := range keys {

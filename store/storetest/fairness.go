@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A store may choose which of the due events a fetch returns. These cases set the limits of that freedom: no partition
-// waits forever because another has a backlog, retries and new events both get a share, and an empty fetch means that
-// nothing is due.
+// A store may choose which of the due events a fetch returns, within the limits that these cases set: a backlog in one
+// partition doesn't starve another, retries and new events both get a share, and an empty fetch means that nothing is
+// due.
 
 func fairnessCases() []testCase {
 	return []testCase{
@@ -44,7 +44,7 @@ func fairnessCases() []testCase {
 	}
 }
 
-// fetchFromPartition fetches up to n times until an event of the partition comes.
+// fetchFromPartition fails the test unless one of the next n fetches returns an event from the partition.
 func (s *subject) fetchFromPartition(n, partition int, r store.FetchRequest) {
 	s.Helper()
 	for range n {
@@ -84,7 +84,8 @@ func fetchesReachAllPartitions(s *subject) {
 	}
 }
 
-// delayMany gives three kinds of groups 100 events with different keys that are due, the last one for the longest time. It returns the groups.
+// delayMany creates three kinds of group and returns their names. Each group has 100 delayed events with distinct keys,
+// which have all become due, in reverse order of their sequences.
 func (s *subject) delayMany() []string {
 	s.Helper()
 	const n = 100
@@ -124,7 +125,7 @@ func delayedLeaveAShare(s *subject) {
 	s.fillPartition(0, 200)
 	for _, group := range groups {
 		for _, size := range []int{10, 1} {
-			kinds := make(map[bool]int) // by whether the event is new
+			kinds := make(map[bool]int) // keyed by whether the event is new
 			for range 40 / size {
 				deliveries := s.fetchOnce(group, store.FetchRequest{Max: size})
 				equal(s, "events of a fetch", len(deliveries), size)
@@ -180,8 +181,8 @@ func serveSmallKeys(s *subject, config rheo.GroupConfig) {
 	equal(s, fmt.Sprintf("small keys served after %d of %d imported events", large, backlog), small, smallKeys)
 }
 
-// More keys are importing than the consumer has events in flight, so they do not reach their limits. One handler is
-// stuck on the first event. The other takes all the rest, which makes their order independent of the Go scheduler.
+// The backlog has more keys than the consumer has events in flight, so no key reaches its limit. One worker blocks on
+// the first event and the other handles all the rest, which makes their order independent of the Go scheduler.
 func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
 	const largeKeys, backlog = 32, 1600
 	s.createStream(1)
@@ -202,7 +203,7 @@ func consumeAlternatingBacklogs(s *subject, config rheo.GroupConfig) {
 			<-ctx.Done()
 			return nil
 		}
-		s.clock.Advance(time.Millisecond) // keys take their turns by the time at which they were last served
+		s.clock.Advance(time.Millisecond) // round-robin orders keys by when they were last served
 		if d.Key == "small" {
 			isServed.Store(true)
 		}
@@ -222,7 +223,7 @@ func retriesHoldUpNobody(s *subject) {
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 1000})
 	s.fillPartition(0, 5)
 	s.fillPartition(1, 20)
-	for range 8 { // the events of partition 0 always fail
+	for range 8 {
 		for range 2 {
 			for _, d := range s.fetchOnce("g", store.FetchRequest{Max: 5}) {
 				if d.Partition == 0 {
@@ -237,8 +238,8 @@ func retriesHoldUpNobody(s *subject) {
 	equal(s, "lag of the other partition", info.Partitions[1].Lag, 0)
 }
 
-// The last of a hundred partitions has an event that is due. Each of the others has only a suspect. The first fetch must find the
-// event that is due.
+// A suspect is an event that may have crashed its process, and ordinary fetches skip it. Here 99 partitions contain
+// only a suspect, and the first fetch must still find the due event in the hundredth.
 func suspectsHideNothing(s *subject) {
 	const partitions = 100
 	s.createStream(partitions, "g")
@@ -252,8 +253,8 @@ func suspectsHideNothing(s *subject) {
 	equalList(s, "events fetched", deliveredIDs(s.fetchOnce("g", store.FetchRequest{Max: 1})), []string{"due"})
 }
 
-// Each partition has an event that has ended its process each time, and a different number of new events. A store may leave some of
-// them to the next fetch, but not when a fetch returns nothing.
+// Each partition has a poison message that is about to be dead-lettered, followed by some new events. A store may leave
+// part of this work to the next fetch, but all of it must be done once a fetch comes back empty.
 func fetchesFindEverything(s *subject) {
 	s.createStream(3)
 	for p := range 3 {
@@ -292,7 +293,7 @@ func retriesComeFirst(s *subject) {
 	s.release(d[3])
 	s.fetchNext("g", 2, 4)
 	s.fetchNext("g", 5, 7) // the last retry, and then the first new event
-	s.expireLeases()       // also those of 1, 3 and 6
+	s.expireLeases()       // including those of events 1, 3 and 6
 	s.fetchNext("g", 1, 2, 3)
 	s.fetchAll("g", 4, 5, 6, 7, 8, 9, 10, 11, 12)
 }
@@ -304,7 +305,7 @@ func fetchIsNotLarger(s *subject) {
 		s.fillPartition(p, 30)
 	}
 	for _, n := range []int{1, 2, 7, 100} {
-		s.fetchOnce("g", store.FetchRequest{Max: n}) // fails the test if it gets more
+		s.fetchOnce("g", store.FetchRequest{Max: n}) // fails the test if it gets more than n
 	}
 	s.expireLeases()
 	for _, n := range []int{1, 2, 7, 100} {

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A process can stall for longer than its lease, and then go on as if nothing had happened. These cases check that the
-// store refuses such a lease once the event has been delivered again, and that the refusal changes nothing.
+// A process can stall for longer than its lease and then continue as if nothing had happened. These cases check that
+// the store refuses such a lease once the event has been redelivered, and that the refusal changes nothing.
 
 func fencingCases() []testCase {
 	return []testCase{
@@ -30,7 +30,6 @@ func fencingCases() []testCase {
 	}
 }
 
-// leaseUse is something that a consumer can do with a lease.
 type leaseUse struct {
 	name string
 	try  func(*subject, *rheo.Delivery) error
@@ -53,13 +52,13 @@ func allLeaseUses() []leaseUse {
 	}})
 }
 
-// checkRefused fails the test unless each use of the lease returns an error of this kind and changes nothing.
+// checkRefused fails the test unless every use of the lease returns the given kind of error and changes nothing.
 func (s *subject) checkRefused(what string, d *rheo.Delivery, kind error) {
 	s.Helper()
 	s.checkRefusedAs(what, d, func(error) error { return kind })
 }
 
-// checkRefusedAs is like checkRefused. The function returns which kind of error is right.
+// checkRefusedAs is like checkRefused, but lets kind choose the expected error after seeing the actual one.
 func (s *subject) checkRefusedAs(what string, d *rheo.Delivery, kind func(err error) error) {
 	s.Helper()
 	before := fmt.Sprintf("%+v", s.groupInfo(d.Group))
@@ -80,7 +79,7 @@ func leaseAfterRedelivery(s *subject) {
 	s.checkRefused("the old lease", old, rheo.ErrStaleLease)
 	s.fetchAll("g")
 	s.checkDeadLetters("g")
-	s.clock.Advance(leaseDuration - time.Second) // the refused renewal has not changed the current lease
+	s.clock.Advance(leaseDuration - time.Second) // the current lease must still be in force
 	s.fetchAll("g")
 	s.ack(current)
 	s.checkRefused("the old lease, after the event was finished", old, rheo.ErrStaleLease)
@@ -120,7 +119,7 @@ func leaseAfterRelease(s *subject) {
 	old := s.fetchNext("g", 1)[0]
 	s.release(old)
 	current := s.fetchNext("g", 1)[0]
-	equal(s, "attempt", current.Attempt, 1) // the same as that of the old lease
+	equal(s, "attempt", current.Attempt, 1) // the same attempt as the old lease
 	s.checkRefused("a released lease", old, rheo.ErrStaleLease)
 	s.ack(current)
 	equal(s, "lag", s.groupLag("g"), 0)
@@ -131,7 +130,7 @@ func wrongReceipt(s *subject) {
 	s.fillPartition(0, 2)
 	deliveries := s.fetchNext("g", 1, 2)
 	for _, receipt := range []string{"", "wrong", deliveries[0].Lease.Receipt + "0", deliveries[1].Lease.Receipt} {
-		if receipt == deliveries[0].Lease.Receipt { // all leases of a fetch may have the same
+		if receipt == deliveries[0].Lease.Receipt { // the leases of one fetch may share a receipt
 			continue
 		}
 		forged := *deliveries[0]
@@ -158,7 +157,7 @@ func unknownLease(s *subject) {
 	}
 	for _, forged.Lease.ID = range []string{id + "0", id[:len(id)-1], id + " "} {
 		s.checkRefusedAs(fmt.Sprintf("a lease with the ID %q", forged.Lease.ID), &forged, func(err error) error {
-			if errors.Is(err, store.ErrReceiptMismatch) { // there may be a lease with this ID and another receipt
+			if errors.Is(err, store.ErrReceiptMismatch) { // the altered ID may belong to a real lease
 				return store.ErrReceiptMismatch
 			}
 			return rheo.ErrStaleLease
@@ -212,7 +211,7 @@ func allEarlierLeases(s *subject) {
 			s.retry("again", 0, d)
 		}
 	}
-	equal(s, "attempt", s.fetchNext("g", 1)[0].Attempt, 4) // an expired lease costs none
+	equal(s, "attempt", s.fetchNext("g", 1)[0].Attempt, 4) // an expired lease doesn't use up an attempt
 }
 
 func oneSettleSucceeds(s *subject) {
@@ -245,8 +244,7 @@ func lateRenewalOrFetch(s *subject) {
 	s.checkLateOrFetch(func(d *rheo.Delivery) error { return joinErrors(s.tryRenew("g", leaseDuration, d)) })
 }
 
-// checkLateOrFetch uses an expired lease while another consumer fetches. Either the use succeeds and the fetch does not get the
-// event, or the fetch gets it and the use is refused.
+// checkLateOrFetch races the use of an expired lease against another consumer's fetch. Exactly one of them must win.
 func (s *subject) checkLateOrFetch(useLease func(*rheo.Delivery) error) {
 	s.Helper()
 	s.createStream(1)
@@ -274,7 +272,7 @@ func (s *subject) checkLateOrFetch(useLease func(*rheo.Delivery) error) {
 			s.Fatalf("the second consumer got %d events, and the first got the error %v", len(second), refused)
 		}
 		if refused == nil {
-			_ = s.tryAck(s.store, first[0]) // after a renewal
+			_ = s.tryAck(s.store, first[0]) // only a renewed lease is left to settle
 		}
 		s.ack(second...)
 		s.fillPartition(0, 1)

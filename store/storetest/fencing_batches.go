@@ -8,14 +8,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A store may keep the leases of one fetch as a single record. These cases take some events out of such a batch, and
-// check that exactly their leases are lost.
+// A store may keep all the leases of a fetch in a single record. These cases take some events out of such a batch, and
+// check that only those events lose their leases.
 
-// loss is something that ends the leases of some events. A batch on the events 1 to 8 was fetched before.
+// A loss is an action that ends some of the leases in a fetched batch of events 1 to 8.
 type loss struct {
 	name string
-	lost []int64 // the events whose leases it ends
-	// cause does it, and returns the deliveries that other consumers hold afterwards.
+	lost []int64 // sequences of the events that lose their leases
+	// cause performs the action, and returns the deliveries that other consumers hold afterwards.
 	cause func(s *subject, group string, batch []*rheo.Delivery) []*rheo.Delivery
 }
 
@@ -100,8 +100,8 @@ func (s *subject) checkBatchesAfter(losses []loss) {
 	}
 }
 
-// checkBatchAfter settles the leases of the events first to last in one call. The lost ones must be refused, and the leases of
-// other consumers must stay valid.
+// checkBatchAfter causes the loss and then settles events first to last in one call. The store must refuse the lost
+// leases, and other consumers' leases must stay valid.
 func (s *subject) checkBatchAfter(l loss, outcome store.Outcome, first, last int) {
 	s.Helper()
 	what := fmt.Sprintf("%s of %d to %d after %s", outcome, first, last, l.name)

@@ -8,9 +8,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about groups with a filter. The group gets exactly the selected events, and passes the others without
-// a delivery.
-
 func filterCases() []testCase {
 	return []testCase{
 		{name: "a fetch leases only events that the filter selects", run: filterSelects},
@@ -24,7 +21,7 @@ func filterCases() []testCase {
 	}
 }
 
-// fillTypes appends n events to partition 0. Every tenth has the type "rare", and the others "frequent".
+// fillTypes appends n events to partition 0. Every tenth has the type "rare", and the rest are "frequent".
 func (s *subject) fillTypes(n int) (rare []string) {
 	s.Helper()
 	events := make([]rheo.Event, n)
@@ -44,8 +41,8 @@ func typeIs(name string) []store.Predicate {
 	return []store.Predicate{{Field: "type", Op: "in", Values: []any{name}}}
 }
 
-// fetchSelected fetches and acknowledges until nothing is left. Each fetch asks for size events. It returns their IDs, and how many events were
-// skipped.
+// fetchSelected fetches and acknowledges events, size at a time, until nothing is due. It returns their IDs and the
+// number of events that the filter skipped.
 func (s *subject) fetchSelected(group string, size int, filter []store.Predicate) (ids []string, skipped int64) {
 	s.Helper()
 	for {
@@ -118,7 +115,7 @@ func groupHasFilter(s *subject) {
 		},
 	}
 	s.createGroup("g", rheo.GroupConfig{Filter: filter})
-	s.createGroup("g", rheo.GroupConfig{}) // keeps it
+	s.createGroup("g", rheo.GroupConfig{}) // must keep the filter
 	got := s.groupInfo("g").Config.Filter
 	equal(s, "filter", fmt.Sprint(got), fmt.Sprint(filter))
 }
@@ -160,7 +157,7 @@ func orderedFilter(s *subject) {
 	s.checkFinished("g")
 }
 
-// A deploy widens the filter, while an old process goes on with the one that it has read.
+// A deploy widens the filter while an old process is still fetching with the previous filter.
 func storedFilterCounts(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed"}}})

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The frontier is the sequence up to which a group has finished every event. If 1, 2 and 4 are finished, it is 2. These
-// cases check it, and the counts in the description of a group.
+// These cases check the counts that a group reports, and its frontier, which is the committed offset: if events 1, 2
+// and 4 are finished, the frontier is 2.
 
 func frontierCases() []testCase {
 	return []testCase{
@@ -132,13 +132,13 @@ func groupCountsWaits(s *subject) {
 	info := s.groupInfo("g")
 	equal(s, "events that wait", info.Retrying, 7)
 	if info.Behind == 0 && info.PutOff == 0 && !s.config.UnlimitedWaiting {
-		return // the store does not count them
+		return // the store doesn't report these counts
 	}
 	equal(s, "events behind", info.Behind, 4)
 	equal(s, "events put off", info.PutOff, 2)
 }
 
-// checkCounts compares what a group counts. The stream must have one partition.
+// checkCounts requires a stream with a single partition.
 func (s *subject) checkCounts(when, group string, inFlight, retrying, dead int64) {
 	s.Helper()
 	info := s.groupInfo(group)
@@ -172,7 +172,7 @@ func groupCountsEvents(s *subject) {
 	s.fetchNext("g", 3, 4, 6)
 	s.checkCounts("after a fetch of the retries", "g", 3, 1, 1)
 	s.expireLeases()
-	d = s.fetchAll("g", 3, 4, 7, 8, 9, 10) // 6 is a suspect
+	d = s.fetchAll("g", 3, 4, 7, 8, 9, 10) // event 6 is now suspected of crashing its process
 	s.checkCounts("after a fetch that has found a suspect", "g", 6, 2, 1)
 	s.retry("the last", 0, d[0])
 	s.ack(d[1:]...)
@@ -229,13 +229,14 @@ func oldestUnfinished(s *subject) {
 	}
 	check("after the first is finished", second)
 	for _, d := range deliveries {
-		_ = s.tryAck(s.store, d) // one of them is finished already
+		_ = s.tryAck(s.store, d) // event 0-1 is already finished
 	}
 	check("after all are finished", time.Time{})
 }
 
-// Every other event is acknowledged, so there are more separate unfinished events than a store may want to keep. It may then
-// return no new events if it says so, but must go on when some of the old ones are finished.
+// Acknowledging every other event leaves more separate unfinished ranges than a store may be willing to track. The
+// store may then stop delivering new events, provided that it reports the partition as blocked, and resumes once old
+// events are finished.
 func manySeparateEvents(s *subject) {
 	s.createStream(1, "g")
 	n := s.scaleCount(2*10_000 + 400)

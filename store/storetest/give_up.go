@@ -12,7 +12,7 @@ import (
 
 var stopper = ability{"the repair action GiveUpInFlight", func(s *subject) bool { return s.store.Capabilities().StopsHandlers }}
 
-// These cases are about events that a person gives up while a consumer has them; see [store.GiveUpInFlight].
+// These cases cover events that an operator gives up while they are in flight; see [store.GiveUpInFlight].
 func giveUpCases() []testCase {
 	cases := []testCase{
 		{name: "only the selected events are given up", run: giveUpOneOfBatch},
@@ -49,7 +49,6 @@ func giveUpTxCases() []testCase {
 	}))
 }
 
-// giveUpInFlight returns how many events of the group g it has given up.
 func (s *subject) giveUpInFlight(deliveries ...*rheo.Delivery) int {
 	s.Helper()
 	events := make([]rheo.PendingEvent, len(deliveries))
@@ -107,7 +106,7 @@ func settleGivenUp(s *subject, outcome store.Outcome) {
 
 func giveUpWaitingAndLeased(s *subject) {
 	s.createStream(1, "g")
-	const failing = 300 // so many that a store may keep them in rows
+	const failing = 300 // enough that a store may move them out of its ledger
 	s.fillPartition(0, failing)
 	s.retry("down", time.Hour, s.fetchEvents("g", failing)...)
 	s.fillPartition(0, 2)
@@ -167,7 +166,8 @@ func nextWaitsForGivenUp(s *subject, ordering rheo.Ordering) {
 	equalList(s, "events after the lease", sequencesOf(append(next, s.fetchEvents("g", 10)...)), []int64{2})
 }
 
-// The consumer may have a copy of the group's state from before, and a store may merge its change with the leases that others have got since.
+// The consumer's store may have cached the group's state from before the event was given up, and may merge its own
+// change with the leases that other processes have acquired since.
 func giveUpAmongProcesses(s *subject) {
 	s.createStream(1, "g")
 	other := s.store
@@ -248,8 +248,9 @@ func ackTxOfGivenUp(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// beginGiveUp gives up an event beside an open transaction. If the store waits for the transaction, the case goes on after a moment. Each order
-// of the two is right, so the speed of the machine decides only which one is tested.
+// beginGiveUp starts giving up an event while a transaction is open. Because the store may block until the transaction
+// ends, beginGiveUp waits only briefly for the call. Either order is correct, so the machine's speed only decides which
+// order gets tested.
 func (s *subject) beginGiveUp(d *rheo.Delivery) (await func() (isGivenUp bool)) {
 	const patience = 100 * time.Millisecond
 	var count int
@@ -272,7 +273,8 @@ func (s *subject) beginGiveUp(d *rheo.Delivery) (await func() (isGivenUp bool)) 
 	}
 }
 
-// checkOneOutcome ends the lease as a consumer does, and checks that the event is either finished or given up.
+// checkOneOutcome releases the lease as a consumer would, and checks that the event was either committed or given up,
+// but not both.
 func (s *subject) checkOneOutcome(d *rheo.Delivery, hasCommitted, isGivenUp bool) {
 	s.Helper()
 	equal(s, "the event counts as given up", isGivenUp, !hasCommitted)
@@ -280,7 +282,7 @@ func (s *subject) checkOneOutcome(d *rheo.Delivery, hasCommitted, isGivenUp bool
 	equal(s, "the event is a dead letter", len(s.deadLetters("g")) == 1, isGivenUp)
 }
 
-// A store may refuse the commit, or let the person wait for it.
+// A store may either refuse the commit or make GiveUpInFlight wait for it.
 func giveUpAfterAckTx(s *subject, isExpired bool) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
@@ -309,7 +311,8 @@ func giveUpBeforeRollback(s *subject) {
 	s.checkOneOutcome(d, false, await())
 }
 
-// The transaction has read and written before, as that of a long handler has. So its snapshot still shows the lease.
+// Like a long-running handler's transaction, this one starts before the event is given up, so its snapshot still shows
+// the lease.
 func giveUpBeforeAckTx(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)

@@ -9,8 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about EnsureGroup for a group that exists: what it keeps, what it changes, and what it refuses to
-// change.
+// These cases check what EnsureGroup keeps, changes and refuses to change when the group already exists.
 
 func ensureGroupKeepsExisting(s *subject) {
 	s.createStream(1)
@@ -21,7 +20,7 @@ func ensureGroupKeepsExisting(s *subject) {
 	before := s.groupInfo("g")
 	s.clock.Advance(time.Hour)
 	atEnd := config
-	atEnd.Start = rheo.End // the start position of an existing group does not matter
+	atEnd.Start = rheo.End // Start is ignored for an existing group
 	for _, c := range []rheo.GroupConfig{{}, config, atEnd, {MaxAttempts: 7}} {
 		s.noError(s.store.EnsureGroup(s.Context(), s.stream.Name(), "g", c, []int64{3}))
 		s.createGroup("g", c)
@@ -41,7 +40,7 @@ func ensureGroupRefusesChange(s *subject) {
 	equal(s, "the group", fmt.Sprintf("%+v", s.groupInfo("g")), before)
 }
 
-// A change applies to events that are in flight, too.
+// A change also applies to events that are already in flight.
 func ensureGroupChanges(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 7})
@@ -61,7 +60,6 @@ func ensureGroupChanges(s *subject) {
 	s.checkDeadLetters("g", 1)
 }
 
-// Each caller ensures the group several times, and finishes an event each time.
 func ensureGroupAtOnce(s *subject) {
 	s.createStream(1)
 	s.fillPartition(0, 30)
@@ -108,7 +106,7 @@ func groupConfigComesBack(s *subject) {
 	})
 }
 
-// fullConfigs returns group configurations in which every field is set.
+// fullConfigs returns configurations with unusual values for the start position and the retry policy.
 func fullConfigs() map[string]rheo.GroupConfig {
 	return map[string]rheo.GroupConfig{
 		"ordered": {

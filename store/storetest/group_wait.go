@@ -14,7 +14,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Wait and WaitFor need no call of their own. They rely on Groups, Pending and DeadLetters to agree about each event.
+// Wait and WaitFor have no store methods of their own. They rely on Groups, Pending and DeadLetters agreeing about each
+// event.
 func groupWaitCases() []testCase {
 	return []testCase{
 		{name: "Wait returns when the group has finished the events", run: waitUntilFinished},
@@ -39,7 +40,6 @@ func groupWaitTxCases() []testCase {
 	return addNeed(transactions, []testCase{{name: "Wait works for events and acknowledgements of transactions", run: waitForTransactions}})
 }
 
-// waitCall is a call of Wait or WaitFor.
 type waitCall func(ctx context.Context, g *rheo.Group) error
 
 func forEvents(events ...rheo.Event) waitCall {
@@ -50,7 +50,8 @@ func forPosition(p rheo.Position) waitCall {
 	return func(ctx context.Context, g *rheo.Group) error { return g.WaitFor(ctx, p) }
 }
 
-// lookCounter closes looked when a wait has surely ended its first look at the group: one look describes the group at most twice.
+// lookCounter closes looked once a wait has certainly completed its first poll. A poll calls Store.Groups at most
+// twice, so the third call belongs to a later poll.
 type lookCounter struct {
 	descriptions atomic.Int64
 	looked       chan struct{}
@@ -66,8 +67,9 @@ func (c *lookCounter) Start(ctx context.Context, operation observe.Operation) co
 func (*lookCounter) End(context.Context, observe.Operation, observe.Result) {}
 func (*lookCounter) Notice(context.Context, observe.Notice)                 {}
 
-// beginWait makes the call for the group g, and fails the test unless it goes on waiting. The function result waits for its end. If
-// the store can be shared, the call comes from another process.
+// beginWait starts the call on group "g", and fails the test if it returns during its first poll. The returned function
+// blocks until the call ends. If the store can be shared, the call goes through a second instance, as it would from
+// another process.
 func (s *subject) beginWait(ctx context.Context, call waitCall) (result func() error) {
 	s.Helper()
 	from := s.store
@@ -94,7 +96,7 @@ func (s *subject) beginWait(ctx context.Context, call waitCall) (result func() e
 	return result
 }
 
-// checkWaits fails the test unless the call goes on waiting, and gives this reason when its context ends.
+// checkWaits fails the test unless the call blocks, and then reports the given reason when its context is cancelled.
 func (s *subject) checkWaits(call waitCall, reason string) {
 	s.Helper()
 	ctx, cancel := context.WithCancel(s.Context())
@@ -142,7 +144,8 @@ func waitBehindFailures(s *subject) {
 	s.noError(s.tryWait(failing[0], later[0]))
 }
 
-// Under limits, fetches put new events into a queue for each key, without a lease. These are neither finished nor in flight.
+// When a group has per-key limits, a fetch moves new events into per-key queues without leasing them. Wait must not
+// mistake those events for finished ones.
 func waitBesidePausedKey(s *subject) {
 	s.createStream(1, "g")
 	group := s.stream.Group("g")
@@ -164,7 +167,7 @@ func waitBesidePausedKey(s *subject) {
 }
 
 func waitAmongMany(s *subject) {
-	const failed = 1200 // enough for waiting rows
+	const failed = 1200 // enough that a store moves them out of its ledger
 	s.createWaiting(rheo.GroupConfig{}, failed, "ab")
 	events := s.readPartition(0)
 	s.replay("g", where("sequence", "=", failed/2))
@@ -232,7 +235,7 @@ func waitForRemoved(s *subject) {
 	s.checkError("the ID of a removed event", s.tryWait(events[0]), rheo.ErrNotFound)
 }
 
-// A query leaves erased events out, so only Scheduler.FindIDs can find them by their ID.
+// Queries omit erased events, so only Scheduler.FindIDs can find one by its ID.
 func waitByErasedID(s *subject) {
 	s.createStream(1, "g")
 	event := rheo.Event{ID: "erased", Key: "bob"}
@@ -341,7 +344,8 @@ func waitForTransactions(s *subject) {
 	s.noError(result())
 }
 
-// A failover has lost three events, and others have their sequences: one is finished, one is a dead letter, and one keeps failing.
+// A failover has lost three events, and their sequences now belong to other events: one finished, one dead-lettered and
+// one waiting for a retry.
 func waitForLost(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 3)

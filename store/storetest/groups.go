@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about groups as such: each gets every event, its consumers share the events, and it begins at the
-// chosen position.
+// These cases cover the basics of groups: every group receives every event from its start position onward, and the
+// group's consumers share those events.
 
 func groupCases() []testCase {
 	return []testCase{
@@ -107,7 +107,6 @@ func consumersShareEvents(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// Six consumers fetch and acknowledge while a writer appends.
 func concurrentConsumersShareEvents(s *subject) {
 	s.createStream(3, "g")
 	const consumers = 6
@@ -139,7 +138,6 @@ func concurrentConsumersShareEvents(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// tryAppendMany appends n events in batches of 1 to 7.
 func (s *subject) tryAppendMany(n int) error {
 	for i := 0; i < n; {
 		batch := make([]rheo.Event, min(n-i, 1+i%7))
@@ -154,7 +152,7 @@ func (s *subject) tryAppendMany(n int) error {
 	return nil
 }
 
-// checkNewGroup checks the frontier and the lag of a partition from which the group has got no event yet.
+// checkNewGroup checks the frontier and the lag of a partition in which the group has no pending events.
 func (s *subject) checkNewGroup(group string, partition int, frontier, lag int64) {
 	s.Helper()
 	p := s.groupInfo(group).Partitions[partition]
@@ -215,7 +213,7 @@ func startAtTime(s *subject) {
 	noon := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
 	for partition, offsets := range []string{
 		"-2s -1us 0s 1s",
-		"-1s 2s -3s 4s", // the group starts with the first event after noon, and also gets the older one that follows
+		"-1s 2s -3s 4s", // the group starts at the second event, so it also gets the older third
 		"-2s -1s",
 	} {
 		for i, offset := range strings.Fields(offsets) {
@@ -232,12 +230,11 @@ func startAtTime(s *subject) {
 	s.checkNewGroup("g", 2, 2, 0)
 	equalList(s, "events", sortIDs(s.finishAll("g")), []string{"0-3", "0-4", "1-2", "1-3", "1-4"})
 	late := newEvent("late")
-	late.Timestamp = noon.Add(-time.Hour) // the timestamps of later events do not matter
+	late.Timestamp = noon.Add(-time.Hour) // timestamps no longer matter once the group exists
 	s.appendTo(2, late)
 	equalList(s, "events appended later", s.finishAll("g"), []string{"late"})
 }
 
-// A writer appends while groups are created at the end.
 func startBesideWriter(s *subject) {
 	s.createStream(1)
 	s.fillPartition(0, 20)

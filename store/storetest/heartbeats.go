@@ -89,8 +89,9 @@ func heartbeatsAreKept(s *subject) {
 	equal(s, "heartbeats", s.describeHeartbeats(), "first 0s")
 }
 
-// patientStore gives two calls the time of the whole case. A consumer that stops waits only a second for its last heartbeat, and saves none
-// after a fetch that has timed out. So on a slow machine, its process would stay listed.
+// patientStore replaces the timeouts of SaveHeartbeat and Fetch with the case's own deadline. During shutdown, a
+// consumer waits only a second for its final heartbeat, and skips it after a fetch has timed out. On a slow machine,
+// its process would otherwise stay listed.
 type patientStore struct {
 	rheo.Store
 	store.HeartbeatKeeper
@@ -105,7 +106,8 @@ func (p patientStore) Fetch(_ context.Context, r store.FetchRequest) ([]*rheo.De
 	return p.Store.Fetch(p.caseContext(), r)
 }
 
-// startProcess runs a consumer of each group with a client of its own, and returns when all are listed.
+// startProcess simulates a process: a new client with one consumer per group. It returns once every group lists the
+// process.
 func (s *subject) startProcess(st rheo.Store, name string, groups ...string) (stop func()) {
 	s.Helper()
 	patient := patientStore{Store: st, HeartbeatKeeper: st.(store.HeartbeatKeeper), caseContext: s.Context}
@@ -124,7 +126,9 @@ func (s *subject) startProcess(st rheo.Store, name string, groups ...string) (st
 		}))
 	}
 	stop = func() {
-		for _, stopConsumer := range stops { // one after the other, or the last could give up waiting for the save of another
+		// Stop them one at a time, because the last consumer could time out while waiting for another's heartbeat to be
+		// saved.
+		for _, stopConsumer := range stops {
 			s.noError(stopConsumer())
 		}
 	}
@@ -133,7 +137,8 @@ func (s *subject) startProcess(st rheo.Store, name string, groups ...string) (st
 	defer poll.Stop()
 	for _, group := range groups {
 		for !strings.Contains(s.describeProcesses(group), name) || !s.isKeptAliveSince(group, started) {
-			<-poll.C // a call fails when the time of the case is over
+			// The loop can't run forever, because the store calls fail once the case times out.
+			<-poll.C
 		}
 	}
 	return stop
@@ -147,7 +152,6 @@ func (s *subject) isKeptAliveSince(group string, since time.Time) bool {
 	return infos[0].HasConsumers && infos[0].Idle <= passed
 }
 
-// describeProcesses returns the name and the concurrency of each process of the group.
 func (s *subject) describeProcesses(group string) string {
 	s.Helper()
 	info, err := s.stream.Group(group).Info(s.Context())
@@ -165,8 +169,9 @@ func (s *subject) describeProcesses(group string) string {
 	return strings.Join(lines, ", ")
 }
 
-// tickingStore lets the store's clock catch up with the real one before each save. A record has times that the process has measured with the real
-// clock. If the store's clock stood still, they would seem too early on a slow machine.
+// tickingStore advances the fake clock by the real time that has elapsed before each save. A heartbeat contains times
+// that the process measured with the real clock, which would appear too early on a slow machine if the store's clock
+// stood still.
 type tickingStore struct {
 	rheo.Store
 	store.HeartbeatKeeper
@@ -179,7 +184,7 @@ type tickingStore struct {
 func (t *tickingStore) SaveHeartbeat(ctx context.Context, id int64, value string) error {
 	t.mu.Lock()
 	now := time.Now()
-	t.advance(now.Sub(t.tickedAt).Round(time.Millisecond)) // no store has a coarser clock
+	t.advance(now.Sub(t.tickedAt).Round(time.Millisecond)) // the coarsest precision of any store
 	t.tickedAt = now
 	t.mu.Unlock()
 	return t.HeartbeatKeeper.SaveHeartbeat(ctx, id, value)
@@ -202,7 +207,8 @@ func processIsListedUntilItStops(s *subject) {
 	equal(s, "processes of g after both have stopped", s.describeProcesses("g"), "")
 }
 
-// firstHeartbeatOnly is the store of a process that is killed after its start: nothing that it reports later arrives.
+// firstHeartbeatOnly simulates a process that is killed right after it starts, by dropping every heartbeat and
+// KeepAlive call but the first.
 type firstHeartbeatOnly struct {
 	rheo.Store
 	store.HeartbeatKeeper

@@ -16,7 +16,8 @@ var (
 	holdKeeper = ability{"rheo.HoldKeeper", func(s *subject) bool { return hasInterface[rheo.HoldKeeper](s.store) }}
 )
 
-// These cases are about the events that a consumer holds back; see [store.Settlement].Held.
+// These cases cover "held" events, which the consumer's circuit breaker has deferred, and which store.Wake makes due
+// again; see [store.Settlement].Held.
 func heldCases() []testCase {
 	cases := []testCase{
 		{name: "the mark lasts until the next fetch", run: markLastsUntilFetch},
@@ -26,7 +27,7 @@ func heldCases() []testCase {
 		{name: "a wake lets a partition in order go on", run: wakeFreesPartition},
 		{name: "the woken events of a key come in one fetch", run: wokenEventsComeTogether},
 	}
-	// A store may keep many waiting events in another place than few, and read a long lane in another way than a short one.
+	// The sizes vary because a store may use different structures and code paths for a few waiting events and for many.
 	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey} {
 		for _, perKey := range []int{2, 40, 1100} {
 			cases = append(cases, testCase{
@@ -49,7 +50,7 @@ func (s *subject) holdBack(deliveries ...*rheo.Delivery) {
 	s.settleAll(store.Settlement{Outcome: store.Release, Delay: time.Hour, Held: true}, deliveries)
 }
 
-// describeMarks returns a letter for each delivery: w if it was woken, h if it was only held, and else a dash.
+// describeMarks returns one character per delivery: "w" for held and woken, "h" for held only, and "-" for neither.
 func describeMarks(deliveries []*rheo.Delivery) string {
 	var letters strings.Builder
 	for _, d := range deliveries {
@@ -67,7 +68,8 @@ func describeMarks(deliveries []*rheo.Delivery) string {
 	return letters.String()
 }
 
-// createFourWaits creates the group g with events that wait for an hour. 1 and 2 are held, and 3 and 4 are not. 2 and 4 have failed.
+// createFourWaits creates group "g" with four events that are delayed for an hour. Events 1 and 2 are held, and events
+// 2 and 4 have failed.
 func (s *subject) createFourWaits() {
 	s.Helper()
 	s.createStream(1, "g")
@@ -131,7 +133,8 @@ func wakeFreesPartition(s *subject) {
 	equal(s, "marks", describeMarks(s.fetchNext("g", 1, 2, 3)), "w--")
 }
 
-// A held event that is only due comes alone, because it will probably fail again. After a wake, its key works, and must catch up.
+// A held event whose delay simply runs out is delivered without the rest of its key, because it will probably fail
+// again. A wake means that the key has recovered, so its events should catch up in one fetch.
 func wokenEventsComeTogether(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
@@ -141,7 +144,8 @@ func wokenEventsComeTogether(s *subject) {
 	equal(s, "marks", describeMarks(s.fetchAll("g", 1, 2, 3, 4, 5)), "wwwww")
 }
 
-// finishWoken finishes all events that are due, and fails the test unless these are n woken ones of the key. It returns the highest sequence.
+// finishWoken acknowledges every due event, and fails the test unless there are exactly n, all of them woken and with
+// one of the given single-letter keys. It returns the highest sequence.
 func (s *subject) finishWoken(n int, keys string) (last int64) {
 	s.Helper()
 	for deliveries := s.fetchEvents("g", 1000); len(deliveries) > 0; deliveries = s.fetchEvents("g", 1000) {
@@ -158,7 +162,8 @@ func (s *subject) finishWoken(n int, keys string) (last int64) {
 	return last
 }
 
-// The events of the keys a and b are held. For those of c, a handler has asked for the delay.
+// The events with keys a and b are held, while those with key c were delayed at a handler's request and must not be
+// woken.
 func wakeFindsHeld(s *subject, ordering rheo.Ordering, perKey int) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: ordering})
@@ -197,7 +202,7 @@ func wakeFindsHeld(s *subject, ordering rheo.Ordering, perKey int) {
 	equal(s, "events that wait as the handler has asked", s.groupInfo("g").PutOff, int64(perKey))
 }
 
-// saveHolds lets a process of the group g hold back some keys for a minute.
+// saveHolds records that a process of group "g" is holding back the keys for a minute.
 func (s *subject) saveHolds(consumer string, keys ...string) {
 	s.Helper()
 	var holds []rheo.Hold
@@ -207,7 +212,7 @@ func (s *subject) saveHolds(consumer string, keys ...string) {
 	s.noError(s.store.(rheo.HoldKeeper).SaveHolds(s.Context(), s.stream.Name(), "g", consumer, holds, time.Minute))
 }
 
-// checkHolds takes the process and the key of each hold, with a colon between them.
+// checkHolds expects each hold in the form "process:key".
 func (s *subject) checkHolds(want ...string) {
 	s.Helper()
 	var got []string
@@ -272,7 +277,7 @@ func eraseRemovesHolds(s *subject) {
 	s.createStream(1, "g")
 	s.appendCycle(2, "ab")
 	s.saveHolds("web-1", "a")
-	s.saveHolds("web-2", "b") // its reason may name a
+	s.saveHolds("web-2", "b") // this hold's reason could mention key a
 	equal(s, "events erased", s.erase("a"), 1)
 	s.checkHolds()
 }

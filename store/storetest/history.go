@@ -11,12 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// If calls run at the same time, there is no single right result to compare with. So the workload records each call
-// with the moments at which it began and ended, and history_check.go judges the record afterwards. This file has the
-// record.
+// Concurrent calls have no single correct result to compare against. The workload therefore records when each call
+// started and ended, and history_check.go checks that history afterwards.
 
-// span says when a call ran: by a counter that every call increases, and by the clock. If one span ends before another begins,
-// the calls ran one after the other. Otherwise the store may have run them in any order.
+// A span records when a call ran, both in logical time (a counter that every call increments) and by the clock. If two
+// spans overlap, the store may have executed the calls in either order.
 type span struct {
 	from, to     int64
 	began, ended time.Time
@@ -28,18 +27,19 @@ func (a span) String() string {
 
 func (a span) isBefore(b span) bool { return a.to < b.from }
 
-// recordedDelivery is a delivery with all that its consumer did. A consumer makes one call at a time.
+// recordedDelivery is a delivery together with every call that its consumer made on it. A consumer makes one call at a
+// time.
 type recordedDelivery struct {
 	*rheo.Delivery
 	fetch    span
-	leasedAt time.Time // by the clock of the store
+	leasedAt time.Time // by the store's clock
 	renewals []recordedRenewal
 	settles  []recordedSettle
 }
 
 type recordedRenewal struct {
 	span
-	expires time.Time // the earliest end that the lease can have after the renewal
+	expires time.Time // earliest possible expiry after the renewal
 	err     error
 }
 
@@ -49,7 +49,6 @@ type recordedSettle struct {
 	err error
 }
 
-// successfulSettle returns the settle that ended the lease, or nil.
 func (d *recordedDelivery) successfulSettle() *recordedSettle {
 	for i := range d.settles {
 		if d.settles[i].err == nil {
@@ -59,7 +58,7 @@ func (d *recordedDelivery) successfulSettle() *recordedSettle {
 	return nil
 }
 
-// finalSettle returns the settle that finished the event or made a dead letter of it, or nil.
+// finalSettle returns the settlement that acknowledged or dead-lettered the event, or nil.
 func (d *recordedDelivery) finalSettle(maxAttempts int) *recordedSettle {
 	s := d.successfulSettle()
 	if s == nil || s.Outcome == store.Release || s.Outcome == store.Retry && d.Attempt < maxAttempts {
@@ -68,7 +67,7 @@ func (d *recordedDelivery) finalSettle(maxAttempts int) *recordedSettle {
 	return s
 }
 
-// validUntil returns the earliest end that the lease can have during a call.
+// validUntil returns the earliest expiry that the lease could have had during the given call.
 func (d *recordedDelivery) validUntil(during span) time.Time {
 	until := d.Lease.ExpiresAt
 	for _, r := range d.renewals {
@@ -83,7 +82,7 @@ func (d *recordedDelivery) validUntil(during span) time.Time {
 	return until
 }
 
-// expiredBefore reports whether the lease expired and the event was then delivered as x.
+// expiredBefore reports whether d's lease had expired, unsettled, by the time the event was leased as x.
 func (d *recordedDelivery) expiredBefore(x *recordedDelivery) bool {
 	until := d.Lease.ExpiresAt
 	for _, r := range d.renewals {
@@ -91,11 +90,12 @@ func (d *recordedDelivery) expiredBefore(x *recordedDelivery) bool {
 			until = r.expires
 		}
 	}
-	return d.successfulSettle() == nil && !x.leasedAt.Add(time.Millisecond).Before(until) // some stores keep their times no better
+	// Some stores record times only to the millisecond.
+	return d.successfulSettle() == nil && !x.leasedAt.Add(time.Millisecond).Before(until)
 }
 
-// compareDeliveries sorts the deliveries of an event that was not replayed. The reply to a fetch may come long after its lease has
-// expired.
+// compareDeliveries orders the deliveries of an event that was never replayed. The order of the replies isn't enough,
+// because a fetch may return long after its lease has expired.
 func compareDeliveries(a, b *recordedDelivery) int {
 	switch {
 	case a.Attempt != b.Attempt:
@@ -121,35 +121,33 @@ type recordedInfo struct {
 type recordedAppend struct {
 	span
 	stored   []rheo.Event
-	repeated bool // the same events had been appended before
+	repeated bool
 }
 
-// groupHistory has all calls on one group.
 type groupHistory struct {
 	name       string
 	config     rheo.GroupConfig
-	replayed   bool // there may be replays
+	replayed   bool // the workload may replay this group's events
 	mu         sync.Mutex
 	deliveries []*recordedDelivery
-	dead       []store.DeadRange // that fetches have reported
+	dead       []store.DeadRange // as reported by fetches
 	fetches    []span
 	replays    []recordedReplay
 	infos      []recordedInfo
 }
 
-// history has all calls on the stream of a case.
+// history records all calls on a case's stream.
 type history struct {
 	*subject
 	partitions int
 	counter    atomic.Int64
 	mu         sync.Mutex
 	appends    []recordedAppend
-	ids        []string   // of all events so far
-	logs       [][]string // the IDs in each partition, at the end
+	ids        []string   // every event appended so far
+	logs       [][]string // final event IDs, per partition
 	groups     []*groupHistory
 }
 
-// recordCall makes a call and returns when it ran.
 func (h *history) recordCall(call func() error) (span, error) {
 	var s span
 	s.from = h.counter.Add(1)
@@ -160,7 +158,7 @@ func (h *history) recordCall(call func() error) (span, error) {
 	return s, err
 }
 
-// process makes calls on its own store and records them.
+// A process makes calls through its own store instance, and records them in the shared history.
 type process struct {
 	*history
 	store rheo.Store
@@ -227,7 +225,7 @@ func (p process) renewBatch(g *groupHistory, duration time.Duration, deliveries 
 	return nil
 }
 
-// settleBatch settles each delivery with the settlement at the same index.
+// settleBatch applies settlements[i] to deliveries[i].
 func (p process) settleBatch(g *groupHistory, deliveries []*recordedDelivery, settlements []store.Settlement) error {
 	for i := range deliveries {
 		settlements[i].Lease = deliveries[i].Lease

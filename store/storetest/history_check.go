@@ -9,11 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file looks for what no order of the recorded calls can explain. For example, a fetch has returned event 7,
-// although another consumer's lease on it was valid from before the fetch began until after it ended. Where calls
-// overlap, either order counts as right.
+// These checks look for results that no ordering of the recorded calls can explain, such as a fetch that returns an
+// event while another consumer's lease on it was valid throughout. Where calls overlap, either order is accepted.
 
-// idInLog returns the ID of an event after the log was read.
+// idInLog is valid only after checkHistory has read the log.
 func (h *history) idInLog(partition int, sequence int64) string {
 	if log := h.logs[partition]; sequence <= int64(len(log)) {
 		return log[sequence-1]
@@ -21,7 +20,6 @@ func (h *history) idInLog(partition int, sequence int64) string {
 	return ""
 }
 
-// checkHistory fails the test if no order of the calls explains their results.
 func (h *history) checkHistory() {
 	h.Helper()
 	h.logs = make([][]string, h.partitions)
@@ -41,7 +39,8 @@ func (h *history) checkHistory() {
 	}
 }
 
-// checkAppends compares what each append has returned with the log, and the order of appends that ran one after the other.
+// checkAppends compares each append's result with the log, and checks that appends which didn't overlap were stored in
+// order.
 func (h *history) checkAppends() {
 	h.Helper()
 	added := 0
@@ -78,7 +77,6 @@ func (h *history) checkAppendOrder(first, second recordedAppend) {
 	}
 }
 
-// place says where an event is.
 type place struct {
 	partition int
 	sequence  int64
@@ -86,11 +84,10 @@ type place struct {
 
 func placeOf(d *recordedDelivery) place { return place{d.Partition, d.Sequence} }
 
-// historyCheck checks the history of one group.
 type historyCheck struct {
 	*history
 	*groupHistory
-	byEvent map[place][]*recordedDelivery // in order
+	byEvent map[place][]*recordedDelivery // sorted by compareDeliveries
 }
 
 func (c *historyCheck) checkDeliveries() {
@@ -111,7 +108,7 @@ func (c *historyCheck) checkDeliveries() {
 	}
 }
 
-// reportDelivery fails the test because of a delivery, with the whole history of the event.
+// reportDelivery logs the whole history of d's event and fails the test.
 func (c *historyCheck) reportDelivery(d *recordedDelivery, problem string) {
 	c.Helper()
 	for _, x := range c.byEvent[placeOf(d)] {
@@ -131,14 +128,15 @@ func (c *historyCheck) reportDelivery(d *recordedDelivery, problem string) {
 	c.Fatalf("group %s, event %s (%d/%d), attempt %d: %s", c.name, d.ID, d.Partition, d.Sequence, d.Attempt, problem)
 }
 
-// mayBeReplayed reports whether a replay of the event may have run after one time of the counter and before another.
+// mayBeReplayed reports whether d's event may have been replayed between the logical times after and until.
 func (c *historyCheck) mayBeReplayed(d *recordedDelivery, after, until int64) bool {
 	return slices.ContainsFunc(c.replays, func(r recordedReplay) bool {
 		return r.to > after && r.from < until && r.selects(d.Partition, d.Sequence)
 	})
 }
 
-// checkLeaseUses checks the result of each settle and renewal. After the first successful settle, all others must be refused.
+// checkLeaseUses checks the result of each settlement and renewal. Once a settlement has succeeded, every later use of
+// the lease must be refused.
 func (c *historyCheck) checkLeaseUses(d *recordedDelivery, list []*recordedDelivery) {
 	c.Helper()
 	var settled *recordedSettle
@@ -158,7 +156,8 @@ func (c *historyCheck) checkLeaseUses(d *recordedDelivery, list []*recordedDeliv
 	}
 }
 
-// checkLeaseUse checks the result of one call with the lease. Settled is the settle that ended the lease before the call, or nil.
+// checkLeaseUse checks the result of one call. If the lease had been settled before the call, settled is that
+// settlement.
 func (c *historyCheck) checkLeaseUse(d *recordedDelivery, list []*recordedDelivery, call span, err error, settled *recordedSettle) {
 	c.Helper()
 	if err != nil && !errors.Is(err, rheo.ErrStaleLease) {
@@ -180,7 +179,8 @@ func (c *historyCheck) checkLeaseUse(d *recordedDelivery, list []*recordedDelive
 	}
 }
 
-// mayBeDeliveredAgain reports whether a fetch may have returned the event again, or found that it is a suspect, before a call ended.
+// mayBeDeliveredAgain reports whether another fetch may have ended d's lease before the call returned, either by
+// redelivering the event or by marking it as a suspect (see strikes.go).
 func (c *historyCheck) mayBeDeliveredAgain(d *recordedDelivery, list []*recordedDelivery, call span) bool {
 	if maxStrikes(list) >= 2 {
 		return slices.ContainsFunc(c.fetches, func(f span) bool {
@@ -190,15 +190,15 @@ func (c *historyCheck) mayBeDeliveredAgain(d *recordedDelivery, list []*recorded
 	return slices.ContainsFunc(list, func(x *recordedDelivery) bool { return x != d && x.fetch.from < call.to })
 }
 
-// isSurelyValid reports whether the lease was valid during all of a fetch.
+// isSurelyValid reports whether d's lease was certainly valid for the whole span.
 func (c *historyCheck) isSurelyValid(d *recordedDelivery, during span) bool {
 	s := d.successfulSettle()
 	return d.fetch.isBefore(during) && (s == nil || during.isBefore(s.span)) &&
 		during.ended.Before(d.validUntil(during)) && !c.mayBeReplayed(d, d.fetch.from, during.to)
 }
 
-// checkExclusive checks that no other consumer got the event while the lease was valid. In an ordered group, no other consumer may
-// get any event of the partition.
+// checkExclusive checks that no other consumer got the event while d's lease was valid. With OrderingPartition, this
+// applies to every event in the partition.
 func (c *historyCheck) checkExclusive(d *recordedDelivery) {
 	c.Helper()
 	ordered := c.groupHistory.config.Ordering == rheo.OrderingPartition
@@ -211,7 +211,7 @@ func (c *historyCheck) checkExclusive(d *recordedDelivery) {
 	}
 }
 
-// checkAttempt checks the number of an attempt, and that a finished event comes again only after a replay.
+// checkAttempt checks d's attempt number, and that a finished event is redelivered only after a replay.
 func (c *historyCheck) checkAttempt(d *recordedDelivery, list []*recordedDelivery) {
 	c.Helper()
 	maxAttempts := c.groupHistory.config.MaxAttempts
@@ -234,7 +234,8 @@ func (c *historyCheck) checkAttempt(d *recordedDelivery, list []*recordedDeliver
 	}
 }
 
-// checkAttempts checks that each delivery follows from how the one before ended. The event was never replayed.
+// checkAttempts checks that each delivery is consistent with the outcome of the previous one. It applies only to events
+// that were never replayed.
 func (c *historyCheck) checkAttempts(list []*recordedDelivery) {
 	c.Helper()
 	if list[0].Attempt != 1 {
@@ -252,7 +253,7 @@ func (c *historyCheck) checkAttempts(list []*recordedDelivery) {
 			case s.Outcome == store.Retry:
 				attempt = d.Attempt + 1
 				lastError = s.Reason
-			case next.Lease.Alone: // a fetch of suspects may ignore a short delay
+			case next.Lease.Alone: // a fetch for suspects may ignore a short delay
 				notBefore = s.began
 			}
 			if next.LastError != lastError {

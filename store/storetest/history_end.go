@@ -9,10 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file goes on from history_check.go. It checks the order of deliveries, what each event has become in the end,
-// and that no description of a group has claimed more progress than there can have been.
+// These checks continue those in history_check.go. They cover the delivery order, each event's final state, and whether
+// a group ever reported more progress than it could have made.
 
-// mayBeFinished reports whether the event may have been finished before a time of the counter.
+// mayBeFinished reports whether the event may have been finished before the logical time until.
 func (c *historyCheck) mayBeFinished(at place, until int64) bool {
 	maxAttempts := c.groupHistory.config.MaxAttempts
 	return slices.ContainsFunc(c.byEvent[at], func(d *recordedDelivery) bool {
@@ -23,7 +23,7 @@ func (c *historyCheck) mayBeFinished(at place, until int64) bool {
 	})
 }
 
-// maxStrikes returns how many strikes the event can have got from these deliveries, if no retry has cleared them.
+// maxStrikes returns an upper bound on the strikes (see strikes.go) that these deliveries have given their event.
 func maxStrikes(list []*recordedDelivery) (strikes int) {
 	for _, d := range list {
 		switch {
@@ -37,7 +37,8 @@ func maxStrikes(list []*recordedDelivery) (strikes int) {
 	return strikes
 }
 
-// checkOrder checks that an ordered group got an event only after all earlier ones were finished, or together with them.
+// checkOrder checks that, with OrderingPartition, every earlier event was finished before this one was delivered, or
+// came in the same fetch.
 func (c *historyCheck) checkOrder(at place, list []*recordedDelivery) {
 	c.Helper()
 	if c.groupHistory.config.Ordering != rheo.OrderingPartition {
@@ -54,7 +55,7 @@ func (c *historyCheck) checkOrder(at place, list []*recordedDelivery) {
 	}
 }
 
-// checkEnd checks that every event was acknowledged or is a dead letter, as its last delivery says.
+// checkEnd checks that every event ended up acknowledged or dead-lettered, in line with its last delivery.
 func (c *historyCheck) checkEnd() {
 	c.Helper()
 	letters := make(map[place]rheo.DeadLetter)
@@ -85,7 +86,8 @@ func (c *historyCheck) checkEnd() {
 	}
 }
 
-// checkLastAttempt compares what has become of an event with its deliveries. The event was never replayed.
+// checkLastAttempt checks an event's final state against its deliveries. It applies only to events that were never
+// replayed.
 func (c *historyCheck) checkLastAttempt(list []*recordedDelivery, letter rheo.DeadLetter, isDead bool) {
 	c.Helper()
 	last := list[len(list)-1]
@@ -124,7 +126,8 @@ func (c *historyCheck) checkLastAttempt(list []*recordedDelivery, letter rheo.De
 	}
 }
 
-// checkInfos checks the descriptions of the group. The positions must never go back, except for the frontier after a replay.
+// checkInfos checks the recorded results of Group.Info. Positions must never move backwards, except for the frontier
+// after a replay.
 func (c *historyCheck) checkInfos() {
 	c.Helper()
 	for i, a := range c.infos {
@@ -143,8 +146,8 @@ func (c *historyCheck) checkInfos() {
 	}
 }
 
-// highestDelivered returns the highest sequence that the group has had: the events after it are unfinished, too, but neither in
-// flight nor retrying.
+// highestDelivered derives the group's cursor from its counts. The events beyond the cursor are the unfinished ones
+// that are neither in flight nor retrying.
 func highestDelivered(p rheo.PartitionInfo) int64 {
 	return p.Last - (p.Unfinished - p.InFlight - p.Retrying)
 }
@@ -162,7 +165,8 @@ func (c *historyCheck) checkProgress(first, second recordedInfo, partition int) 
 	}
 }
 
-// checkFrontier checks that all events up to the frontier may have been finished, and that the next one may have been unfinished.
+// checkFrontier checks that every event up to the reported frontier could have been finished at the time, and that the
+// next event could have been unfinished.
 func (c *historyCheck) checkFrontier(o recordedInfo, p rheo.PartitionInfo) {
 	c.Helper()
 	for sequence := int64(1); sequence <= p.Frontier; sequence++ {

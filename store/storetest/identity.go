@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A stream or group can be deleted and created again with the same name, while another process still has the old one in
-// its cache. These cases check that this process never mixes the two: its readers end, its old requests fail, and its
-// new calls find the new stream.
+// A stream or group can be deleted and re-created under the same name while another process still has the old one
+// cached. These cases check that the process never confuses the two: its readers stop, requests for the old one fail,
+// and new calls reach the new one.
 
 func (s *subject) hasIDs() bool {
 	s.Helper()
@@ -21,7 +21,8 @@ func (s *subject) hasIDs() bool {
 	return s.streamInfo().ID != ""
 }
 
-// otherProcess returns the stream as another process has it, or another client if the store belongs to one process.
+// otherProcess returns a second store instance and its handle on the stream. If the store can't be shared between
+// processes, it falls back to a new client on the same instance.
 func (s *subject) otherProcess() (rheo.Store, *rheo.Stream) {
 	s.Helper()
 	other := s.store
@@ -31,7 +32,7 @@ func (s *subject) otherProcess() (rheo.Store, *rheo.Stream) {
 	return other, newClient(other).Stream(s.stream.Name())
 }
 
-// createAgain replaces the stream by a new one with the group g.
+// createAgain replaces the stream with a new one that has group "g".
 func (s *subject) createAgain(partitions int) {
 	s.Helper()
 	if s.empties {
@@ -86,7 +87,8 @@ func idsAreNew(s *subject) {
 	equalList(s, "IDs", []string{s.streamInfo().ID, s.groupInfo("g").ID}, before)
 }
 
-// The other process does nothing between the deletion and the creation, so it never sees that something is missing.
+// The other process makes no call between the deletion and the re-creation, so it never notices that anything was
+// missing.
 func readersEnd(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 2)
@@ -95,7 +97,7 @@ func readersEnd(s *subject) {
 	_, err := s.tryFetch(other, "g", old)
 	s.noError(err)
 	s.createGroupAgain()
-	for range 2 { // the store may know the new group after the first
+	for range 2 { // the first fetch may refresh the store's cache
 		_, err = s.tryFetch(other, "g", old)
 		s.checkError("a fetch for the old group", err, rheo.ErrNotFound)
 	}
@@ -152,7 +154,8 @@ func oldRequestsFail(s *subject) {
 	}
 }
 
-// Before each call, the stream gets another number of partitions, and the other process has used only the old one.
+// Before each call, the stream is re-created with a different number of partitions, while the other process has only
+// used the old stream.
 func callsFindNewStream(s *subject) {
 	s.createStream(1, "g")
 	other, stream := s.otherProcess()

@@ -9,7 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// indexCases check the results of streams with IndexKeys. Only the tests of your store can check how little it reads.
+// indexCases checks query results on streams with IndexKeys. Whether the index actually saves reads is left to each
+// store's own tests.
 func indexCases() []testCase {
 	return []testCase{
 		{name: "IndexKeys stays as the stream was created", run: indexCannotChange},
@@ -27,14 +28,14 @@ func (s *subject) createIndexed(partitions int) {
 	s.ensureConfig(rheo.StreamConfig{Partitions: partitions, IndexKeys: true})
 }
 
-// checkKey compares the IDs of the events of a key.
 func (s *subject) checkKey(key string, ids ...string) {
 	s.Helper()
 	equalList(s, "events of "+key, s.queryIDs(rheo.Filter{Keys: []string{key}}, rheo.QueryOptions{}), ids)
 	equalList(s, "events by time of "+key, sortIDs(s.queryIDs(rheo.Filter{Keys: []string{key}}, rheo.QueryOptions{ByTime: true})), ids)
 }
 
-// compareWithWalk checks for each list of keys that a query finds those events of the filter that have one of them, in each order.
+// compareWithWalk checks, for each list of keys and several sort orders, that a query by key returns the same events as
+// scanning the log.
 func (s *subject) compareWithWalk(filter rheo.Filter, lists ...[]string) {
 	s.Helper()
 	for _, o := range []rheo.QueryOptions{{}, {Descending: true}, {ByTime: true}} {
@@ -68,7 +69,7 @@ func indexFindsEvents(s *subject) {
 		events[i] = rheo.Event{ID: fmt.Sprint("e", i), Key: keys[i%len(keys)], Type: fmt.Sprint("t", i%3)}
 	}
 	s.appendEvents(events[5:20]...)
-	s.appendEvents(events...) // with duplicates between the new ones
+	s.appendEvents(events...) // includes the events above as duplicates
 	for partition := range 3 {
 		s.appendTo(partition, rheo.Event{Key: "a"})
 	}
@@ -93,7 +94,7 @@ func indexForgetsEvents(s *subject) {
 	s.createIndexed(1)
 	s.createGroup("g", rheo.GroupConfig{})
 	s.appendPeople("alice", "bob", "alice", "alice", "carol", "alice")
-	s.fetchEvents("g", 1) // the group keeps e1
+	s.fetchEvents("g", 1) // the group retains a copy of e1
 	s.trim(100, 2)
 	s.checkKey("alice", "e3", "e4", "e6")
 	s.checkKey("bob")

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases pass invalid input to each call. The error must name the field, nothing may change, and no store may
-// accept what another refuses.
+// These cases pass invalid input to each call. The error must name the offending field, nothing may change, and all
+// stores must refuse the same input.
 
 func inputCases() []testCase {
 	return []testCase{
@@ -31,15 +31,15 @@ func inputCases() []testCase {
 	}
 }
 
-// invalidInput is a call that breaks a rule, and the field that the error must name.
+// invalidInput is an invalid call, and the field that its error must name.
 type invalidInput struct {
 	what  string
 	field string
 	call  func(ctx context.Context) error
 }
 
-// checkInputs fails the test unless each call returns ErrInvalid, names the field and changes nothing. Afterwards the store must
-// still work.
+// checkInputs fails the test unless each call returns ErrInvalid, names its field and changes nothing. It then appends
+// an event to check that the store still works.
 func (s *subject) checkInputs(inputs []invalidInput) {
 	s.Helper()
 	before := s.describeAll()
@@ -72,7 +72,6 @@ func invalidStream(s *subject) {
 	s.checkInputs(inputs)
 }
 
-// appendInputs returns an invalid input for each event.
 func (s *subject) appendInputs(field string, events map[string]rheo.Event) []invalidInput {
 	var inputs []invalidInput
 	for what, e := range events {
@@ -120,7 +119,7 @@ func invalidEvent(s *subject) {
 	s.checkInputs(inputs)
 }
 
-// invalidPayloads are not JSON, or are JSON that some stores cannot keep.
+// invalidPayloads are either malformed JSON, or valid JSON that some databases cannot store.
 var invalidPayloads = map[string]string{
 	"nothing": "", "a blank": " ", "a word": "hello", "NaN": "NaN", "Infinity": "Infinity", "minus infinity": "-Infinity", "half an object": `{"a":`,
 	"half a string": `"a`, "two values": "1 2", "a trailing comma": "[1,]", "a comment": "1 // one", "single quotes": "'a'", "a name without quotes": "{a:1}",

@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has more cases of input.go: for queries, groups, positions and options.
+// These cases continue input.go, for queries, groups, positions and options.
 
 func invalidQuery(s *subject) {
 	s.createStream(2, "g")
@@ -60,7 +60,6 @@ type invalidCondition struct {
 	value    any
 }
 
-// invalidConditions returns conditions whose value does not fit.
 func invalidConditions() []invalidCondition {
 	all := []invalidCondition{
 		{"NaN", "=", math.NaN()},
@@ -107,7 +106,7 @@ func invalidGroup(s *subject) {
 	s.checkInputs(inputs)
 }
 
-// invalidPositions returns positions that do not fit a stream with two partitions.
+// invalidPositions returns positions that are invalid for a stream with two partitions.
 func invalidPositions() map[string]rheo.Position {
 	return map[string]rheo.Position{
 		"a word as a position": "start", "a position of another stream": "1.2.3", "a negative sequence": "1.-1", "a position with a blank": "1. 2",
@@ -135,7 +134,7 @@ func invalidReplay(s *subject) {
 		inputs = append(inputs, invalidInput{what, "position", func(ctx context.Context) error { return group.Seek(ctx, p) }})
 	}
 	s.checkInputs(inputs)
-	s.ack(s.fetchEvents("g", 10)...) // the event that checkInputs has appended
+	s.ack(s.fetchEvents("g", 10)...) // the event that checkInputs appended
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Databases like to normalize JSON: they round numbers, or refuse some characters. These cases check that each payload
-// comes back with the same value.
+// Databases often normalize JSON, for example by rounding numbers or refusing some characters. These cases check that
+// every payload keeps its value.
 
 func jsonCases() []testCase {
 	return []testCase{
@@ -24,7 +24,6 @@ func jsonCases() []testCase {
 	}
 }
 
-// decodeJSON decodes JSON and keeps numbers as they are written.
 func decodeJSON(raw []byte) (any, error) {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
@@ -35,7 +34,7 @@ func decodeJSON(raw []byte) (any, error) {
 	return v, nil
 }
 
-// sameValue compares two decoded values. It compares numbers exactly, and ignores the order of the names in an object.
+// sameValue compares decoded JSON. Numbers are compared by exact value, regardless of notation.
 func sameValue(a, b any) bool {
 	switch a := a.(type) {
 	case json.Number:
@@ -80,7 +79,7 @@ func (s *subject) checkJSON(got []byte, want string) {
 	}
 }
 
-// checkPayloads appends events with these payloads, and checks the payloads that each call returns.
+// checkPayloads checks that the payloads survive every call that returns events.
 func (s *subject) checkPayloads(payloads []string) {
 	s.Helper()
 	s.createStream(1, "g")
@@ -157,7 +156,7 @@ func randomDocuments(s *subject) {
 	s.checkPayloads(payloads)
 }
 
-// alphabet has characters that are special in some database.
+// alphabet includes characters that are special in at least one database.
 var alphabet = []string{
 	"a", "b", "Z", "0", "9", " ", ".", "$", "'", `"`, `\`, "/", "%", "_", ";", "-", ":", "{", "}", "[", "]", "?", "*", "@",
 	"\n", "\t", "é", "ß", "語", "🚀", "\u2028",

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about groups that keep the order of each key. An event waits while an earlier one with its key is
-// unfinished, and the events of other keys go on.
+// These cases cover OrderingKey: an event waits while an earlier event with the same key is unfinished, but other keys
+// continue.
 
 func keyCases() []testCase {
 	return []testCase{
@@ -37,7 +37,7 @@ func keyCases() []testCase {
 	}
 }
 
-// createKeyed creates a stream with one partition, a group "g" that keeps the order of each key, and events with these keys. A dash means no key.
+// createKeyed creates a single-partition stream and a group "g" with OrderingKey, and then calls appendKeys.
 func (s *subject) createKeyed(keys string) {
 	s.Helper()
 	s.createStream(1)
@@ -45,7 +45,7 @@ func (s *subject) createKeyed(keys string) {
 	s.appendKeys(keys)
 }
 
-// appendKeys appends an event for each of the keys, which have one letter each.
+// appendKeys appends one event per character, with that character as its key. A dash stands for no key.
 func (s *subject) appendKeys(keys string) {
 	s.Helper()
 	var events []rheo.Event
@@ -61,7 +61,7 @@ func (s *subject) appendKeys(keys string) {
 	s.appendTo(0, events...)
 }
 
-// fetchUpTo fetches up to n events, and fails the test unless it gets exactly these.
+// fetchUpTo fetches up to n events, and fails the test unless they have exactly the given sequences.
 func (s *subject) fetchUpTo(n int, sequences ...int64) []*rheo.Delivery {
 	s.Helper()
 	deliveries := s.fetchEvents("g", n)
@@ -83,7 +83,7 @@ func oneFetchPerKey(s *subject) {
 	s.fetchUpTo(10)
 }
 
-// Without the report, a consumer would fetch the next event of the key only after the poll interval.
+// Without KeyWaits, a consumer would not fetch the key's next event until its next poll.
 func emptyFetchReportsKey(s *subject) {
 	s.createKeyed("aa")
 	s.fetchUpTo(1, 1)
@@ -130,7 +130,7 @@ func deadLetterFreesKey(s *subject) {
 	s.checkDeadLetters("g", 1)
 }
 
-// The process that handles event 1 ends twice.
+// Event 1 crashes its process twice, which makes it a suspect (see strikes.go).
 func suspectHoldsKey(s *subject) {
 	s.createKeyed("aab")
 	for range 2 {
@@ -173,7 +173,8 @@ func laterEventHoldsKey(s *subject) {
 	s.fetchUpTo(10, 1, 2)
 }
 
-// A process stops for longer than its lease. Another one gets the first event of the key, and is to get the second one, too.
+// A process stalls for longer than its leases. Once another process has taken over the key's first event, the stalled
+// one must lose the second event too.
 func lostKeyStaysLost(s *subject) {
 	s.createKeyed("aa")
 	old := s.fetchUpTo(10, 1, 2)
@@ -187,7 +188,8 @@ func lostKeyStaysLost(s *subject) {
 	s.fetchUpTo(10, 2)
 }
 
-// A fetch of suspects is the first to find the expired leases. Event 1 has been through two crashes, and event 2 only through one.
+// The expired leases are first noticed by a fetch for suspects. By then, event 1 has been in flight during two crashes,
+// but event 2 during only one.
 func oneStrikeBehindSuspect(s *subject) {
 	s.createKeyed("aa")
 	s.fetchUpTo(1, 1)
@@ -200,7 +202,7 @@ func oneStrikeBehindSuspect(s *subject) {
 	s.fetchUpTo(1, 2)
 }
 
-// Event 1 becomes a suspect while a process has it together with event 2.
+// Event 1 becomes a suspect when a lease that it shares with event 2 expires.
 func lostSuspectStaysLost(s *subject) {
 	s.createKeyed("aa")
 	s.fetchUpTo(1, 1)
@@ -315,7 +317,6 @@ func keyOrderIsShared(s *subject) {
 	s.fetchUpTo(10)
 }
 
-// Four consumers work on the events of ten keys, and some handlers fail.
 func keysFinishedInOrder(s *subject) {
 	const keys = 10
 	s.createStream(3)
@@ -338,7 +339,7 @@ func keysFinishedInOrder(s *subject) {
 			if err := w.beginEvents(i, deliveries); err != nil {
 				return err
 			}
-			failed := min(rng.IntN(20), len(deliveries)) // the handler of this event fails, and the later ones are retried with it
+			failed := min(rng.IntN(20), len(deliveries)) // index of the first event to retry
 			if err := w.settleEvents(deliveries, failed); err != nil {
 				return err
 			}
@@ -348,12 +349,13 @@ func keysFinishedInOrder(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// keyedWork returns an error if two consumers work on one key, or if its events are not finished in order.
+// keyedWork tracks concurrent consumers, to detect when two of them handle the same key at once or finish its events
+// out of order.
 type keyedWork struct {
 	*subject
 	mu      sync.Mutex
-	last    map[string]int64 // the last sequence that was finished, by key
-	working map[string]int   // who works on the key, counted from 1
+	last    map[string]int64 // last finished sequence per key
+	working map[string]int   // consumer handling each key, numbered from 1
 	left    int
 }
 
@@ -375,7 +377,7 @@ func (w *keyedWork) beginEvents(consumer int, deliveries []*rheo.Delivery) error
 	return nil
 }
 
-// settleEvents acknowledges the first events, and retries the others.
+// settleEvents acknowledges deliveries[:done] and retries the rest.
 func (w *keyedWork) settleEvents(deliveries []*rheo.Delivery, done int) error {
 	w.mu.Lock()
 	for i, d := range deliveries {

@@ -7,7 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// In these cases an earlier event of a key is open although its consumer has settled it. The later events must come again after it.
+// An event can be pending even though its consumer has settled it, for example after a failover. The key's later events
+// must then not be finished, but redelivered after it; see [store.Settlement].After.
 func lastEventCases() []testCase {
 	return []testCase{
 		{name: "a settlement does not count while the event before it is open", run: settlementWaitsForEarlier},
@@ -16,12 +17,11 @@ func lastEventCases() []testCase {
 	}
 }
 
-// following returns a settlement of d that follows the event before.
+// following returns a settlement of d that is conditional on before being finished.
 func following(before, d *rheo.Delivery, outcome store.Outcome) store.Settlement {
 	return store.Settlement{Lease: d.Lease, Outcome: outcome, After: before.Sequence}
 }
 
-// checkEarly fails the test unless err says that an earlier event is open.
 func (s *subject) checkEarly(what string, err error) {
 	s.Helper()
 	s.checkError(what, err, rheo.ErrStaleLease)
@@ -55,7 +55,7 @@ func settlementsFollowEachOther(s *subject) {
 	first := []store.Settlement{following(d[0], d[1], store.Acknowledge), following(d[1], d[2], store.Acknowledge)}
 	s.noError(errors.Join(s.settle("g", first...)...))
 
-	// The request repeats the first two, and has the others in reverse order.
+	// This request repeats the first two settlements, and lists the rest in reverse order.
 	results := s.settle("g", append(first,
 		following(d[4], d[5], store.Acknowledge), following(d[3], d[4], store.Acknowledge), following(d[2], d[3], store.Reject))...)
 	for _, err := range results[:2] {
@@ -67,7 +67,7 @@ func settlementsFollowEachOther(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// A process stops for longer than its leases. Another one takes over only the first of its events.
+// A process stalls for longer than its leases, and another process takes over only its first event.
 func settlementFollowsLostLease(s *subject) {
 	s.createOrdered(3, 5)
 	old := s.fetchBatch(3, 1, 2, 3)
@@ -82,7 +82,7 @@ func settlementFollowsLostLease(s *subject) {
 	s.fetchAll("g", 2, 3)
 }
 
-// receiveAll returns a receiver of group g, and the n events that its first fetch has leased.
+// receiveAll returns a receiver for group "g", and the n events from its first Receive.
 func (s *subject) receiveAll(n int) (*rheo.Receiver, []*rheo.Delivery) {
 	s.Helper()
 	receiver := rheo.NewReceiver(s.stream.Group("g"), &rheo.ReceiverOptions{LeaseDuration: leaseDuration})
@@ -93,7 +93,7 @@ func (s *subject) receiveAll(n int) (*rheo.Receiver, []*rheo.Delivery) {
 	return receiver, deliveries
 }
 
-// The database keeps the leases of three events, and loses the acknowledgement of the first.
+// The restored database has the leases of all three events, but has lost the acknowledgement of the first.
 func lastEventAfterRestore(s *subject, ordering rheo.Ordering) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: ordering})
@@ -114,7 +114,7 @@ func lastEventAfterRestore(s *subject, ordering rheo.Ordering) {
 	s.checkDeadLetters("g")
 }
 
-// The database keeps the leases of two events, and loses the acknowledgement of the first. The second must then begin again.
+// The restored database has lost the first event's acknowledgement, so the second event's progress must not be saved.
 func progressAfterRestore(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})

@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// commitAckTx acknowledges each list of events with one call of AckTx, all in one transaction.
+// commitAckTx calls AckTx once per argument, all in one transaction.
 func (s *subject) commitAckTx(calls ...[]*rheo.Delivery) {
 	s.Helper()
 	tx := s.beginTx()
@@ -17,7 +17,8 @@ func (s *subject) commitAckTx(calls ...[]*rheo.Delivery) {
 	s.noError(tx.Commit())
 }
 
-// A store may finish the event of a transaction some time after its commit. The next event must not be refused meanwhile.
+// A store may mark an event as finished only some time after its transaction commits. It must not refuse the key's next
+// event in the meantime.
 func transactionsFollowEachOther(s *subject) {
 	s.createKeyed("aaaaaaaaaa")
 	receiver, d := s.receiveAll(10)
@@ -25,12 +26,12 @@ func transactionsFollowEachOther(s *subject) {
 	s.commitAckTx(d[1:2])
 	s.commitAckTx(d[2:4])
 	s.commitAckTx(d[4:5], d[5:6], d[6:8])
-	s.noError(receiver.Settle(s.Context(), nil, d[:9]...)) // event 9 needs no transaction
+	s.noError(receiver.Settle(s.Context(), nil, d[:9]...)) // event 9 is settled outside a transaction
 	s.commitAckTx(d[9:])
 	s.checkFinished("g")
 }
 
-// The commit of the first event is lost, but its consumer takes it for done.
+// The first event's commit is lost, but its consumer believes that it succeeded.
 func transactionWaitsForEarlier(s *subject) {
 	s.createKeyed("aaa")
 	receiver, d := s.receiveAll(3)
@@ -47,7 +48,8 @@ func transactionWaitsForEarlier(s *subject) {
 	s.noError(receiver.Close())
 	s.expireLeases()
 	var again []*rheo.Delivery
-	for range 3 { // if the later events wait in rows, they come only when the first is finished
+	// Some stores return the later events only after the first one is finished.
+	for range 3 {
 		fetched := s.fetchEvents("g", 10)
 		for _, one := range fetched {
 			equal(s, "attempt", one.Attempt, 1)

@@ -10,8 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// In these cases a process stops between AckTx and its commit, for longer than its lease. Another process takes the event over. A store may
-// refuse the late commit or accept it. In both cases the event has one effect.
+// In these cases, a process stalls between AckTx and its commit for longer than its lease, and another process takes
+// over the event. A store may refuse or accept the late commit, as long as exactly one transaction commits for the
+// event.
 func lateCommitCases() []testCase {
 	return addNeed(transactions, []testCase{
 		{name: "a late commit has one effect if its event waits for a retry", run: func(s *subject) { commitLate(s, store.Retry) }},
@@ -19,7 +20,7 @@ func lateCommitCases() []testCase {
 	})
 }
 
-// commitLate lets the other process settle the event with the outcome before the commit.
+// commitLate has the second process settle the event with the given outcome before the first one commits.
 func commitLate(s *subject, outcome store.Outcome) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
@@ -32,13 +33,13 @@ func commitLate(s *subject, outcome store.Outcome) {
 		s.fillPartition(0, 100)
 		s.failAll(100)
 		s.fillPartition(0, 1)
-		s.ack(s.fetchNext("g", 102)...) // this fetch moves the events that wait into rows
+		s.ack(s.fetchNext("g", 102)...) // this fetch moves the waiting events out of the ledger
 	}
 	effects := 0
 	if late.Commit() == nil {
 		effects++
 	}
-	s.groupInfo("g") // a store may tidy up here
+	s.groupInfo("g") // describing the group may trigger a store's cleanup
 	s.repair("g", store.Redrive, nil)
 	s.repair("g", store.RetryNow, nil)
 	for _, d := range s.fetchEvents("g", 200) {
@@ -52,13 +53,14 @@ func commitLate(s *subject, outcome store.Outcome) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// takesOverDuringTx reports whether a fetch can take over an event that an open transaction has acknowledged. Other stores lock its lease.
+// takesOverDuringTx reports whether a fetch can take over an event that an open transaction has acknowledged.
+// Otherwise, the transaction keeps the lease locked.
 func (s *subject) takesOverDuringTx() bool {
 	locksLeases := slices.Contains(s.store.Capabilities().Mechanisms, storeparts.LockedLeases)
 	return !locksLeases && hasInterface[store.TxFinisher](withoutCrowd(s.store))
 }
 
-// commitAck acknowledges an event in a transaction, as a consumer does, and reports whether it has committed.
+// commitAck acknowledges an event in a transaction as a consumer would, and reports whether the transaction committed.
 func (s *subject) commitAck(d *rheo.Delivery) bool {
 	s.Helper()
 	tx := s.beginTx()

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases follow one lease: it expires, is renewed, or is settled in one of four ways. They check when the event
-// comes again, and which of these endings count as an attempt.
+// These cases follow a lease as it expires, is renewed or is settled. They check when the event is redelivered, and
+// which outcomes count as an attempt.
 
 func leaseCases() []testCase {
 	return []testCase{
@@ -237,7 +237,6 @@ func retryComesAfterDelay(s *subject) {
 	s.fetchAll("g", 2)
 }
 
-// releaseComesAfterDelay releases with a delay, which must not count as an attempt either.
 func releaseComesAfterDelay(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 1})
@@ -372,7 +371,7 @@ func oneAttempt(s *subject) {
 	s.ack(s.fetchAll("g", 2)...)
 }
 
-// The consumers of the first ten events die each time. Good events come with them and after them.
+// The first ten events crash their consumer on every delivery, while harmless events keep arriving behind them.
 func expiriesHoldUpNobody(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 2})

@@ -16,7 +16,7 @@ import (
 
 var limitKeeper = ability{"store.LimitKeeper", func(s *subject) bool { return hasInterface[store.LimitKeeper](s.store) }}
 
-// These cases are about rates, throttles and the pauses of keys; see [store.LimitKeeper].
+// These cases cover rate limits, throttling and paused keys; see [store.LimitKeeper].
 func limitCases() []testCase {
 	cases := []testCase{
 		{name: "a record is replaced only with its version", run: recordsAreSwapped},
@@ -51,7 +51,7 @@ func (s *subject) limitGroup() store.LimitGroup {
 	return store.LimitGroup{Stream: s.stream.Name(), Group: "g"}
 }
 
-// newSwap returns a record that expires after some seconds.
+// newSwap returns a swap whose record expires after the given number of seconds.
 func (s *subject) newSwap(id, replaces, version int64, seconds int) store.LimitSwap {
 	expires := s.clock.Now().Add(time.Duration(seconds) * time.Second).UnixMicro()
 	return store.LimitSwap{
@@ -67,7 +67,7 @@ func (s *subject) swapLimits(swaps ...store.LimitSwap) []bool {
 	return stored
 }
 
-// readLimits returns the records by their ID.
+// readLimits returns the records sorted by ID.
 func (s *subject) readLimits(r store.ReadLimitsRequest) []store.LimitRecord {
 	s.Helper()
 	r.LimitGroup = s.limitGroup()
@@ -239,7 +239,8 @@ func keyPauseIsShown(s *subject) {
 func keyWithoutEventsIsErased(s *subject) {
 	s.createStream(1, "g")
 	s.noError(s.stream.Group("g").PauseKey(s.Context(), "ann", "unpaid", time.Time{}))
-	_, err := s.stream.Erase(s.Context(), rheo.Filter{Keys: []string{"ann"}, Types: []string{"login"}}) // asks for less than the key
+	// This filter selects only some of the key's events, so the key itself must stay.
+	_, err := s.stream.Erase(s.Context(), rheo.Filter{Keys: []string{"ann"}, Types: []string{"login"}})
 	s.noError(err)
 	s.checkLimits(rheo.Limit{Key: "ann", Kind: rheo.LimitPause, Reason: "unpaid"})
 	_, err = s.stream.EraseKeys(s.Context(), "ann")
@@ -263,7 +264,6 @@ func keyPauseOutlastsRestart(s *subject) {
 	s.checkLimits(rheo.Limit{Key: "ann", Kind: rheo.LimitPause, Reason: "unpaid"})
 }
 
-// appendFor appends an event for each key to partition 0.
 func (s *subject) appendFor(keys ...string) {
 	s.Helper()
 	for some := range slices.Chunk(keys, 1000) {
@@ -275,7 +275,7 @@ func (s *subject) appendFor(keys ...string) {
 	}
 }
 
-// queueAll puts all new events into the queues of their keys.
+// queueAll moves all new events into per-key queues without leasing any.
 func (s *subject) queueAll() {
 	s.Helper()
 	for hasMore := true; hasMore; {
@@ -285,7 +285,7 @@ func (s *subject) queueAll() {
 	}
 }
 
-// fetchInTurn fetches until it gets events, or nothing is due.
+// fetchInTurn makes round-robin fetches until it gets events or nothing is due.
 func (s *subject) fetchInTurn(limit, perKey int, closed map[string]int64) []*rheo.Delivery {
 	s.Helper()
 	s.clock.Advance(time.Millisecond)
@@ -420,7 +420,7 @@ func keyIsRepaired(s *subject) {
 	equalList(s, "the events that are left", sequencesOf(s.fetchInTurn(10, 10, nil)), []int64{2, 5})
 }
 
-// The clock of the store stands still, so the number of calls does not depend on the speed of the machine.
+// The store's clock is frozen, so the number of handler calls doesn't depend on the machine's speed.
 func consumersShareRates(s *subject) {
 	s.createStream(2)
 	s.createGroup("g", rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1, Per: time.Hour}})

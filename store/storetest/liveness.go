@@ -9,10 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases check that an event which could go does not wait: not for a clock that was set back, not for the backlog
-// of its key, and not because a fetch has hidden it as a suspect before anybody could take it.
+// These cases check that a deliverable event is never held up by a clock that was set back, by its key's backlog, or by
+// a fetch that hid it as a suspect before any consumer could take it.
 
-// fetchSkipping fetches from the group g until it gets events, or until a fetch has skipped none.
+// fetchSkipping repeats a fetch from group "g" for as long as it only skips events.
 func (s *subject) fetchSkipping(r store.FetchRequest) []*rheo.Delivery {
 	s.Helper()
 	for {
@@ -23,7 +23,7 @@ func (s *subject) fetchSkipping(r store.FetchRequest) []*rheo.Delivery {
 	}
 }
 
-// forEachGroup calls check with a new group g of each configuration.
+// forEachGroup calls check with a fresh group "g" for each configuration.
 func (s *subject) forEachGroup(configs []rheo.GroupConfig, check func(config rheo.GroupConfig)) {
 	s.Helper()
 	for _, config := range configs {
@@ -35,7 +35,7 @@ func (s *subject) forEachGroup(configs []rheo.GroupConfig, check func(config rhe
 	}
 }
 
-// parkedBacklog is so many events behind busy keys that each store keeps them in queues.
+// parkedBacklog is a backlog large enough that every store moves it into per-key queues.
 const parkedBacklog = 1200
 
 func freeKeysIgnoreClock(s *subject) {
@@ -61,7 +61,7 @@ func freeKeysIgnoreClock(s *subject) {
 }
 
 func turnsIgnoreClock(s *subject) {
-	const keys = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMN" // more than a fetch of one event looks at
+	const keys = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMN" // more keys than a one-event fetch examines
 	s.createStream(1, "g")
 	s.appendCycle(3*len(keys), keys)
 	s.queueAll()
@@ -95,7 +95,8 @@ func retriesPassBacklogInTurn(s *subject) {
 	}
 }
 
-// checkRetriesPassBacklog lets 80 events of one key wait for a day, and the next 40 for a second.
+// checkRetriesPassBacklog delays 80 events of one key for a day and the next 40 for a second, and checks that the key's
+// backlog doesn't starve the retries that become due.
 func (s *subject) checkRetriesPassBacklog(turns *store.Turns) {
 	s.Helper()
 	for _, delay := range []time.Duration{24 * time.Hour, 24 * time.Hour, time.Second} {
@@ -109,14 +110,15 @@ func (s *subject) checkRetriesPassBacklog(turns *store.Turns) {
 	s.clock.Advance(2 * time.Second)
 	for _, size := range []int{1, 2} {
 		s.fetchUntilAttempt(2, store.FetchRequest{Max: size, Turns: turns})
-		if turns != nil { // retries that never end must not use up the whole rate
+		if turns != nil { // endless retries must not starve new events either
 			s.fetchUntilAttempt(1, store.FetchRequest{Max: size, Turns: turns})
 		}
 	}
 }
 
-// fetchUntilAttempt fails the test unless an event with this attempt comes within 40 fetches, which allows a store to
-// choose at random. It finishes the events that have not failed, and lets the others come again.
+// fetchUntilAttempt fails the test unless it gets an event with the given attempt number within 40 fetches, which
+// leaves a store room to choose at random. It acknowledges first attempts, and releases retries so that they become due
+// again.
 func (s *subject) fetchUntilAttempt(attempt int, r store.FetchRequest) {
 	s.Helper()
 	for range 40 {
@@ -136,7 +138,8 @@ func (s *subject) fetchUntilAttempt(attempt int, r store.FetchRequest) {
 	s.Fatalf("40 fetches of %d returned no event with attempt %d", r.Max, attempt)
 }
 
-// The case plays a consumer: it asks for suspects from a report until it gets none. Each suspect needs a second try.
+// Like a real consumer, this case starts fetching suspects when a report announces them, and stops when such a fetch
+// comes back empty. Each suspect fails once before it succeeds.
 func suspectsFollowRetries(s *subject) {
 	const n = 6
 	random := s.newRandom()
@@ -171,7 +174,7 @@ func suspectsFollowRetries(s *subject) {
 	})
 }
 
-// A suspect comes first among the events without a key. It must not take the place of the next one.
+// The first event without a key is a suspect. It must not use up a one-event fetch that could return the next event.
 func suspectTakesNoPlace(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
@@ -190,7 +193,7 @@ func servedKeyKeepsCounts(s *subject) {
 	s.appendCycle(2, "b")
 	s.ack(s.fetchInTurn(1, 1, nil)...)
 	info := s.groupInfo("g")
-	if info.WaitingForTime < 99 { // an estimate may take one of them for the event that is due
+	if info.WaitingForTime < 99 { // a store that estimates may count one retry as due
 		s.Errorf("%d of 100 retries count as waiting for their time", info.WaitingForTime)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about the log itself. Sequences count from 1 without gaps, also for a reader that follows several
-// writers, and each event comes back as it was appended.
+// These cases cover the log itself. Sequences start at 1 and have no gaps, even for a reader that follows concurrent
+// writers, and every event is read back as it was appended.
 
 func logCases() []testCase {
 	return []testCase{
@@ -55,7 +55,6 @@ func sequencesCountFromOne(s *subject) {
 	equal(s, "events", info.Events, 7)
 }
 
-// Eight writers append single events and batches while a reader follows them.
 func readerSeesNoGaps(s *subject) {
 	s.createStream(1)
 	const writers = 8
@@ -85,8 +84,8 @@ func readerSeesNoGaps(s *subject) {
 	equal(s, "events in the log", len(s.readPartition(0)), want)
 }
 
-// followLog reads partition 0 again and again while more is true, and once more afterwards. It begins each time a little before
-// the last event that it has seen, and compares with the last sequence of the stream.
+// followLog polls partition 0 until more returns false, and then once more. Each read overlaps the previous one, must
+// have no gaps, and must reach the last sequence that the stream has reported.
 func (s *subject) followLog(more func() bool) error {
 	var seen int64
 	for last := false; !last; {
@@ -222,7 +221,7 @@ func callerMayChangeResults(s *subject) {
 		}
 	}
 	overwrite(&s.appendEvents(newest())[0])
-	overwrite(&s.appendEvents(newest())[0]) // a duplicate: the event that is in the log
+	overwrite(&s.appendEvents(newest())[0]) // a duplicate returns the stored event
 	overwrite(&s.readPartition(0)[0])
 	found, err := rheo.Collect(s.stream.Query(s.Context(), rheo.Filter{}, nil))
 	s.noError(err)

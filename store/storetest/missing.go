@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Events can be missing from a log: Trim has removed them, or somebody has deleted their rows. These cases check that
-// groups and readers go on, and that the loss is counted.
+// These cases delete events directly in the database, bypassing the store. Groups and readers must continue past the
+// gaps, and groups must count the loss.
 
 func missingCases() []testCase {
 	return addNeed(removableRows, []testCase{
@@ -34,7 +34,6 @@ func (s *subject) removeRows(partition int, sequences ...int64) {
 	s.config.RemoveRows(s.T, s.store, s.stream.Name(), partition, sequences)
 }
 
-// checkFinished fails the test unless the group has finished everything, without dead letters.
 func (s *subject) checkFinished(group string) {
 	s.Helper()
 	info := s.groupInfo(group)
@@ -56,7 +55,7 @@ func groupSkipsMissing(s *subject) {
 	}
 }
 
-// An erased event is no loss. Of those that are deleted, one is new and one waits for its next attempt.
+// Of the two deleted events, one is new and one is waiting for a retry. The erased event must not count as missed.
 func deletedEventsAreMissed(s *subject) {
 	s.createStream(1, "none")
 	s.createGroup("key", rheo.GroupConfig{Ordering: rheo.OrderingKey})
@@ -86,7 +85,8 @@ func deletedEventsAreMissed(s *subject) {
 	}
 }
 
-// Somebody deletes the events of one customer. A replay must not make dead letters of the others.
+// After someone has deleted a customer's events, a replay must deliver the remaining events rather than dead-letter
+// them.
 func replaySkipsMissing(s *subject) {
 	s.createStream(2, "g")
 	s.fillPartition(0, 6)
@@ -107,7 +107,7 @@ func missingRetryIsFinished(s *subject) {
 	d := s.fetchNext("g", 1, 2, 3)
 	s.retry("failed", time.Minute, d[0], d[1])
 	s.removeRows(0, 2, 3)
-	s.ack(d[2]) // the handler has the event, so it can finish it
+	s.ack(d[2]) // a deleted event that is in flight can still be acknowledged
 	s.clock.Advance(time.Hour)
 	equalList(s, "events that come again", s.finishAll("g"), []string{"0-1"})
 	s.checkFinished("g")
@@ -160,7 +160,7 @@ func deadLetterWithoutEvent(s *subject) {
 	s.checkFinished("g")
 }
 
-// trim removes events of the partitions up to these sequences, and returns how many.
+// trim removes up to limit events, through the given sequence in each partition, and returns how many it removed.
 func (s *subject) trim(limit int64, through ...int64) int64 {
 	s.Helper()
 	n, err := s.store.Trim(s.Context(), store.TrimRequest{Stream: s.stream.Name(), Through: through, Limit: limit})
@@ -168,7 +168,6 @@ func (s *subject) trim(limit int64, through ...int64) int64 {
 	return n
 }
 
-// trimAll removes events of the partitions up to these sequences.
 func (s *subject) trimAll(through ...int64) {
 	s.Helper()
 	s.trim(math.MaxInt32, through...)

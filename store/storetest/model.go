@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Cases check what somebody has thought of. The model finds the rest: it keeps the state of each event in plain maps,
-// makes thousands of random calls on both the store and itself, and compares the results. This file has its state. The
-// files model_NAME.go have its steps.
+// The model looks for bugs that no hand-written case anticipates. It tracks each event's state in plain maps, applies
+// the same random calls to itself and to the store, and compares the results. This file defines its state, and the
+// model_*.go files define its steps.
 
 // RunModel makes random calls and checks their results. It first makes one call at a time, comparing each result
 // with a simple model of a stream and its groups. It then makes concurrent calls from several goroutines, and
@@ -38,27 +38,26 @@ func RunModel(t *testing.T, c Config) {
 	}
 }
 
-// eventState is the progress of a group on one event.
 type eventState int
 
 const (
-	waiting  eventState = iota // for the next attempt
-	leased                     // by a consumer, whose lease may have expired
-	finished                   // for good
+	waiting eventState = iota // for its next attempt
+	leased                    // though the lease may have expired
+	finished
 	dead
 )
 
-// modelEvent is an event as a group sees it, after it was delivered or replayed.
+// modelEvent is a group's state for an event that it has reached.
 type modelEvent struct {
 	state   eventState
-	failed  int       // attempts
-	at      time.Time // waiting: the time of the next attempt; leased: the end of the lease
-	reason  string    // of the last retry or reject
-	expired bool      // a lease has expired since then, which may have changed the reason
+	failed  int       // number of failed attempts
+	at      time.Time // the next attempt if waiting, or the lease's expiry if leased
+	reason  string    // from the last retry or rejection
+	expired bool      // a lease has expired since, so the store may have changed the reason
 	lease   store.Lease
-	strikes int // without that of a lease that has expired and that no fetch has found yet
-	// The last fetch that has found this suspect hides it until then. If unsure is true, nobody knows whether the fetch has found
-	// it: it may be visible, and its lease may still be valid.
+	strikes int // excludes an expired lease that no fetch has noticed yet
+	// A fetch that reports a suspect (see strikes.go) hides it until hiddenUntil. unsure means that the model can't
+	// tell whether a fetch noticed this event, so it may still be visible and its expired lease may still be usable.
 	hiddenUntil time.Time
 	unsure      bool
 }
@@ -67,20 +66,20 @@ func (e *modelEvent) isOpen() bool { return e.state == waiting || e.state == lea
 
 func (e *modelEvent) isInFlight(now time.Time) bool { return e.state == leased && now.Before(e.at) }
 
-// modelPartition is the progress of a group in one partition.
 type modelPartition struct {
-	cursor int64 // the highest sequence that the group has had
+	cursor int64 // highest sequence that the group has reached
 	events map[int64]*modelEvent
-	// Erased events that a replay had made new again, ascending. A store may count them as unfinished until a fetch passes them.
+	// ahead lists, in ascending order, events that were erased while waiting for their first attempt, as after a
+	// replay. A store may count them as unfinished until a fetch skips them.
 	ahead []int64
-	// So many events have waited that a store may have parked some. Then keys and new events take turns.
+	// takesTurns is set once more than mostInOrder events are pending. The store may then have moved them into per-key
+	// queues, which it serves round-robin with new events instead of in log order.
 	takesTurns bool
 }
 
-// mostInOrder is how many events can wait in a partition before a store may park them.
+// mostInOrder is the number of pending events up to which a store must deliver a partition in log order.
 const mostInOrder = 64
 
-// openSequences returns the sequences of the events that are not finished, ascending.
 func (p *modelPartition) openSequences() []int64 {
 	var open []int64
 	for sequence, e := range p.events {
@@ -102,19 +101,18 @@ func (p *modelPartition) findFrontier() int64 {
 	return frontier
 }
 
-// modelGroup is the expected state of a group.
 type modelGroup struct {
 	name        string
 	config      rheo.GroupConfig
 	ordered     bool
-	keyed       bool // the events of each key are in order
+	keyed       bool // OrderingKey
 	maxAttempts int
 	partitions  []*modelPartition
-	deliveries  []*rheo.Delivery   // all that the store has returned, with valid and lost leases
-	fetches     [][]*rheo.Delivery // the same, by fetch
+	deliveries  []*rheo.Delivery   // every delivery so far, including lost leases
+	fetches     [][]*rheo.Delivery // the same deliveries, grouped by fetch
 }
 
-// validFor returns the event for which the lease of the delivery is valid, or nil if the lease is lost.
+// validFor returns d's event if d still holds its lease, and nil otherwise.
 func (g *modelGroup) validFor(d *rheo.Delivery) *modelEvent {
 	e := g.partitions[d.Partition].events[d.Sequence]
 	if e == nil || e.state != leased || e.lease.ID != d.Lease.ID {
@@ -123,20 +121,20 @@ func (g *modelGroup) validFor(d *rheo.Delivery) *modelEvent {
 	return e
 }
 
-// model is a stream with its groups.
+// model is the expected state of a stream and its groups.
 type model struct {
 	*subject
 	rng      *rand.Rand
 	logs     []modelLog
 	groups   []*modelGroup
-	leaseIDs map[string]bool // of all deliveries
+	leaseIDs map[string]bool // every lease ID seen so far
 }
 
 const modelPartitions = 3
 
 func runModel(s *subject) { newModel(s).run(s.scaleCount(1200)) }
 
-// runWaitingModel begins with so many delayed events that a store may park them.
+// runWaitingModel starts with enough delayed events that a store may move them out of its ledger.
 func runWaitingModel(s *subject) {
 	const n = mostInOrder + 16
 	m := newModel(s)

@@ -9,7 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// checkGroup compares the description of a group and, now and then, its dead letters.
+// checkGroup compares the group's counts with the model. One call in eight also compares its pending events and dead
+// letters.
 func (m *model) checkGroup(g *modelGroup) {
 	m.Helper()
 	info := m.groupInfo(g.name)
@@ -59,7 +60,8 @@ func (m *model) checkGroup(g *modelGroup) {
 	equalList(m.subject, "dead letters of group "+g.name, got, sortIDs(wantDead))
 }
 
-// forgetPassed asks the store which erased events it still counts. If the group keeps the order of keys, that can be any of them.
+// forgetPassed removes from ahead the erased events that the store no longer lists as pending. It has to ask, because
+// with OrderingKey the store may skip them in any order.
 func (m *model) forgetPassed(g *modelGroup, p int) {
 	m.Helper()
 	pending := m.readPendingPages(g.name, store.MaxBatch)
@@ -69,7 +71,8 @@ func (m *model) forgetPassed(g *modelGroup, p int) {
 	})
 }
 
-// expectInfo returns what the store must say of the partition. It may count events that the next fetch makes dead letters as retrying.
+// expectInfo returns the counts that the store must report for the partition. Events that the next fetch will
+// dead-letter may or may not count as retrying, so it follows gotRetrying on that point.
 func (p *modelPartition) expectInfo(number int, log *modelLog, gotRetrying int64, now time.Time) rheo.PartitionInfo {
 	retrying := int64(len(p.ahead))
 	spent := int64(0)
@@ -94,7 +97,6 @@ func (p *modelPartition) expectInfo(number int, log *modelLog, gotRetrying int64
 	}
 }
 
-// finishGroup acknowledges events until the group has finished all of them.
 func (m *model) finishGroup(g *modelGroup) {
 	m.Helper()
 	for range 100 {

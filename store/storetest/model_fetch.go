@@ -9,14 +9,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A store has some freedom in what a fetch returns, so the model cannot predict one result. It computes which events
-// are due, and checks that the fetch has returned only those, and in an allowed order.
+// A store has some freedom in what a fetch returns, so the model cannot predict the exact result. Instead, it computes
+// which events are due, and checks that the fetch returned only those, in a permitted order.
 
-// findable has what an ordinary fetch can find in a partition, in the order in which it must come.
+// findable lists, in sequence order, the due events and the suspects (see strikes.go) that an ordinary fetch can find
+// in a partition.
 type findable struct {
 	due      []int64
 	suspects []*modelEvent
-	behind   []*modelEvent // suspects that wait for an earlier event; a store may hide them together with others
+	behind   []*modelEvent // suspects behind an earlier event, which a store may hide with the rest
 }
 
 func (m *model) findDue(g *modelGroup, p int) (f findable) {
@@ -56,7 +57,7 @@ func (m *model) findDue(g *modelGroup, p int) (f findable) {
 	return f
 }
 
-// findDueByKey is findDue for a group that keeps the order of each key.
+// findDueByKey is findDue for a group with OrderingKey.
 func (m *model) findDueByKey(g *modelGroup, p int, open []int64) (f findable) {
 	now := m.clock.Now()
 	part := g.partitions[p]
@@ -94,13 +95,14 @@ func (m *model) findDueByKey(g *modelGroup, p int, open []int64) (f findable) {
 	return f
 }
 
-// chooseLease returns the duration of a lease. No lease ends exactly at a time of the clock.
+// chooseLease returns a random lease duration. The extra half second keeps a lease from expiring exactly on a clock
+// step.
 func (m *model) chooseLease() time.Duration {
 	return time.Duration(5+m.rng.IntN(40))*time.Second + time.Second/2
 }
 
-// fetchSome fetches up to n events, checks them, and returns how many there are. A store may return fewer events than a fetch asks
-// for, so it fetches until it has n events or gets none.
+// fetchSome fetches and checks up to n events, and returns how many it got. Because one fetch may return fewer events
+// than requested, it continues until it has n or nothing is due.
 func (m *model) fetchSome(g *modelGroup, n int, partitions []int) int {
 	m.Helper()
 	duration := m.chooseLease()
@@ -154,7 +156,8 @@ func (m *model) fetchSome(g *modelGroup, n int, partitions []int) int {
 	return n - left
 }
 
-// doubtExpired notes that a fetch of a group with an ordering may have ended leases that had expired.
+// doubtExpired marks expired leases in an ordered group as unsure, because a fetch may have ended them without
+// redelivering their events.
 func (m *model) doubtExpired(g *modelGroup, partitions []int) {
 	for _, p := range m.orAll(partitions) {
 		for sequence, e := range g.partitions[p].events {
@@ -166,7 +169,7 @@ func (m *model) doubtExpired(g *modelGroup, partitions []int) {
 	}
 }
 
-// removeKeys removes the events whose key now has an event in flight.
+// removeKeys removes from due every event that shares a key with one of the deliveries.
 func removeKeys(due map[int][]int64, deliveries []*rheo.Delivery) {
 	for _, d := range deliveries {
 		due[d.Partition] = slices.DeleteFunc(due[d.Partition], func(sequence int64) bool { return d.Key != "" && keyAt(sequence) == d.Key })
@@ -176,7 +179,7 @@ func removeKeys(due map[int][]int64, deliveries []*rheo.Delivery) {
 	}
 }
 
-// recordFetch compares the deliveries of one fetch with the events that are due in each partition, and removes them from these.
+// recordFetch checks that one fetch's deliveries were due, and removes them from due.
 func (m *model) recordFetch(g *modelGroup, deliveries []*rheo.Delivery, due map[int][]int64, duration time.Duration) {
 	m.Helper()
 	for _, d := range deliveries {
@@ -190,14 +193,14 @@ func (m *model) recordFetch(g *modelGroup, deliveries []*rheo.Delivery, due map[
 		m.recordDelivery(g, d, duration)
 	}
 	for _, d := range deliveries {
-		if g.ordered || len(due[d.Partition]) == 0 { // an ordered partition has one batch in flight
+		if g.ordered || len(due[d.Partition]) == 0 { // an ordered partition allows only one batch in flight
 			delete(due, d.Partition)
 		}
 	}
 	g.fetches = append(g.fetches, deliveries)
 }
 
-// mayOvertake reports whether a delivery may come before earlier events that are due.
+// mayOvertake reports whether d may be delivered ahead of the given earlier events, which are also due.
 func (g *modelGroup) mayOvertake(d *rheo.Delivery, earlier []int64) bool {
 	part := g.partitions[d.Partition]
 	return !slices.ContainsFunc(earlier, func(sequence int64) bool {
@@ -207,11 +210,11 @@ func (g *modelGroup) mayOvertake(d *rheo.Delivery, earlier []int64) bool {
 		case g.keyed && d.Key != "" && keyAt(sequence) == d.Key:
 			return true
 		}
-		return !g.keyed && sequence > part.cursor // new events come in the order of the log
+		return !g.keyed && sequence > part.cursor // new events are delivered in log order
 	})
 }
 
-// recordDelivery compares a delivery with the model, and adds it.
+// recordDelivery checks a delivery against the model, and marks its event as leased.
 func (m *model) recordDelivery(g *modelGroup, d *rheo.Delivery, duration time.Duration) {
 	m.Helper()
 	what := fmt.Sprintf("group %s, event %s: ", g.name, d.ID)

@@ -9,9 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// These steps of the model redrive, discard, retry and give up events, and compare the list of pending events.
-
-// repairSome redrives, discards, retries or gives up the events in some range of each partition, or all of them.
+// repairSome applies a random repair action, either to random ranges or to all events.
 func (m *model) repairSome(g *modelGroup) {
 	m.Helper()
 	var ranges map[int][]store.Range
@@ -36,7 +34,8 @@ func (m *model) repairSome(g *modelGroup) {
 	}
 }
 
-// expectRepair changes the model, and returns how many events the store must change. It may also change some others.
+// expectRepair applies the action to the model. It returns how many events the store must count as changed, and how
+// many more it may count.
 func (m *model) expectRepair(
 	g *modelGroup, action store.RepairAction, selects func(partition int, sequence int64) bool,
 ) (must, may int64) {
@@ -59,7 +58,7 @@ func (m *model) expectRepair(
 				if e.state == waiting && now.Before(e.at) {
 					e.at = now
 					must++
-				} else { // it does not wait, unless it is a suspect
+				} else { // already due, unless it is a hidden suspect
 					e.unsure = true
 					may++
 				}
@@ -69,8 +68,8 @@ func (m *model) expectRepair(
 	return must, may
 }
 
-// recordGivenUp compares the events that are dead letters now with those that waited, and returns how many were given up. A store
-// may take an event whose lease has expired for one that waits, or not.
+// recordGivenUp updates the model from the store's dead letters, and returns how many events were given up. The model
+// can't predict them, because a store may or may not give up an event whose lease has expired.
 func (m *model) recordGivenUp(g *modelGroup, selects func(partition int, sequence int64) bool) (n int64) {
 	m.Helper()
 	letters := make(map[string]bool)
@@ -96,7 +95,6 @@ func (m *model) recordGivenUp(g *modelGroup, selects func(partition int, sequenc
 	return n
 }
 
-// checkPending compares the events that the group has begun and not finished.
 func (m *model) checkPending(g *modelGroup) {
 	m.Helper()
 	now := m.clock.Now()
@@ -122,7 +120,7 @@ func (m *model) checkPending(g *modelGroup) {
 			if e.expired && got.LastError == "" {
 				want.LastError = ""
 			}
-			if !e.isSuspect(now) { // a fetch may have hidden a suspect
+			if !e.isSuspect(now) { // a hidden suspect may report a later time
 				m.checkTime(what+"until", got.Until, want.Until)
 			}
 			got.Until = time.Time{}

@@ -7,9 +7,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These steps of the model remove things: they trim, erase, and delete groups and streams.
-
-// modelLog has the expected events of a partition.
 type modelLog struct {
 	first, last int64
 	erased      map[int64]bool
@@ -27,8 +24,8 @@ func (l *modelLog) has(sequence int64) bool {
 	return sequence >= l.first && sequence <= l.last && !l.erased[sequence]
 }
 
-// trimSome removes events that all groups have had. The groups keep those that they have not finished. How many of each partition a limited
-// call removes is up to the store.
+// trimSome trims events that every group has reached, which leaves the groups with retained copies of their unfinished
+// events. The store decides how to divide the limit among the partitions.
 func (m *model) trimSome() {
 	m.Helper()
 	through := make([]int64, len(m.logs))
@@ -59,7 +56,7 @@ func (m *model) trimSome() {
 	}
 }
 
-// eraseSome erases up to four events, among them perhaps some that groups work on, and some that only a dead letter has.
+// eraseSome erases up to four random events, which may be in flight or exist only as retained copies.
 func (m *model) eraseSome() {
 	m.Helper()
 	ranges := make(map[int][]store.Range)
@@ -74,7 +71,7 @@ func (m *model) eraseSome() {
 		switch {
 		case l.has(sequence) || m.isKept(p, sequence):
 			must++
-		case !l.erased[sequence]: // the next trim removes a copy that no group needs any more
+		case !l.erased[sequence]: // an unneeded retained copy may linger until the next trim
 			may++
 		}
 		l.erased[sequence] = true
@@ -102,7 +99,7 @@ func (p *modelPartition) eraseEvent(sequence int64) {
 	delete(p.events, sequence)
 }
 
-// isKept reports whether the log no longer has an event, but a group still needs it.
+// isKept reports whether an event has been trimmed from the log while a group still needs it.
 func (m *model) isKept(p int, sequence int64) bool {
 	return sequence < m.logs[p].first && slices.ContainsFunc(m.groups, func(g *modelGroup) bool {
 		e := g.partitions[p].events[sequence]
@@ -110,12 +107,12 @@ func (m *model) isKept(p int, sequence int64) bool {
 	})
 }
 
-// isKeptOpen reports whether the log no longer has an open event, and the store treats it like any other. Event may be nil.
+// isKeptOpen reports whether e is a pending event that has been trimmed from the log, on a store that still replays
+// such events. e may be nil.
 func (m *model) isKeptOpen(p int, sequence int64, e *modelEvent) bool {
 	return sequence < m.logs[p].first && e != nil && e.isOpen() && openKeeper.has(m.subject)
 }
 
-// replaceGroup deletes a group and creates it again. All leases of the old group are lost.
 func (m *model) replaceGroup(g *modelGroup) {
 	m.Helper()
 	m.deleteGroup(g.name)
@@ -123,7 +120,6 @@ func (m *model) replaceGroup(g *modelGroup) {
 	g.resetProgress(m.logs)
 }
 
-// replaceStream deletes the stream and creates it again with the same groups.
 func (m *model) replaceStream() {
 	m.Helper()
 	m.deleteStream()
@@ -136,7 +132,7 @@ func (m *model) replaceStream() {
 	}
 }
 
-// resetProgress forgets the progress of the group. It keeps the deliveries, whose leases are lost.
+// resetProgress keeps the old deliveries, so that later steps try to use their lost leases.
 func (g *modelGroup) resetProgress(logs []modelLog) {
 	g.partitions = nil
 	for _, l := range logs {
@@ -148,8 +144,8 @@ func (g *modelGroup) resetProgress(logs []modelLog) {
 	}
 }
 
-// learnPassed compares how far the group has come with what the store says. A fetch may have passed erased events without a delivery, so that
-// nobody else knows. If the group is keyed, it may also have passed events that wait behind others with the same key.
+// learnPassed advances the model's cursor to the store's, where a fetch could have moved it without delivering
+// anything: past erased events, or with OrderingKey, past events that are waiting behind their key.
 func (p *modelPartition) learnPassed(l *modelLog, cursor int64, keyed bool) {
 	for p.cursor < cursor && keyed {
 		p.passEvent(p.cursor+1, l)
@@ -159,7 +155,7 @@ func (p *modelPartition) learnPassed(l *modelLog, cursor int64, keyed bool) {
 	}
 }
 
-// passEvent moves the group beyond an event that it has not had, and that waits for a first attempt, unless the log does not have it.
+// passEvent moves the cursor to an undelivered event, which becomes pending if it is still in the log.
 func (p *modelPartition) passEvent(sequence int64, l *modelLog) {
 	p.cursor = sequence
 	if l.has(sequence) {

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These steps of the model append, settle, renew, replay and seek. They pick from all deliveries so far, so they also
-// use leases that were lost long ago.
+// The steps that settle and renew choose among all deliveries so far, so they also exercise leases that were lost long
+// ago.
 
 func (m *model) appendSome() {
 	m.Helper()
@@ -20,7 +20,7 @@ func (m *model) appendSome() {
 	m.logs[p].last += int64(n)
 }
 
-// choosePartitions returns some partitions, or nil for all.
+// choosePartitions returns a random subset of the partitions, or nil for all of them.
 func (m *model) choosePartitions() []int {
 	if m.rng.IntN(2) == 0 {
 		return nil
@@ -28,7 +28,6 @@ func (m *model) choosePartitions() []int {
 	return m.rng.Perm(len(m.logs))[:1+m.rng.IntN(len(m.logs))]
 }
 
-// orAll returns the partitions, or all if there are none.
 func (m *model) orAll(partitions []int) []int {
 	if len(partitions) > 0 {
 		return partitions
@@ -40,7 +39,7 @@ func (m *model) orAll(partitions []int) []int {
 	return all
 }
 
-// chooseDeliveries returns up to 5 of all deliveries, mostly recent ones.
+// chooseDeliveries returns up to five random deliveries, favoring recent ones.
 func (m *model) chooseDeliveries(g *modelGroup) []*rheo.Delivery {
 	var chosen []*rheo.Delivery
 	for range m.rng.IntN(6) {
@@ -52,7 +51,7 @@ func (m *model) chooseDeliveries(g *modelGroup) []*rheo.Delivery {
 	return chosen
 }
 
-// chooseFetch returns all deliveries of one fetch, or some in a row, mostly of a recent fetch.
+// chooseFetch returns all or a contiguous part of one fetch's deliveries, favoring recent fetches.
 func (m *model) chooseFetch(g *modelGroup) []*rheo.Delivery {
 	back := min(m.rng.IntN(8), m.rng.IntN(len(g.fetches)))
 	row := g.fetches[len(g.fetches)-1-back]
@@ -84,7 +83,7 @@ func (m *model) settleSome(g *modelGroup) {
 		if delay > 0 {
 			delay += time.Second / 4
 		}
-		if d.Lease.Alone { // a fetch of suspects may ignore a short delay
+		if d.Lease.Alone { // a fetch for suspects may ignore a short delay
 			delay = 0
 		}
 		batch[i] = store.Settlement{
@@ -143,7 +142,7 @@ func (e *modelEvent) applySettlement(s store.Settlement, now time.Time, maxAttem
 func (m *model) renewSome(g *modelGroup) {
 	m.Helper()
 	deliveries := m.chooseDeliveries(g)
-	if m.rng.IntN(2) == 0 { // the consumer begins to handle other events, too
+	if m.rng.IntN(2) == 0 { // as if the consumer had started handling other events too
 		for i, d := range deliveries {
 			together := *d
 			together.Lease.Alone = false
@@ -159,7 +158,7 @@ func (m *model) renewSome(g *modelGroup) {
 	}
 }
 
-// replaySome replays the events from some sequence on, or some separate events.
+// replaySome replays either everything from a random sequence onward, or a few individual events.
 func (m *model) replaySome(g *modelGroup) {
 	m.Helper()
 	var filter rheo.Filter
@@ -183,8 +182,8 @@ func (m *model) replaySome(g *modelGroup) {
 	equal(m.subject, fmt.Sprintf("events of group %s replayed by %+v", g.name, filter), m.replay(g.name, filter), want)
 }
 
-// reopenEvents makes the selected events wait for a first attempt, and returns how many. Event is nil if the group has finished it
-// before the model began.
+// reopenEvents resets the selected events to wait for a first attempt, and returns their number. selects receives nil
+// for an event that the model has no state for, such as one that a seek skipped.
 func (m *model) reopenEvents(g *modelGroup, partitions []int, selects func(partition int, sequence int64, e *modelEvent) bool) int64 {
 	var n int64
 	for _, p := range m.orAll(partitions) {
@@ -199,7 +198,6 @@ func (m *model) reopenEvents(g *modelGroup, partitions []int, selects func(parti
 	return n
 }
 
-// chooseIDs returns 1 to 8 IDs.
 func (m *model) chooseIDs() []string {
 	ids := []string{"unknown"}
 	for range m.rng.IntN(8) {
@@ -211,7 +209,7 @@ func (m *model) chooseIDs() []string {
 	return ids
 }
 
-// seekSomewhere moves the group to a position, sometimes after the end of the log.
+// seekSomewhere seeks to a random position, which is sometimes past the end of the log.
 func (m *model) seekSomewhere(g *modelGroup) {
 	m.Helper()
 	after := make([]int64, len(m.logs))

@@ -6,9 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This part of the model follows strikes and suspects; strikes.go explains them.
+// This part of the model tracks strikes and suspects, which strikes.go explains.
 
-// strikesAt returns the strikes of the event, with that of a lease that has expired.
+// strikesAt returns the event's strikes, including those for a lease that has expired by now.
 func (e *modelEvent) strikesAt(now time.Time) int {
 	switch {
 	case e.state != leased || now.Before(e.at):
@@ -23,10 +23,10 @@ func (e *modelEvent) isSuspect(now time.Time) bool {
 	return e.isOpen() && !e.isInFlight(now) && e.strikesAt(now) >= 2 && !e.isSpent(now)
 }
 
-// isSpent reports whether the next fetch that finds the event must make a dead letter of it.
+// isSpent reports whether the event has so many strikes that the next fetch to find it must dead-letter it.
 func (e *modelEvent) isSpent(now time.Time) bool { return e.state == leased && e.strikesAt(now) >= 10 }
 
-// endLease changes the event as a fetch does that finds its lease expired.
+// endLease updates the event as a fetch would on finding that its lease has expired.
 func (e *modelEvent) endLease(now time.Time) {
 	if e.state == leased {
 		e.strikes = e.strikesAt(now)
@@ -36,10 +36,10 @@ func (e *modelEvent) endLease(now time.Time) {
 	}
 }
 
-// fetchSuspect fetches one suspect. There must be one if the model has one.
+// fetchSuspect fetches with Alone set. The store must return exactly one event if the model has a suspect that is due.
 func (m *model) fetchSuspect(g *modelGroup, partitions []int) int {
 	m.Helper()
-	first := make(map[int]*modelEvent) // of each partition
+	first := make(map[int]*modelEvent) // first suspect in each partition
 	var suspects []*modelEvent
 	for _, p := range m.orAll(partitions) {
 		f := m.findDue(g, p)
@@ -62,7 +62,8 @@ func (m *model) fetchSuspect(g *modelGroup, partitions []int) int {
 		m.Fatalf("group %s: a fetch of a suspect returned %v, and %d partitions have one", g.name, deliveredIDs(deliveries), len(first))
 	}
 	for _, e := range suspects {
-		e.unsure = true // the fetch may have ended the expired leases of other suspects, and a store may then report all of them again
+		// The fetch may have ended other suspects' expired leases too, and the store may then report them all again.
+		e.unsure = true
 	}
 	for _, d := range deliveries {
 		if e := first[d.Partition]; e == nil || e != g.partitions[d.Partition].events[d.Sequence] {
@@ -75,7 +76,7 @@ func (m *model) fetchSuspect(g *modelGroup, partitions []int) int {
 	return len(deliveries)
 }
 
-// recordDead adds the dead letters that a fetch has reported.
+// recordDead checks the dead letters that a fetch has reported, and adds them to the model.
 func (m *model) recordDead(g *modelGroup, partitions []int, reported []store.DeadRange) {
 	m.Helper()
 	asked := make(map[int]bool)
@@ -94,7 +95,8 @@ func (m *model) recordDead(g *modelGroup, partitions []int, reported []store.Dea
 	}
 }
 
-// checkNoneSpent is for a fetch that has returned nothing, and so has looked at everything.
+// checkNoneSpent checks that no event is still waiting to be dead-lettered. Call it only after an empty fetch, which
+// must have examined every event.
 func (m *model) checkNoneSpent(g *modelGroup, partitions []int) {
 	m.Helper()
 	for _, p := range m.orAll(partitions) {
@@ -106,8 +108,8 @@ func (m *model) checkNoneSpent(g *modelGroup, partitions []int) {
 	}
 }
 
-// recordSuspects checks whether a fetch has rightly reported that there are suspects, and hides them. All says that the fetch has
-// looked at everything.
+// recordSuspects checks a fetch's SuspectDue flag, passed as reported, and hides the suspects if it was set. The
+// argument all is true if the fetch must have examined every event.
 func (m *model) recordSuspects(g *modelGroup, suspects []*modelEvent, reported, all bool) {
 	m.Helper()
 	now := m.clock.Now()
@@ -123,7 +125,9 @@ func (m *model) recordSuspects(g *modelGroup, suspects []*modelEvent, reported, 
 		m.Fatalf("group %s: a fetch has reported suspects: %v, but the model has %d, visible: %v", g.name, reported, len(suspects), must)
 	}
 	for _, e := range suspects {
-		if reported { // a store may have one time for all suspects of a partition, so it can hide those for longer that are hidden already
+		// A store may keep one deadline for all of a partition's suspects, so a report can extend the time for which
+		// the already hidden ones stay hidden.
+		if reported {
 			e.unsure = !all || !surelyVisible(e)
 			e.hiddenUntil = now.Add(30 * time.Second)
 		}

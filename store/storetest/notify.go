@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about the optional ways in which a store spares consumers their polls: hints after a change, and one
-// call that finds the groups with due events.
+// These cases cover two optional interfaces that reduce polling: wake-up notifications ("hints"), and FindDue, which
+// checks many groups in one call.
 
 func notifyCases() []testCase {
 	return addNeed(notifier, []testCase{
@@ -69,14 +69,14 @@ func findDueGroups(s *subject) {
 	expect("new", "lost", "busy", "retry")
 }
 
-// watchStream returns the hints of the stream. They stop with the case.
+// watchStream subscribes to the stream's notifications until the case ends.
 func (s *subject) watchStream() <-chan struct{} {
 	hints, stop := s.store.(store.Notifier).Notify(s.stream.Name())
 	s.Cleanup(stop)
 	return hints
 }
 
-// waitForHint calls do until a hint follows. A hint may be missing, but not five times.
+// waitForHint calls do until a notification follows. Notifications may be lost, so it tries up to five times.
 func (s *subject) waitForHint(what string, hints <-chan struct{}, do func(round int)) {
 	s.Helper()
 	const (
@@ -84,7 +84,7 @@ func (s *subject) waitForHint(what string, hints <-chan struct{}, do func(round 
 		wait   = 10 * time.Second
 	)
 	for round := range rounds {
-		select { // a hint from before
+		select { // discard any earlier notification
 		case <-hints:
 		default:
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about groups that keep the order of each partition. Only one batch of a partition is in flight at a
-// time, and an event that waits holds up all later ones.
+// These cases cover OrderingPartition: each partition has only one batch in flight at a time, and a waiting event
+// blocks all later ones.
 
 func orderingCases() []testCase {
 	return []testCase{
@@ -27,7 +27,7 @@ func orderingCases() []testCase {
 	}
 }
 
-// createOrdered creates a stream with n events in one partition, and the ordered group "g".
+// createOrdered creates a single-partition stream with n events, and a group "g" with OrderingPartition.
 func (s *subject) createOrdered(n, maxAttempts int) {
 	s.Helper()
 	s.createStream(1)
@@ -35,7 +35,7 @@ func (s *subject) createOrdered(n, maxAttempts int) {
 	s.fillPartition(0, n)
 }
 
-// fetchBatch fetches once, and fails the test unless it gets exactly these events.
+// fetchBatch makes one fetch for n events, and fails the test unless it gets exactly the given sequences.
 func (s *subject) fetchBatch(n int, sequences ...int64) []*rheo.Delivery {
 	s.Helper()
 	deliveries := s.fetchOnce("g", store.FetchRequest{Max: n})
@@ -182,7 +182,6 @@ func laterEventsOvertake(s *subject) {
 	equal(s, "frontier", s.frontierOf("g"), 0)
 }
 
-// Four consumers work on three ordered partitions, and some handlers fail.
 func finishedInOrder(s *subject) {
 	s.createStream(3)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingPartition, MaxAttempts: 1000})
@@ -198,7 +197,7 @@ func finishedInOrder(s *subject) {
 			if err != nil {
 				return err
 			}
-			failed := min(rng.IntN(6), len(deliveries)) // the handler of this event fails, and the later ones are retried with it
+			failed := min(rng.IntN(6), len(deliveries)) // index of the first event to retry
 			if err := w.finishEvents(deliveries[:failed]); err != nil {
 				return err
 			}
@@ -211,11 +210,11 @@ func finishedInOrder(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// orderedWork finishes events, and returns an error if they do not come in order.
+// orderedWork acknowledges events for concurrent consumers, and detects any that arrive out of order.
 type orderedWork struct {
 	*subject
 	mu   sync.Mutex
-	last map[int]int64 // the last sequence that was finished, by partition
+	last map[int]int64 // last finished sequence per partition
 	left int
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases read results page by page. Together the pages must have each event once, also while others append.
+// Taken together, the pages of a result must contain each event exactly once, even while events are being appended.
 
 func pagingCases() []testCase {
 	return []testCase{
@@ -29,7 +29,7 @@ func pagingCases() []testCase {
 	}
 }
 
-// readPages queries page by page until there are no more events. It calls between with the number of pages so far.
+// readPages reads a query page by page. After each page, it calls between with the number of pages so far.
 func (s *subject) readPages(filter rheo.Filter, o rheo.QueryOptions, between func(pages int)) []string {
 	s.Helper()
 	var ids []string
@@ -77,8 +77,7 @@ func pagesAgree(s *subject) {
 	}
 }
 
-// readStorePages reads page by page from the store until it returns false for more. It checks that each page but the last one has
-// events.
+// readStorePages is like readPages, but calls the store directly. Only the last page may be empty.
 func (s *subject) readStorePages(o rheo.QueryOptions, filter rheo.Filter) []string {
 	s.Helper()
 	r := store.QueryRequest{Stream: s.stream.Name(), ByTime: o.ByTime, Descending: o.Descending, Limit: o.Limit}
@@ -115,7 +114,7 @@ func descendingPagesEnd(s *subject) {
 	}
 }
 
-// A few events are selected, and they lie far apart. A store that stops looking after some time must not return an empty page.
+// The matching events are far apart. A store that limits how far it scans must still not return an empty page.
 func emptyPageIsLast(s *subject) {
 	s.createStream(2)
 	n := s.scaleCount(4000)
@@ -138,7 +137,7 @@ func emptyPageIsLast(s *subject) {
 	}
 }
 
-// Events are appended after each page. The events that were there at the beginning must come exactly once, and no event twice.
+// Every event that existed at the start must be returned, and no event may be returned twice.
 func pagesWhileAppending(s *subject) {
 	s.createStream(3)
 	for p := range 3 {
@@ -161,7 +160,6 @@ func pagesWhileAppending(s *subject) {
 	}
 }
 
-// A reader pages through one partition until the writers have ended. It must get each event once.
 func pagesBesideWriters(s *subject) {
 	s.createStream(1)
 	const writers = 3
@@ -187,7 +185,7 @@ func pagesBesideWriters(s *subject) {
 	s.checkEachOnce("pages beside writers", got, s.allIDs())
 }
 
-// readPagesWhile reads pages while more is true, and then up to the end.
+// readPagesWhile keeps reading pages until more returns false, and then reads to the end.
 func (s *subject) readPagesWhile(more func() bool) ([]string, error) {
 	var ids []string
 	o := rheo.QueryOptions{Limit: 5}
@@ -246,7 +244,6 @@ func readPageByPage(s *subject) {
 	s.checkEachOnce("reading page by page", got, s.allIDs())
 }
 
-// tailContinues reads two events of three partitions at a time, and more that are appended in between.
 func tailContinues(s *subject) {
 	s.createStream(3)
 	s.fillPartition(0, 3)

@@ -45,7 +45,7 @@ func keyDecidesPartition(s *subject) {
 //go:embed testdata/phash2.tsv
 var phash2Vectors string
 
-// The file has the results of Erlang/OTP for many keys. Its first line says how they were made.
+// The test vectors are the results of Erlang/OTP's phash2. The file's first line says how they were generated.
 func partitionsAsInErlang(s *subject) {
 	checked := 0
 	for line := range strings.Lines(phash2Vectors) {
@@ -69,7 +69,7 @@ func partitionsAsInErlang(s *subject) {
 	}
 }
 
-// appendByKey appends an event to a stream with n partitions, and returns the partition that it is in.
+// appendByKey appends an event to a stream with n partitions, and returns the event's partition.
 func (s *subject) appendByKey(key string, n int) int {
 	s.Helper()
 	stream, err := s.client.EnsureStream(s.Context(), fmt.Sprint("partitions-", n), &rheo.StreamConfig{Partitions: n})

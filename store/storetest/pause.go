@@ -8,9 +8,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about the pause of a group: no process gets events, and the pause outlasts restarts and changes of
-// the configuration.
-
 func pauseCases() []testCase {
 	return []testCase{
 		{name: "a paused group gets no events until it is resumed", run: pausedGroupGetsNothing},
@@ -31,7 +28,6 @@ func (s *subject) resumeGroup() {
 	s.noError(s.stream.Group("g").Resume(s.Context()))
 }
 
-// checkPaused checks that the group g shows this pause, and gets nothing.
 func (s *subject) checkPaused(reason string, until time.Time) {
 	s.Helper()
 	equal(s, "events of a paused group", len(s.fetchOnce("g", store.FetchRequest{})), 0)
@@ -71,7 +67,8 @@ func pauseEndsInTime(s *subject) {
 	equal(s, "end after the pause", s.groupInfo("g").PausedUntil, time.Time{})
 }
 
-// Each deployment calls EnsureGroup, and people pause a group in order to repair it.
+// A pause must survive EnsureGroup, which every deployment calls, as well as the repairs for which people pause a
+// group.
 func pauseOutlastsChanges(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 2)
@@ -105,7 +102,7 @@ func pauseAfterRestart(s *subject) {
 	s.checkPaused("repair", time.Time{})
 }
 
-// The other process has just fetched, so it may have the group and its events in a cache.
+// The other process has just fetched, so it may have cached the group and its events.
 func othersSeePause(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 9)

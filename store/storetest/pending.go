@@ -9,8 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// These cases are about the events that a group has begun and not finished: how they are listed, and how a person
-// retries them or gives them up.
+// These cases cover listing, retrying and giving up pending events, which a group has reached but not finished.
 
 func pendingCases() []testCase {
 	return []testCase{
@@ -30,7 +29,6 @@ func (s *subject) pendingEvents(group string) []rheo.PendingEvent {
 	return events
 }
 
-// readPendingPages reads all pending events from the store page by page.
 func (s *subject) readPendingPages(group string, size int) []store.PendingEvent {
 	s.Helper()
 	r := store.PendingRequest{Stream: s.stream.Name(), Group: group, Limit: size}
@@ -50,7 +48,7 @@ func (s *subject) readPendingPages(group string, size int) []store.PendingEvent 
 	}
 }
 
-// checkPending compares the pending events of a group. Each is given as its ID, attempts, last error and consumer.
+// checkPending expects each pending event of group "g" as its ID, attempts, last error and consumer.
 func (s *subject) checkPending(when string, want ...string) []rheo.PendingEvent {
 	s.Helper()
 	events := s.pendingEvents("g")
@@ -135,8 +133,8 @@ func pendingLoop(s *subject) {
 	}
 }
 
-// createPending creates the group "g" with an event in each state: 1 has failed and waits, 2 was released and waits, 3 is in flight,
-// 4 is finished, 5 is a dead letter, and 6 is new. It returns the delivery that is in flight.
+// createPending creates group "g" with one event in each state, and returns the delivery that is in flight. Event 1 is
+// waiting for a retry, 2 is deferred, 3 is in flight, 4 is finished, 5 is a dead letter, and 6 is new.
 func (s *subject) createPending() *rheo.Delivery {
 	s.Helper()
 	s.createStream(2, "g", "other")
@@ -150,7 +148,7 @@ func (s *subject) createPending() *rheo.Delivery {
 	return d[2]
 }
 
-// everything selects all events of two partitions.
+// everything selects all the events of a case that has two small partitions.
 var everything = map[int][]store.Range{0: {{From: 1, To: 100}}, 1: {{From: 1, To: 100}}}
 
 func retryNowEndsWait(s *subject) {

@@ -12,7 +12,7 @@ import (
 
 var progressKeeper = ability{"Settlement.Continues", func(s *subject) bool { return s.store.Capabilities().KeepsProgress }}
 
-// These cases are about [rheo.Continue].
+// These cases cover [rheo.Continue].
 func progressCases() []testCase {
 	return addNeed(progressKeeper, []testCase{
 		{name: "the progress outlasts failures and crashes", run: progressOutlastsFailures},
@@ -26,7 +26,7 @@ func progressCases() []testCase {
 	})
 }
 
-// handleNext receives one event of the group g as a user does, and settles it with the result.
+// handleNext receives one event of group "g" through a Receiver, and settles it with the given result.
 func (s *subject) handleNext(result error) *rheo.Delivery {
 	s.Helper()
 	receiver := rheo.NewReceiver(s.stream.Group("g"), nil)
@@ -61,7 +61,8 @@ func progressOutlastsFailures(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// Work that takes days meets more crashes than one event may cause.
+// A job that runs for days will see enough unrelated crashes to look like a poison message, unless each step clears its
+// strikes.
 func stepClearsStrikes(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
@@ -119,7 +120,7 @@ func eraseRemovesProgress(s *subject) {
 func keyWaitsForLastStep(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
-	const others = 300 // so many that a store may keep the events in rows
+	const others = 300 // enough that a store may move them out of its ledger
 	s.appendEvents(make([]rheo.Event, others)...)
 	s.retry("down", time.Hour, s.fetchEvents("g", others)...)
 	s.appendEvents(rheo.Event{ID: "export", Key: "acme"}, rheo.Event{ID: "mail", Key: "acme"})
@@ -148,7 +149,7 @@ func stepWaitsForEarlier(s *subject) {
 	s.checkEarly("a step behind a step", results[1])
 }
 
-// If a group has limits, its events wait in a queue for each key.
+// Pausing a key makes the group's events wait in per-key queues.
 func progressOutlastsTurns(s *subject) {
 	s.createStream(1, "g")
 	s.noError(s.stream.Group("g").PauseKey(s.Context(), "paused", "not paid", time.Time{}))

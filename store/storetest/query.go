@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Each database compares values in its own way. These cases check that a condition selects the same events on every
-// store: the number 1 does not equal the text "1", and texts compare by their bytes.
+// Every database compares values in its own way. These cases check that a condition selects the same events on every
+// store: the number 1 does not equal the string "1", and strings compare byte by byte.
 
 func queryCases() []testCase {
 	return []testCase{
@@ -36,7 +36,7 @@ func queryCases() []testCase {
 	}
 }
 
-// appendPayloads appends an event for each line, which has the ID, a space and the payload.
+// appendPayloads appends one event per line, where a line is an ID, a space and the payload.
 func (s *subject) appendPayloads(lines ...string) {
 	s.Helper()
 	events := make([]rheo.Event, len(lines))
@@ -47,7 +47,7 @@ func (s *subject) appendPayloads(lines ...string) {
 	s.appendEvents(events...)
 }
 
-// appendMixed appends events whose payload has a field v of every type.
+// appendMixed appends events whose field "v" covers every JSON type.
 func (s *subject) appendMixed() {
 	s.Helper()
 	s.createStream(1)
@@ -166,7 +166,7 @@ func numbersCompareExactly(s *subject) {
 	s.checkCondition("payload.n", ">", n("0.1"), "a b c d e f g j l m p")
 	s.checkCondition("payload.n", "=", n("0.10000000000000000555"), "j")
 	s.checkCondition("payload.n", "=", n("0.30"), "l")
-	s.checkCondition("payload.n", "=", 0.1+0.2, "l") // constants: exactly 0.3
+	s.checkCondition("payload.n", "=", 0.1+0.2, "l") // constant arithmetic gives exactly 0.3
 	s.checkCondition("payload.n", "=", 0, "n o")
 	s.checkCondition("payload.n", "=", 1e300, "p")
 	s.checkCondition("payload.n", "<", n("-1e18"), "h")
@@ -185,7 +185,7 @@ func textsCompareByBytes(s *subject) {
 	s.checkCondition("payload.v", ">", "a", "b aa as e e2 wide rocket")
 	s.checkCondition("payload.v", ">", "aa", "b e e2 wide rocket")
 	s.checkCondition("payload.v", ">=", "é", "e wide rocket")
-	s.checkCondition("payload.v", ">", "\uff5e", "rocket") // not so in UTF-16
+	s.checkCondition("payload.v", ">", "\uff5e", "rocket") // UTF-16 would sort these the other way
 	s.checkCondition("payload.v", "<", "9", "ten")
 	s.checkCondition("id", "<", "a", "B")
 	s.checkCondition("id", ">=", "rocket", "wide rocket ten")
@@ -294,7 +294,7 @@ func ownFields(s *subject) {
 	}
 }
 
-// There are many events, so that stores use their index by ID.
+// The log is long enough that stores use their ID index.
 func idsAreFound(s *subject) {
 	s.createStream(1)
 	n := s.scaleCount(3000)

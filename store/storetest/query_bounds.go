@@ -9,15 +9,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has more cases of query.go: for bounds of time and sequence, for the order, and for the limit.
+// These cases continue query.go, for time and sequence bounds, sort order and limits.
 
-// checkQuery fails the test unless the query returns exactly these events. Their IDs are separated by spaces.
+// checkQuery fails the test unless the query returns exactly the space-separated IDs.
 func (s *subject) checkQuery(what string, filter rheo.Filter, options rheo.QueryOptions, ids string) {
 	s.Helper()
 	equalList(s, what, s.queryIDs(filter, options), strings.Fields(ids))
 }
 
-// whereAll returns a filter with all conditions. Each is written as field, operator and value.
+// whereAll builds a filter from {field, operator, value} triples.
 func whereAll(conditions ...[3]any) rheo.Filter {
 	var f rheo.Filter
 	for _, c := range conditions {
@@ -130,8 +130,8 @@ func selectedPartitions(s *subject) {
 	s.checkQuery("with an ID of another partition", whereAll(in(0), [3]any{"id", "=", "2-1"}), o, "")
 }
 
-// appendScattered appends events to three partitions. Sorted by time they have another order than in the log, and another one than
-// the texts of their timestamps in many formats.
+// appendScattered appends events to three partitions. Their chronological order differs both from log order and from
+// the order that comparing formatted timestamps would give.
 func (s *subject) appendScattered() {
 	s.Helper()
 	s.createStream(3)
@@ -171,7 +171,7 @@ func queryOrder(s *subject) {
 
 func queryLimit(s *subject) {
 	s.createStream(1)
-	s.fillPartition(0, 1200) // more than two of the pages that the client reads
+	s.fillPartition(0, 1200) // more than two of the client's pages
 	some := where("sequence", ">", 100)
 	for _, c := range []struct{ limit, want, wantSome int }{
 		{1, 1, 1}, {499, 499, 499}, {500, 500, 500}, {501, 501, 501}, {1199, 1199, 1100}, {1200, 1200, 1100}, {5000, 1200, 1100}, {0, 1200, 1100},

@@ -8,7 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A quiet group is polled only once a minute. So a group with any unfinished event must not count as quiet, whatever that waits for.
+// Because a quiet group is polled only once a minute, a group with any unfinished event must not count as quiet,
+// whatever that event is waiting for.
 func findQuietGroups(s *subject) {
 	finder, ok := s.store.(store.QuietFinder)
 	if !ok {
@@ -46,11 +47,12 @@ func findQuietGroups(s *subject) {
 
 	s.noError(errors.Join(s.renew("in flight", time.Hour, inFlight...)...))
 	s.clock.Advance(30 * time.Minute)
-	s.fetchReport("in flight", store.FetchRequest{Max: 1, LeaseDuration: leaseDuration}) // it may clean up the first expiry
+	// The store may use this fetch to clean up the lease's original expiry.
+	s.fetchReport("in flight", store.FetchRequest{Max: 1, LeaseDuration: leaseDuration})
 	expect()
 }
 
-// checkQuiet checks that a group with an open event is not quiet.
+// checkQuiet checks that a group with a pending event is not reported as quiet.
 func (m *model) checkQuiet(g *modelGroup) {
 	m.Helper()
 	finder, ok := m.store.(store.QuietFinder)

@@ -7,10 +7,9 @@ import (
 	"strconv"
 )
 
-// SeedVariable is the environment variable that fixes the seed for everything random in the suite. Each case logs its seed.
+// SeedVariable names the environment variable that fixes the suite's random seed. Each randomized case logs its seed.
 const SeedVariable = "RHEO_TEST_SEED"
 
-// newRandom returns the random numbers of this case.
 func (s *subject) newRandom() *rand.Rand {
 	s.Helper()
 	seed := rand.Uint64()

@@ -12,10 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file evaluates queries in a second, simple way: one event at a time, on decoded JSON. It shares no code with package
-// storekit, which stores may use.
+// This file is an independent reference implementation of queries, which evaluates one event at a time on decoded JSON.
+// It deliberately shares no code with package storekit, which the stores may use.
 
-// queryField is a field of a condition, and a function that returns its value in an event.
 type queryField struct {
 	name  string
 	value func(*rheo.Event) (value any, exists bool)
@@ -64,7 +63,7 @@ var queryFields = []queryField{
 	{"metadata.m", func(e *rheo.Event) (any, bool) { v, exists := e.Metadata["m"]; return v, exists }},
 }
 
-// compareValues compares two values if they have the same type and this type has an order.
+// compareValues returns ok only for two strings or two numbers.
 func compareValues(a, b any) (order int, ok bool) {
 	switch a := a.(type) {
 	case string:
@@ -80,7 +79,6 @@ func compareValues(a, b any) (order int, ok bool) {
 	return 0, false
 }
 
-// equalsScalar is false for objects and arrays.
 func equalsScalar(v, scalar any) bool {
 	switch v.(type) {
 	case map[string]any, []any:
@@ -105,7 +103,7 @@ func (f queryField) isMetBy(e *rheo.Event, op string, value any) bool {
 	return exists && ok && map[string]bool{">": order > 0, ">=": order >= 0, "<": order < 0, "<=": order <= 0}[op]
 }
 
-// randomQuery is a random query together with a function for each of its conditions.
+// randomQuery pairs a filter with a reference predicate for each of its conditions.
 type randomQuery struct {
 	filter  rheo.Filter
 	options rheo.QueryOptions
@@ -154,7 +152,7 @@ func (q *randomQuery) addRandomCondition(rng *rand.Rand) {
 	q.addCondition(field, op, value)
 }
 
-// addBounds adds the conditions that stores use to read less: on the partition, the sequence and the timestamp.
+// addBounds adds conditions on the partition, sequence and timestamp, which stores use to narrow their reads.
 func (q *randomQuery) addBounds(rng *rand.Rand, partitions, last int, start time.Time) {
 	fieldNamed := func(name string) queryField {
 		return queryFields[slices.IndexFunc(queryFields, func(f queryField) bool { return f.name == name })]
@@ -191,7 +189,7 @@ func newRandomQuery(rng *rand.Rand, partitions, last int, start time.Time) *rand
 	return q
 }
 
-// selectEvents returns the IDs of the selected events. All are sorted as in the log.
+// selectEvents returns the IDs that the query should return. The argument must be in log order.
 func (q *randomQuery) selectEvents(all []rheo.Event) []string {
 	var found []rheo.Event
 	for _, e := range all {
@@ -215,7 +213,7 @@ func (q *randomQuery) selectEvents(all []rheo.Event) []string {
 	return idsOf(found)
 }
 
-// newPayload returns a payload of few names and values, so that conditions often find something.
+// newPayload draws from a small set of names and values, so that random conditions often match.
 func newPayload(rng *rand.Rand, depth int) any {
 	if depth > 1 || rng.IntN(3) > 0 {
 		return newScalar(rng, false)
@@ -256,7 +254,7 @@ func randomQueries(s *subject) {
 	}
 	const (
 		most   = 400 // queries
-		enough = 100 // events that they must find together
+		enough = 100 // total matches required
 	)
 	found := 0
 	for n := 0; n < s.scaleCount(most) || found < enough && n < most; n++ {

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases change the ordering of a group while it has events in flight and waiting. The group must keep its
-// progress, and follow the new ordering from the next fetch on.
+// These cases change a group's ordering while it has events in flight and waiting. The group must keep its progress,
+// and apply the new ordering from the next fetch on.
 
 func reorderingCases() []testCase {
 	return addNeed(reorderer, []testCase{
@@ -27,7 +27,7 @@ func (s *subject) setOrdering(group string, ordering rheo.Ordering) {
 	s.noError(s.stream.Group(group).SetOrdering(s.Context(), ordering))
 }
 
-// fetchFrom fetches until nothing is due, and checks which sequences come, and by which ordering.
+// fetchFrom fetches until nothing is due, and checks the sequences and the ordering that the store reports.
 func (s *subject) fetchFrom(from rheo.Store, group string, ordering rheo.Ordering, sequences ...int64) (all []*rheo.Delivery) {
 	s.Helper()
 	for {
@@ -66,7 +66,7 @@ func reorderingKeepsProgress(s *subject) {
 	s.checkFinished("g")
 }
 
-// The consumer settles after the change, and does not know of it yet.
+// The consumer settles an event after the change, but before it has learned of the change.
 func reorderingFreesPartition(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingPartition})
@@ -83,7 +83,7 @@ func reorderingFreesPartition(s *subject) {
 
 func reorderingFreesKeys(s *subject) {
 	s.createStream(1)
-	for _, n := range []int{3, 100} { // stores may keep many waiting events in another way
+	for _, n := range []int{3, 100} { // a store may use a different structure for many waiting events
 		for _, ordering := range []rheo.Ordering{rheo.OrderingPartition, rheo.OrderingNone} {
 			group := fmt.Sprint(ordering, n)
 			s.createGroup(group, rheo.GroupConfig{Start: rheo.End, Ordering: rheo.OrderingKey})

@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// These cases check which events a replay delivers again: exactly the selected ones that the group has had.
-// replay_effects.go checks what it does to their state.
+// A replay redelivers exactly those selected events that the group has already reached. The cases in replay_effects.go
+// check what it does to their state.
 
 func replayCases() []testCase {
 	return []testCase{
@@ -39,7 +39,7 @@ func replayCases() []testCase {
 	}
 }
 
-// createFinished creates a stream with n events in one partition, and the group "g" that has finished them.
+// createFinished creates a single-partition stream with n events, all of them finished by group "g".
 func (s *subject) createFinished(n int) {
 	s.Helper()
 	s.createStream(1, "g")
@@ -47,7 +47,8 @@ func (s *subject) createFinished(n int) {
 	equal(s, "finished events", len(s.finishAll("g")), n)
 }
 
-// checkReplay fails the test unless the replay selects exactly these events, separated by spaces, of finished ones.
+// checkReplay fails the test unless the filter replays exactly the given events. The group must have no unfinished
+// events.
 func (s *subject) checkReplay(what string, filter rheo.Filter, ids ...string) {
 	s.Helper()
 	equal(s, "events replayed by "+what, s.replay("g", filter), int64(len(ids)))
@@ -64,7 +65,8 @@ func replayFromSequence(s *subject) {
 	s.ack(s.fetchAll("g", 1, 2, 3, 4, 5, 6)...)
 }
 
-// The first 10 of 200 events are finished, and 150 were delivered. A replay from 120 must not affect the events 11 to 119.
+// Of 200 events, 150 have been delivered, and the frontier is at 10. A replay from 120 must not affect events 11 to
+// 119.
 func replayAboveFrontier(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 200)
@@ -172,7 +174,6 @@ func replayInOrder(s *subject) {
 	s.ack(s.fetchBatch(10, 4, 5, 6)...)
 }
 
-// The group starts after sequence 10, but the log has only 3 events.
 func replayAfterLog(s *subject) {
 	s.createStream(1)
 	s.fillPartition(0, 3)
@@ -204,7 +205,8 @@ func replayTwice(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// countSeparate returns more separate events than a ledger has room for, if the store has no such limit.
+// countSeparate returns how many non-adjacent events a case should use. For a store with UnlimitedWaiting, that is more
+// than a ledger can hold.
 func (s *subject) countSeparate() int {
 	if s.config.UnlimitedWaiting {
 		return s.scaleCount(ledger.DefaultMaxRuns + 100)

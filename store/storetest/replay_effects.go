@@ -7,10 +7,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// These cases check what a replay does to an event: it ends its lease or its delay, removes its dead letter, and begins
-// again with attempt 1.
+// These cases check what a replay does to an event: it ends the event's lease or delay, removes its dead letter, and
+// restarts at attempt 1.
 
-// The events are finished, dead and in flight when they are replayed.
+// At the time of the replay, event 1 is finished, 2 is a dead letter and 3 is in flight.
 func replayRestartsAttempts(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 2})

@@ -8,7 +8,7 @@ import (
 )
 
 // After a failover or a restore, the database has lost its latest changes, but running processes still remember them.
-// These cases check that such a process neither skips new events nor delivers events that are gone.
+// These cases check that such a process neither skips new events nor delivers lost ones.
 
 func restoreCases() []testCase {
 	return addNeed(restorable, []testCase{
@@ -23,7 +23,7 @@ func restoreCases() []testCase {
 	})
 }
 
-// backUp copies the data. Restore puts the copy back, as a failover to a replica that is behind does.
+// backUp takes a snapshot of the data. Calling restore returns to that snapshot, like a failover to a lagging replica.
 func (s *subject) backUp() (restore func()) {
 	s.Helper()
 	putBack := s.config.BackUp(s.T, s.store, s.clock)
@@ -35,7 +35,7 @@ func (s *subject) backUp() (restore func()) {
 	}
 }
 
-// appendNamed appends n events to partition 0, whose IDs begin with the prefix, and returns the IDs.
+// appendNamed appends n copies of like to partition 0, with the IDs prefix1, prefix2 and so on, and returns those IDs.
 func (s *subject) appendNamed(prefix string, n int, like rheo.Event) (ids []string) {
 	s.Helper()
 	events := make([]rheo.Event, n)
@@ -46,7 +46,8 @@ func (s *subject) appendNamed(prefix string, n int, like rheo.Event) (ids []stri
 	return idsOf(s.appendTo(0, events...))
 }
 
-// The process knows of events that the database loses. Others get their sequences, so it must neither pass them nor deliver what it remembers.
+// New events reuse the sequences of the lost ones, so the process must neither skip those sequences nor deliver the
+// events that it has cached for them.
 func databaseGoesBack(s *subject) {
 	s.createStream(1, "g", "idle")
 	s.appendNamed("old ", 2, rheo.Event{})
@@ -59,7 +60,7 @@ func databaseGoesBack(s *subject) {
 	restore()
 
 	for _, d := range held {
-		if s.tryAck(s.store, d) != nil { // a restart may have ended the lease
+		if s.tryAck(s.store, d) != nil { // the restore may have ended the lease
 			s.expireLeases()
 			s.finishAll("g")
 		}
@@ -70,7 +71,7 @@ func databaseGoesBack(s *subject) {
 		}
 		equal(s, "frontier of "+group, s.frontierOf(group), 2)
 	}
-	for _, n := range []int{3, 30} { // fewer than were lost, and more
+	for _, n := range []int{3, 30} { // first fewer events than were lost, then more
 		want := s.appendNamed(fmt.Sprint("new ", n, " "), n, rheo.Event{})
 		for _, group := range []string{"g", "idle"} {
 			equalList(s, "new events of "+group, s.finishAll(group), want)
@@ -94,9 +95,10 @@ func filterGoesBack(s *subject) {
 	equalList(s, "new events", s.finishAll("g"), want)
 }
 
-// One process remembers keys whose sequences belong to other events afterwards. Meanwhile another process has leased those.
+// One process has cached the keys of events that are then lost. Their sequences are reused for events with a different
+// key, which a second process leases.
 func keysGoBack(s *subject) {
-	for _, n := range []int{1, 600} { // stores may treat many keys in another way
+	for _, n := range []int{1, 600} { // a store may take a different path for many events
 		group := fmt.Sprint("g", n)
 		s.createStream(1)
 		s.createGroup(group, rheo.GroupConfig{Start: rheo.End, Ordering: rheo.OrderingKey})

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about Trim and the limits of a stream. Old events go, but never one that a group has begun and not
-// finished, and a dead letter keeps its event.
+// These cases cover Trim and retention limits. Old events are removed from the log, but a group never loses a pending
+// event or a dead letter.
 
 func retentionCases() []testCase {
 	return append([]testCase{
@@ -131,7 +131,8 @@ func groupsBeginWithFirstEvent(s *subject) {
 	equal(s, "events replayed", s.replay("old", sequencesFrom(1)), 2)
 }
 
-// A replay can begin while Trim removes what the group had finished before. So Trim itself must keep what is open.
+// A replay can reopen a finished event after a trim has been planned, so Store.Trim itself must retain every pending
+// event.
 func groupKeepsBegunEvents(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 6)
@@ -149,7 +150,6 @@ func groupKeepsBegunEvents(s *subject) {
 	equal(s, "missed events", s.groupInfo("g").Missed, 2)
 }
 
-// An event fails, the stream is trimmed, and the event is redriven, fails again, and is redriven again.
 func deadLetterKeepsEvent(s *subject) {
 	s.createStream(1, "g", "other")
 	payload := `{"total": 12}`
@@ -171,7 +171,7 @@ func deadLetterKeepsEvent(s *subject) {
 		checkEvent("dead letter", &letter.Event)
 		equal(s, "events in the log", len(s.queryIDs(rheo.Filter{}, rheo.QueryOptions{})), 0)
 		equal(s, "redriven", s.redrive("g", letter), 1)
-		s.trimAll(3) // removes what nobody needs any more
+		s.trimAll(3) // must not drop the redriven event's retained copy
 		d = s.fetchNext("g", 2)
 		checkEvent("delivery", &d[0].Event)
 		s.retry("still no card", 0, d[0])
@@ -189,7 +189,6 @@ func deadLetterKeepsEvent(s *subject) {
 	equal(s, "events that are left", len(read), 0)
 }
 
-// ensureConfig changes the configuration of the stream.
 func (s *subject) ensureConfig(c rheo.StreamConfig) {
 	s.Helper()
 	_, err := s.client.EnsureStream(s.Context(), s.stream.Name(), &c)
@@ -266,7 +265,6 @@ func abandonedGroupHoldsNothing(s *subject) {
 	equalList(s, "events of the abandoned group", s.finishAll("abandoned"), []string{"0-5"})
 }
 
-// Each event must reach the group, although two goroutines trim all the time.
 func trimWhileWorking(s *subject) {
 	s.createStream(2, "g")
 	s.ensureConfig(rheo.StreamConfig{MaxEvents: 10})
@@ -274,7 +272,7 @@ func trimWhileWorking(s *subject) {
 		writers  = 3
 		trimmers = 2
 	)
-	each := max(s.scaleCount(100), 20) // with fewer, there is nothing to trim
+	each := max(s.scaleCount(100), 20) // fewer would leave nothing to trim
 	var got []string
 	s.runTogether(writers+trimmers+1, func(i int) error {
 		switch {

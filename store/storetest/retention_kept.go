@@ -4,7 +4,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The events 3, 23 and 43 are kept beside the log, and the first of them becomes a dead letter.
+// Events 3, 23 and 43 exist only as retained copies, and event 3 becomes a dead letter.
 func keptIsFound(s *subject) {
 	s.createKept(3)
 	g := s.stream.Group("g")

@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about retention that passes open events. One event that waits must not keep all later ones, and must lose
-// nothing when the store keeps it beside the log.
+// These cases cover trimming past pending events. A single waiting event must not block retention, so the store removes
+// it from the log and keeps a retained ("kept") copy, which must behave like the original.
 
 var openKeeper = ability{"Capabilities.KeepsOpen", func(s *subject) bool { return s.store.Capabilities().KeepsOpen }}
 
@@ -35,13 +35,13 @@ func openRetentionCases() []testCase {
 	})
 }
 
-// keptBase is the timestamp before the first event of createKept. Each event is a second later than the one before.
 var keptBase = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func keptTime(sequence int64) time.Time { return keptBase.Add(time.Duration(sequence) * time.Second) }
 
-// createKept creates a stream that keeps 10 events, and a group g that has had them all. The events 3, 23, 43 … have the key "slow", and
-// wait for an hour. After the last of them, 19 more follow. All other events are finished. Then it trims the stream.
+// createKept creates a trimmed stream with MaxEvents 10, in which group "g" has the given number of waiting events as
+// retained copies. They are events 3, 23, 43 and so on, all have the key "slow", and are blocked for an hour. All other
+// events are finished.
 func (s *subject) createKept(waiting int) {
 	s.Helper()
 	n := 20*waiting + 2
@@ -49,7 +49,7 @@ func (s *subject) createKept(waiting int) {
 	equal(s, "events removed", s.trimStream(), int64(n-10))
 }
 
-// appendAndHandle is createKept without the trim, for any events that wait.
+// appendAndHandle is like createKept, but lets the caller choose which events wait, and doesn't trim.
 func (s *subject) appendAndHandle(n int, waits func(sequence int64) bool) {
 	s.Helper()
 	s.createStream(1)
@@ -79,7 +79,7 @@ func (s *subject) appendAndHandle(n int, waits func(sequence int64) bool) {
 	s.ensureConfig(rheo.StreamConfig{MaxEvents: 10})
 }
 
-// checkKept compares the events that group g lists as pending, and the number of copies after a trim.
+// checkKept checks that group "g" has exactly the given pending events, and that a trim leaves as many retained copies.
 func (s *subject) checkKept(sequences ...int64) {
 	s.Helper()
 	pending, err := rheo.Collect(s.stream.Group("g").Pending(s.Context()))
@@ -135,7 +135,7 @@ func retentionPassesWaiting(s *subject) {
 	s.checkFinished("g")
 }
 
-// Event 3 waits alone. From event 101 on, every fifth waits.
+// Event 3 is an isolated waiting event, while from event 101 on, every fifth event is waiting.
 func backlogStaysInLog(s *subject) {
 	s.appendAndHandle(200, func(sequence int64) bool { return sequence == 3 || sequence > 100 && sequence%5 == 1 })
 	equal(s, "events removed", s.trimStream(), 100)
@@ -149,7 +149,7 @@ func backlogStaysInLog(s *subject) {
 	s.checkCopies(21)
 }
 
-// So many events wait that a store may keep them in another way. Its process knows none of their keys.
+// Enough events are waiting that a store may move them out of its ledger, and the restart clears any cached keys.
 func keptKeepsOrder(s *subject) {
 	s.createKept(100)
 	if s.guarantees().Durable {
@@ -188,7 +188,7 @@ func keptIsErased(s *subject) {
 	equal(s, "events erased by ID", erase(rheo.Filter{IDs: []string{"0-23"}}), 1)
 	s.checkKept(3, 43, 63)
 	s.clock.Advance(2 * time.Hour)
-	s.ack(s.fetchNext("g", 3)...) // its copy stays until the next trim
+	s.ack(s.fetchNext("g", 3)...) // its retained copy stays until the next trim
 	equal(s, "events erased by their metadata", erase(where("metadata.tenant", "=", "t-17")), 3)
 	read, err := s.tryRead(s.store, 0, 0, 1)
 	s.noError(err)
@@ -215,7 +215,8 @@ func keptIsRepaired(s *subject) {
 	equal(s, "dead letter", s.checkDeadLetters("g", 23, 43)[1].ID, "0-43")
 }
 
-// Event 30 is kept, and the log begins with event 31. So the second replay is one range, which ends with the events of the first.
+// Event 30 is a retained copy and the log starts at 31, so the second replay is one contiguous range that overlaps the
+// first.
 func keptIsReplayedOnce(s *subject) {
 	s.appendAndHandle(40, func(sequence int64) bool { return sequence == 30 })
 	s.trimAll(30)
@@ -241,7 +242,7 @@ func seekLeavesKept(s *subject) {
 	s.checkKept()
 }
 
-// The events wait in a burst, and are more than one call of Trim checks.
+// There are more retained copies than one call of Trim examines.
 func manyKeptGo(s *subject) {
 	const waiting = store.KeptPerTrim + 50
 	s.appendAndHandle(waiting+100, func(sequence int64) bool { return sequence <= waiting })
@@ -254,7 +255,7 @@ func manyKeptGo(s *subject) {
 	}
 }
 
-// lateTrimmer is a store whose trims arrive after something else has happened.
+// lateTrimmer calls meanwhile before each Trim reaches the store.
 type lateTrimmer struct {
 	rheo.Store
 	meanwhile func()
@@ -267,7 +268,7 @@ func (l lateTrimmer) Trim(ctx context.Context, r store.TrimRequest) (int64, erro
 	return l.Store.Trim(ctx, r)
 }
 
-// trimLate is trimStream, but calls meanwhile between the plan and the removal.
+// trimLate is like trimStream, but calls meanwhile between planning the trim and applying it.
 func (s *subject) trimLate(meanwhile func()) int64 {
 	s.Helper()
 	n, err := rheo.New(lateTrimmer{s.store, sync.OnceFunc(meanwhile)}, nil).Stream(s.stream.Name()).Trim(s.Context())

@@ -14,15 +14,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The command rheo prove runs the cases on a user's database, where there is no [testing.T]. This file stands in for
-// it: it runs one case, and returns its outcome as an error.
+// The "rheo prove" command runs the cases against a user's database, without a [testing.T]. This file provides a
+// substitute, which runs one case and returns its outcome as an error.
 
 // Target tells [RunCase] how to open a store.
 type Target struct {
-	// Open returns a store that uses the clock. Each call must open the same data, which has no streams when the case begins.
+	// Open returns a store that uses the given clock. Every call must open the same data, which must contain no streams
+	// when the case starts.
 	Open func(clock *Clock) rheo.Store
-	// BeginTx begins a transaction in the database of the store. If it is nil or returns [rheo.ErrUnsupported], cases that need a
-	// transaction are skipped.
+	// BeginTx starts a transaction in the store's database. If it is nil or returns [rheo.ErrUnsupported], cases that
+	// need a transaction are skipped.
 	BeginTx func(ctx context.Context) (Transaction, error)
 	// OneProcess indicates that only one store can have the data open at a time.
 	OneProcess bool
@@ -62,7 +63,7 @@ func (t Target) runCase(ctx context.Context, name string, tc testCase) error {
 		s.skipWithout(tc.needs)
 		tc.run(s)
 	})
-	cancel() // package testing also ends the context first
+	cancel() // like package testing, cancel the context before the cleanups
 	for _, cleanup := range slices.Backward(r.cleanups) {
 		s.runInGoroutine(cleanup)
 	}
@@ -72,7 +73,7 @@ func (t Target) runCase(ctx context.Context, name string, tc testCase) error {
 	return r.skipped
 }
 
-// configFor returns a configuration whose functions report to s, and not to a test.
+// configFor returns a Config whose callbacks report to s instead of to a testing.T.
 func (t Target) configFor(s *subject) Config {
 	c := Config{OneWriter: t.OneWriter, Scale: t.Scale}
 	c.Reopen = func(_ *testing.T, old rheo.Store, _ storekit.Clock) rheo.Store {
@@ -97,7 +98,7 @@ func (t Target) configFor(s *subject) Config {
 	return c
 }
 
-// runInGoroutine calls f and waits for it. Fatalf and Skipf end the goroutine that calls them, so f needs its own.
+// runInGoroutine runs f on its own goroutine and waits for it, because Fatalf and Skipf call runtime.Goexit.
 func (s *subject) runInGoroutine(f func()) {
 	done := make(chan struct{})
 	go func() {
@@ -108,7 +109,7 @@ func (s *subject) runInGoroutine(f func()) {
 	<-done
 }
 
-// recorder is a reporter that keeps the outcome of a case.
+// recorder is a reporter that records a case's outcome.
 type recorder struct {
 	name string
 

@@ -10,8 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about scheduled events. Each is appended once and never early, or else it is cancelled, even if both
-// happen at the same moment.
+// A scheduled event is either cancelled or appended exactly once, even if the two race, and it is never appended early.
 
 func scheduleCases() []testCase {
 	return addNeed(scheduler, []testCase{
@@ -54,12 +53,13 @@ func scheduleTxCases() []testCase {
 	}))
 }
 
-// timeAfter returns a time of the store in whole milliseconds, because the clocks of some stores are no better.
+// timeAfter returns the store's time plus d. It truncates to milliseconds, which is the precision of some stores'
+// clocks.
 func (s *subject) timeAfter(d time.Duration) time.Time {
 	return s.clock.Now().UTC().Truncate(time.Millisecond).Add(d)
 }
 
-// laterEvents returns events whose names are their IDs.
+// laterEvents returns events that are due after d. Their names default to their IDs.
 func (s *subject) laterEvents(d time.Duration, ids ...string) []rheo.ScheduledEvent {
 	events := make([]rheo.ScheduledEvent, len(ids))
 	for i, id := range ids {
@@ -82,7 +82,7 @@ func (s *subject) cancel(key, name string) bool {
 	return cancelled
 }
 
-// appendDueAfter lets time pass, and returns how many events were due.
+// appendDueAfter advances the clock, appends the events that are due, and returns their number.
 func (s *subject) appendDueAfter(d time.Duration) int {
 	s.Helper()
 	s.clock.Advance(d)
@@ -169,7 +169,7 @@ func scheduledKeepOrder(s *subject) {
 	events := make([]rheo.ScheduledEvent, n)
 	ids := make([]string, n)
 	byKey := make(map[string][]string)
-	for i := range n { // the second half is due first, and each half at one time
+	for i := range n { // the second half is due an hour before the first
 		events[i] = s.laterEvents(time.Duration(2-i/(n/2))*time.Hour, fmt.Sprint("e", n-i))[0]
 		events[i].Key = fmt.Sprint("k", i%5)
 	}
@@ -226,7 +226,7 @@ func scheduledIsReplaced(s *subject) {
 	equalList(s, "log", sortIDs(s.allIDs()), []string{"4", "5", "6", "other key", "other name"})
 }
 
-// A process has read due events, and stalls before it appends them.
+// A process reads the due events, and then stalls before appending them.
 func scheduledChangesDuringMove(s *subject) {
 	s.createStream(1)
 	s.schedule(s.laterEvents(0, "postponed", "cancelled", "unchanged")...)
@@ -269,7 +269,7 @@ func scheduledTwice(s *subject) {
 	s.schedule(first[1])
 	s.checkScheduled()
 
-	// As if it was scheduled again at the moment when it was appended.
+	// Simulate an event that is rescheduled at the very moment it is appended.
 	s.noError(s.store.(rheo.Scheduler).Schedule(s.Context(), store.ScheduleRequest{Stream: s.stream.Name()}, first))
 	equal(s, "cancelled although the log has it", s.cancel("", "a"), false)
 	s.appendDueAfter(0)
@@ -290,7 +290,8 @@ func scheduledIDIsTaken(s *subject) {
 	equalList(s, "events with the other type", s.queryIDs(rheo.Filter{Types: []string{"other"}}, rheo.QueryOptions{}), []string{"taken"})
 }
 
-// cancelRacesAppend schedules due events and cancels them at once, while two others append what is due.
+// cancelRacesAppend schedules events that are already due and immediately cancels them, while two goroutines keep
+// calling AppendDue.
 func cancelRacesAppend(s *subject, other *rheo.Stream) {
 	s.createStream(2)
 	const workers = 3
@@ -371,7 +372,7 @@ func scheduledEndWithStream(s *subject) {
 	s.checkScheduled()
 	equal(s, "events appended to a new stream with the name", s.appendDueAfter(time.Hour), 0)
 
-	// The client remembers two partitions, and another one creates the stream again.
+	// The client has cached a count of two partitions when another client re-creates the stream with seven.
 	s.schedule(s.laterEvents(time.Hour, "d")...)
 	s.noError(newClient(s.store).Stream(s.stream.Name()).Delete(s.Context()))
 	again, err := newClient(s.store).EnsureStream(s.Context(), s.stream.Name(), &rheo.StreamConfig{Partitions: 7})
@@ -384,7 +385,7 @@ func scheduledEndWithStream(s *subject) {
 	s.checkScheduled("e", "f", "g")
 }
 
-// timeList is a [rheo.Recurrence] that ends.
+// timeList is a finite [rheo.Recurrence].
 type timeList []time.Time
 
 // Next implements [rheo.Recurrence].
@@ -398,7 +399,7 @@ func (l timeList) Next(t time.Time) time.Time {
 }
 
 func repeatForEachKey(s *subject) {
-	s.createStream(2) // so some keys share a partition
+	s.createStream(2) // fewer partitions than keys
 	keys := []string{"", "alice", "Alice", "bob\n", strings.Repeat("🔑", store.MaxKeyBytes/4)}
 	name := strings.Repeat("ñ", 110)
 	times := timeList{s.timeAfter(50 * time.Millisecond), s.timeAfter(100 * time.Millisecond)}
@@ -410,7 +411,7 @@ func repeatForEachKey(s *subject) {
 			return s.stream.Repeat(s.Context(), name, times, rheo.Event{Key: keys[i%len(keys)]})
 		}
 		defer s.clock.Advance(time.Second)
-		for ended.Load() == 0 { // until each key has a Repeat that runs
+		for ended.Load() == 0 { // wait until every key has a running Repeat
 			info, err := s.stream.ScheduleInfo(s.Context())
 			if err != nil || info.Waiting == int64(len(keys)) {
 				return err
@@ -483,7 +484,7 @@ func cancelInTransaction(s *subject) {
 	equal(s, "cancelled", cancelTx(committed, "cancelled"), true)
 	s.checkScheduled("kept", "cancelled")
 	s.clock.Advance(time.Hour)
-	s.runTogether(2, func(i int) error { // the events are due while the transaction is open
+	s.runTogether(2, func(i int) error { // the events became due while the transaction was open
 		if i == 0 {
 			_, err := s.stream.AppendDue(s.Context())
 			return err
@@ -502,7 +503,7 @@ func openTransactionHoldsFew(s *subject) {
 	s.schedule(s.laterEvents(time.Hour, "later")...)
 	first := s.beginTx()
 	second := s.beginTx()
-	for i, tx := range []Transaction{first, second} { // in the same gap of an index
+	for i, tx := range []Transaction{first, second} { // both names fall into the same index gap
 		cancelled, err := s.stream.CancelTx(s.Context(), tx.Tx, "", fmt.Sprint("missing ", i))
 		s.noError(err)
 		equal(s, "cancelled", cancelled, false)

@@ -12,12 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A search by time skips parts of the log. These cases check that it skips no event that it should find, even if the
-// timestamps are out of order.
+// A search by time uses time marks to skip parts of the log. These cases check that it never skips a matching event,
+// even if timestamps are out of order.
 
 var searchStart = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// appendTimes appends events whose timestamps mostly rise by a second. Some are equal, some a little late, and a few are off by years.
+// appendTimes appends events whose timestamps rise by about a second per event. Some are equal, some slightly out of
+// order, and a few are off by years.
 func (s *subject) appendTimes(random *rand.Rand, partition, n int) []rheo.Event {
 	s.Helper()
 	events := make([]rheo.Event, n)
@@ -31,7 +32,8 @@ func (s *subject) appendTimes(random *rand.Rand, partition, n int) []rheo.Event 
 	return s.appendTo(partition, events...)
 }
 
-// The first partition is long enough for its append to make time marks. Queries must make those of the second one.
+// The first partition is long enough that the append creates its time marks. In the second, the queries have to create
+// them.
 func searchLongLog(s *subject) {
 	const long = 8500
 	random := s.newRandom()
@@ -58,7 +60,7 @@ func searchLongLog(s *subject) {
 	}
 }
 
-// removeSome trims and erases events of the first partition, and returns the others.
+// removeSome trims and erases some events in partition 0, and returns the remaining events.
 func (s *subject) removeSome(all []rheo.Event) []rheo.Event {
 	s.Helper()
 	const (
@@ -78,7 +80,7 @@ func (s *subject) removeSome(all []rheo.Event) []rheo.Event {
 	})
 }
 
-// selectByTimes returns the result of a query without a limit. The events come by partition and sequence.
+// selectByTimes computes the expected result of a query, ignoring its limit. The events must be in log order.
 func selectByTimes(all []rheo.Event, filter rheo.Filter, o rheo.QueryOptions) []rheo.Event {
 	selected := slices.DeleteFunc(slices.Clone(all), func(e rheo.Event) bool {
 		return !filter.Since.IsZero() && e.Timestamp.Before(filter.Since) ||
@@ -156,7 +158,7 @@ func pagesOfLargeEvents(s *subject) {
 	for _, byTime := range []bool{false, true} {
 		equalList(s, "events", s.queryIDs(rheo.Filter{Since: searchStart}, rheo.QueryOptions{ByTime: byTime}), want)
 	}
-	if hasInterface[rheo.Searcher](s.store) { // earlier stores need not know the limit
+	if hasInterface[rheo.Searcher](s.store) { // older stores may not implement MaxPageBytes
 		page, more, err := s.store.Query(s.Context(), store.QueryRequest{Stream: s.stream.Name(), Limit: 100})
 		s.noError(err)
 		equal(s, "events of a page", len(page), inPage)

@@ -7,8 +7,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// These cases move a group to another position. Afterwards it gets exactly the events after that position, and its
-// earlier leases are lost.
+// After a seek, a group receives exactly the events after the new position, and all its earlier leases are lost.
 
 func seekCases() []testCase {
 	return []testCase{
@@ -65,11 +64,11 @@ func seekAfterSequences(s *subject) {
 		s.Helper()
 		s.noError(s.store.Seek(s.Context(), s.stream.Name(), "g", after))
 	}
-	seek(3, 0, 4) // forward, with events that were never delivered
+	seek(3, 0, 4) // forward, past events that were never delivered
 	equalList(s, "events", sortIDs(s.finishAll("g")), []string{"0-4", "1-1", "1-2", "1-3", "1-4"})
 	seek(4, 2, 3)
 	equalList(s, "events", sortIDs(s.finishAll("g")), []string{"1-3", "1-4", "2-4"})
-	seek(4, 4, 6) // after an event that does not exist yet
+	seek(4, 4, 6) // past the end of partition 2
 	equal(s, "lag", s.groupLag("g"), 0)
 	s.fillPartition(2, 3)
 	equalList(s, "events", s.finishAll("g"), []string{"2-7"})

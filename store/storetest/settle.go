@@ -12,11 +12,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// One call settles many leases. These cases check that each gets its own outcome and its own result, whatever happens
-// to the others.
+// One call settles many leases. These cases check that each lease gets its own outcome and result, whatever happens to
+// the others.
 //
-// The helpers fetchNext, fetchAll and checkDeadLetters are assertions, and their numbers are the expected sequences. So
-// fetchAll("g", 2, 4) checks that the group "g" gets only the events 2 and 4, and fetchAll("g") that it gets nothing.
+// The helpers fetchNext, fetchAll and checkDeadLetters are assertions that take the expected sequences. For example,
+// fetchAll("g", 2, 4) checks that group "g" gets only events 2 and 4, and fetchAll("g") that it gets nothing.
 
 func settleCases() []testCase {
 	return []testCase{
@@ -34,7 +34,6 @@ func settleCases() []testCase {
 	}
 }
 
-// settlementsAs returns a settlement with this outcome for each delivery.
 func settlementsAs(outcome store.Outcome, deliveries ...*rheo.Delivery) []store.Settlement {
 	return settlementsOf(store.Settlement{Outcome: outcome, Reason: "because of " + string(outcome)}, deliveries...)
 }
@@ -60,7 +59,7 @@ func batchWithEveryOutcome(s *subject) {
 	equal(s, "error before the delayed retry", s.fetchAll("g", 5)[0].LastError, "delayed")
 }
 
-// Settlements in random order, a third of them with stale leases, each with a random outcome.
+// The settlements have random outcomes and a random order, and a third of their leases are stale.
 func resultsInOrder(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 3})
@@ -98,7 +97,7 @@ func resultsInOrder(s *subject) {
 	s.checkSettled(open, dead)
 }
 
-// checkSettled checks the dead letters of the group, and the events that come again after a retry or a release.
+// checkSettled checks the group's dead letters, and the events that are redelivered after a retry or a release.
 func (s *subject) checkSettled(open map[int64]store.Outcome, dead map[int64]bool) {
 	s.Helper()
 	letters := s.deadLetters("g")
@@ -256,7 +255,7 @@ func reasonsAreKept(s *subject) {
 	}
 }
 
-// The errors go through a receiver, which makes texts of them that every store can keep.
+// The errors go through a Receiver, which sanitizes their text so that every store can save it.
 func errorTextsAreKept(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 100})
@@ -292,8 +291,8 @@ func errorTextsAreKept(s *subject) {
 	}
 }
 
-// Four callers settle neighbouring events at the same time. Each takes every fourth delivery, in batches of three: the first caller
-// settles 0, 4 and 8, while the second settles 1, 5 and 9.
+// Four callers settle interleaved events concurrently, in batches of three. For example, the first caller settles
+// deliveries 0, 4 and 8 while the second settles 1, 5 and 9.
 func concurrentBatches(s *subject) {
 	s.createStream(2, "g")
 	n := s.scaleCount(200)

@@ -11,13 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the steps with which cases create streams, append events and look at the result. Each fails the test if
-// its call fails, so a case reads as a list of steps. consume.go has the steps of a consumer.
+// Cases use these steps to create streams, append events and inspect the result. A step fails the test if its call
+// fails, so that a case reads as a plain list of steps. The consumer's steps are in consume.go.
 
-// leaseDuration is the duration of all leases, unless a case chooses another.
 const leaseDuration = 30 * time.Second
 
-// createStream creates the stream of the case, and groups with the default configuration.
+// createStream creates the case's stream, and any named groups with the default configuration.
 func (s *subject) createStream(partitions int, groups ...string) {
 	s.Helper()
 	_, err := s.client.EnsureStream(s.Context(), s.stream.Name(), &rheo.StreamConfig{Partitions: partitions})
@@ -33,13 +32,12 @@ func (s *subject) createGroup(name string, c rheo.GroupConfig) {
 	s.noError(err)
 }
 
-// createGroupAfter creates a group that begins after the given sequence of each partition.
+// createGroupAfter creates a group that starts after the given sequence in each partition.
 func (s *subject) createGroupAfter(name string, after ...int64) {
 	s.Helper()
 	s.noError(s.store.EnsureGroup(s.Context(), s.stream.Name(), name, rheo.GroupConfig{}, after))
 }
 
-// newEvent returns an event whose payload has its ID.
 func newEvent(id string) rheo.Event {
 	return rheo.Event{ID: id, Payload: fmt.Appendf(nil, `{"id":%q}`, id)}
 }
@@ -52,7 +50,8 @@ func newEvents(ids ...string) []rheo.Event {
 	return events
 }
 
-// eventsIn returns events of one partition, for tryAppend and appendDirectly. The client would choose a partition by the key.
+// eventsIn returns events with Partition set. Only tryAppend and appendDirectly honor that field, because the client
+// chooses the partition itself.
 func eventsIn(partition int, ids ...string) []rheo.Event {
 	events := newEvents(ids...)
 	for i := range events {
@@ -61,7 +60,6 @@ func eventsIn(partition int, ids ...string) []rheo.Event {
 	return events
 }
 
-// appendEvents appends events as a user does.
 func (s *subject) appendEvents(events ...rheo.Event) []rheo.Event {
 	s.Helper()
 	stored, err := s.stream.Append(s.Context(), events...)
@@ -70,7 +68,6 @@ func (s *subject) appendEvents(events ...rheo.Event) []rheo.Event {
 	return stored
 }
 
-// appendTo appends events to a partition.
 func (s *subject) appendTo(partition int, events ...rheo.Event) []rheo.Event {
 	s.Helper()
 	stored, err := s.stream.AppendTo(s.Context(), partition, events...)
@@ -79,8 +76,8 @@ func (s *subject) appendTo(partition int, events ...rheo.Event) []rheo.Event {
 	return stored
 }
 
-// appendDirectly appends events without the client, so that one batch can have events of several partitions, and the number of
-// duplicates can be checked.
+// appendDirectly bypasses the client, so that a case can choose each event's partition and see the number of
+// duplicates.
 func (s *subject) appendDirectly(events ...rheo.Event) (stored []rheo.Event, duplicates int) {
 	s.Helper()
 	stored, duplicates, err := s.tryAppend(s.store, nil, events...)
@@ -89,7 +86,6 @@ func (s *subject) appendDirectly(events ...rheo.Event) (stored []rheo.Event, dup
 	return stored, duplicates
 }
 
-// checkStored fails the test unless an append has returned all events, each with a sequence.
 func (s *subject) checkStored(events, stored []rheo.Event) {
 	s.Helper()
 	equal(s, "number of stored events", len(stored), len(events))
@@ -100,7 +96,7 @@ func (s *subject) checkStored(events, stored []rheo.Event) {
 	}
 }
 
-// tryAppend appends events without the client. It fills in what the client would.
+// tryAppend calls the store directly, after filling in the defaults that the client would.
 func (s *subject) tryAppend(
 	to rheo.Store, expected map[int]int64, events ...rheo.Event,
 ) (stored []rheo.Event, duplicates int, err error) {
@@ -119,7 +115,7 @@ func (s *subject) tryAppend(
 	return to.Append(s.Context(), store.AppendRequest{Stream: s.stream.Name(), Expected: expected}, complete)
 }
 
-// fillPartition appends n events to a partition. Their IDs are those of idAt.
+// fillPartition appends n events to a partition, with IDs from idAt.
 func (s *subject) fillPartition(partition, n int) {
 	s.Helper()
 	for n > 0 {
@@ -137,10 +133,9 @@ func (s *subject) fillPartition(partition, n int) {
 	}
 }
 
-// idAt returns the ID that fillPartition gives to an event: the partition, a dash and the sequence.
 func idAt(partition int, sequence int64) string { return fmt.Sprintf("%d-%d", partition, sequence) }
 
-// keyAt returns the key of an event in a keyed subject. One event of five has none.
+// keyAt returns the key that fillPartition assigns when subject.keyed is set. Every fifth event has no key.
 func keyAt(sequence int64) string {
 	if sequence%5 == 0 {
 		return ""
@@ -148,7 +143,8 @@ func keyAt(sequence int64) string {
 	return fmt.Sprint("key ", sequence*sequence%7)
 }
 
-// readPartition returns all events of a partition. It fails the test if the sequences are not 1, 2, 3 and so on.
+// readPartition returns all of a partition's events, and fails the test unless their sequences count up from 1 without
+// gaps.
 func (s *subject) readPartition(partition int) []rheo.Event {
 	s.Helper()
 	var all []rheo.Event
@@ -188,7 +184,6 @@ func (s *subject) groupLag(group string) int64 {
 	return s.groupInfo(group).Lag
 }
 
-// frontierOf returns the frontier of the group in partition 0.
 func (s *subject) frontierOf(group string) int64 {
 	s.Helper()
 	return s.groupInfo(group).Partitions[0].Frontier
@@ -201,7 +196,7 @@ func (s *subject) replay(group string, filter rheo.Filter) int64 {
 	return n
 }
 
-// repair calls the store without the client, so that the ranges can have events to which the action does not apply.
+// repair bypasses the client, so that the ranges can include events that the action doesn't apply to.
 func (s *subject) repair(group string, action store.RepairAction, ranges map[int][]store.Range) int64 {
 	s.Helper()
 	n, err := s.store.Repair(s.Context(), store.RepairRequest{Stream: s.stream.Name(), Group: group, Action: action, Ranges: ranges})
@@ -221,7 +216,6 @@ func (s *subject) deadLetters(group string) []rheo.DeadLetter {
 	return letters
 }
 
-// checkDeadLetters fails the test unless the dead letters of the group have exactly these sequences.
 func (s *subject) checkDeadLetters(group string, sequences ...int64) []rheo.DeadLetter {
 	s.Helper()
 	letters := s.deadLetters(group)
@@ -233,7 +227,6 @@ func (s *subject) checkDeadLetters(group string, sequences ...int64) []rheo.Dead
 	return letters
 }
 
-// queryIDs returns the IDs of the selected events.
 func (s *subject) queryIDs(filter rheo.Filter, options rheo.QueryOptions) []string {
 	s.Helper()
 	events, err := rheo.Collect(s.stream.Query(s.Context(), filter, &options))
@@ -241,7 +234,7 @@ func (s *subject) queryIDs(filter rheo.Filter, options rheo.QueryOptions) []stri
 	return idsOf(events)
 }
 
-// allIDs returns the IDs of all events, in the order of the log.
+// allIDs returns the IDs of all events, in log order.
 func (s *subject) allIDs() []string {
 	s.Helper()
 	return s.queryIDs(rheo.Filter{}, rheo.QueryOptions{})
@@ -259,11 +252,9 @@ func where(field, op string, value any) rheo.Filter {
 	return rheo.Filter{Where: []rheo.Condition{{Field: field, Op: op, Value: value}}}
 }
 
-// sequencesFrom selects the events with this sequence or a higher one.
 func sequencesFrom(sequence int64) rheo.Filter { return where("sequence", ">=", sequence) }
 
-// checkCondition fails the test unless the condition selects exactly these events. Their IDs are separated by spaces, in the
-// order of the log.
+// checkCondition fails the test unless the condition selects exactly the space-separated IDs, in log order.
 func (s *subject) checkCondition(field, op string, value any, ids string) {
 	s.Helper()
 	what := fmt.Sprintf("%s %s %#v", field, op, value)
@@ -275,7 +266,7 @@ func sortIDs(ids []string) []string {
 	return ids
 }
 
-// joinErrors returns the errors of a request as one: that of the call, and that of each item.
+// joinErrors joins a batch call's own error with its per-item errors.
 func joinErrors(items []error, err error) error {
 	return errors.Join(append(slices.Clone(items), err)...)
 }

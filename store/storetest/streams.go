@@ -73,7 +73,6 @@ func ensureStreamRefusesChange(s *subject) {
 	equal(s, "events", s.streamInfo().Events, 1)
 }
 
-// Each caller ensures the stream several times, and appends an event each time.
 func ensureStreamAtOnce(s *subject) {
 	const (
 		callers = 8

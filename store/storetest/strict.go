@@ -13,9 +13,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Consumers implement StrictOrder by retrying a rejected event, so a store only has to keep the setting and obey its
-// ordering. These cases run real consumers on the keys a, b, c and d, which have three events each. The second event
-// of a, b and c fails until a bug is fixed, each in a different way.
+// Consumers implement StrictOrder by retrying a rejected event, so a store only has to save the setting and enforce its
+// ordering. These cases run real consumers on keys a, b, c and d, with three events each. For keys a, b and c, the
+// second event fails until a bug is fixed, each in a different way.
 
 func strictCases() []testCase {
 	return slices.Concat(
@@ -144,8 +144,8 @@ func (s *subject) consumeBatches(model *readModel) {
 	}, nil))
 }
 
-// consumeByReceiver applies an event once the store has accepted its acknowledgement. It receives until every event
-// that is not blocked has a result.
+// consumeByReceiver applies an event once the store has accepted its acknowledgement. It returns when every key is
+// either finished or blocked.
 func (s *subject) consumeByReceiver(model *readModel) {
 	receiver := rheo.NewReceiver(s.groupToDrain(), nil)
 	defer func() { s.noError(receiver.Close()) }()
@@ -161,7 +161,7 @@ func (s *subject) consumeByReceiver(model *readModel) {
 			result := model.check(s.Context(), d)
 			err := receiver.Settle(s.Context(), result, d)
 			switch {
-			case errors.Is(err, rheo.ErrStaleLease): // it was behind an event that has failed
+			case errors.Is(err, rheo.ErrStaleLease): // the event was behind one that failed
 			case err != nil:
 				s.noError(err)
 			case result != nil:
@@ -234,7 +234,7 @@ func strictOrderIsKept(s *subject) {
 	}
 }
 
-// An earlier release keeps the field strict_order, which it does not know, when it changes the fields that it does know.
+// When an earlier release changes the settings that it knows, it preserves the unknown strict_order field.
 func strictOrderYieldsToEarlierRelease(s *subject) {
 	s.createStrict(rheo.OrderingKey)
 	s.rewriteDocuments(func(document string) string {

@@ -8,9 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// An event may kill each process that handles it, and all that the store sees is a lease that expires. So each expiry
-// is a strike. After two, the event is a suspect, which a process must fetch alone. If it expires twice more that way,
-// it becomes a dead letter. These cases check that, and that the events beside it come to no harm.
+// A poison message crashes every process that handles it, but the store only sees a lease expire. Each expiry therefore
+// counts as a strike against the event. Two strikes make it a suspect, which a process must fetch and handle alone. An
+// expiry while it is alone counts as four strikes, and at ten strikes the event is dead-lettered. These cases check
+// those rules, and that innocent events in the same batch are unharmed.
 
 func strikeCases() []testCase {
 	return []testCase{
@@ -30,7 +31,7 @@ func strikeCases() []testCase {
 	}
 }
 
-// makeSuspects fetches n events for each group, and lets the leases end. It does so twice.
+// makeSuspects turns each group's next n events into suspects, by letting their leases expire twice.
 func (s *subject) makeSuspects(n int, groups ...string) {
 	s.Helper()
 	for range 2 {
@@ -41,8 +42,8 @@ func (s *subject) makeSuspects(n int, groups ...string) {
 	}
 }
 
-// endAlone fetches n suspects for each group, one by one, and lets the leases end. It does so twice, so that the next fetch makes
-// dead letters of them.
+// endAlone lets the leases of n suspects per group expire twice while they are alone, so that the next fetch
+// dead-letters them.
 func (s *subject) endAlone(n int, groups ...string) {
 	s.Helper()
 	for range 2 {
@@ -55,7 +56,7 @@ func (s *subject) endAlone(n int, groups ...string) {
 	}
 }
 
-// fetchSuspects fetches suspects one by one. It fails the test unless it gets exactly these.
+// fetchSuspects fetches suspects one at a time, and fails the test unless they have the given sequences.
 func (s *subject) fetchSuspects(group string, sequences ...int64) []*rheo.Delivery {
 	s.Helper()
 	var all []*rheo.Delivery
@@ -68,13 +69,12 @@ func (s *subject) fetchSuspects(group string, sequences ...int64) []*rheo.Delive
 	return all
 }
 
-// fetchNoSuspect fails the test if there is a suspect.
 func (s *subject) fetchNoSuspect(group string) {
 	s.Helper()
 	equal(s, "suspects", len(s.fetchOnce(group, store.FetchRequest{Alone: true, Max: 10})), 0)
 }
 
-// The handler of event 2 ends its process each time. The events 1 and 3 are innocent.
+// Event 2 crashes its process every time, while events 1 and 3 are innocent.
 func fourEndingsMakeDeadLetter(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 2})
@@ -104,8 +104,8 @@ func fourEndingsMakeDeadLetter(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// A process holds thousands of events when it ends, and so does the next one. None of the events is to blame. Their consumer works on
-// the first hundred here, because each takes two calls.
+// Two processes in a row die while holding thousands of innocent events. The case handles only the first hundred
+// suspects, because each takes two round trips.
 func thousandsExpireTwice(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 1})
@@ -147,7 +147,7 @@ func suspectsAreHidden(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// Besides the suspects 1 and 2 there are events that wait, that are in flight, and that are new.
+// Besides suspects 1 and 2, the group has events that are waiting, in flight and new.
 func suspectsComeAlone(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 2)
@@ -159,12 +159,13 @@ func suspectsComeAlone(s *subject) {
 	s.ack(s.fetchSuspects("g", 1, 2)...)
 	s.fetchNoSuspect("g")
 	s.expireLeases()
-	s.fetchNoSuspect("g") // a lease that has expired once makes no suspect
+	s.fetchNoSuspect("g") // a single expiry doesn't make a suspect
 	s.ack(s.fetchAll("g", 3, 4, 5, 6)...)
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// The processes of both events end while they have them alone. But that of event 1 has begun to handle other events, too.
+// Both events are fetched alone, but event 1's process starts handling other events before it dies, so that crash
+// counts as only one strike.
 func renewalEndsAlone(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 2)
@@ -212,7 +213,7 @@ func replayClearsStrikes(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 2)
 	s.makeSuspects(2, "g")
-	s.endAlone(1, "g") // only the first
+	s.endAlone(1, "g") // only event 1
 	s.fetchAll("g")
 	equal(s, "events delivered again", s.redrive("g", s.checkDeadLetters("g", 1)...), 1)
 	equal(s, "events replayed", s.replay("g", rheo.Filter{IDs: []string{"0-2"}}), 1)
@@ -234,7 +235,7 @@ func suspectsInOrder(s *subject) {
 	s.fillPartition(1, 2)
 	equalList(s, "events of the other partition", s.finishAll("g"), []string{"1-1", "1-2"})
 	first := s.fetchSuspects("g", 1)
-	s.fetchNoSuspect("g") // the first one is in flight
+	s.fetchNoSuspect("g") // event 1 is still in flight
 	s.fetchAll("g")
 	s.ack(first...)
 	s.fetchAll("g")

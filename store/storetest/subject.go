@@ -18,19 +18,20 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// subject is the store of one case, with methods for what most cases do. A method fails the test if the call fails, so use it
-// only on the goroutine of the test. Methods whose name begins with "try" return the error, and can be used on any goroutine.
+// subject is the store under test in one case, with helper methods. Most helpers fail the test if their call fails, so
+// use them only on the test's goroutine. Helpers whose names start with "try" return the error instead, and are safe on
+// any goroutine.
 type subject struct {
 	reporter
-	T       *testing.T // for the functions of config; nil in RunCase
+	T       *testing.T // passed to config's callbacks; nil in RunCase
 	config  Config
 	store   rheo.Store
 	client  *rheo.Client
-	stream  *rheo.Stream // of this case; createStream creates it
+	stream  *rheo.Stream // doesn't exist until createStream
 	clock   *Clock
-	filled  map[int]int64   // how many events fillPartition has appended to each partition
-	empties bool            // createAgain empties the database
-	keyed   bool            // the events of fillPartition have the keys of keyAt
+	filled  map[int]int64   // events appended by fillPartition, per partition
+	empties bool            // makes createAgain empty the database
+	keyed   bool            // makes fillPartition assign keys from keyAt
 	ctx     context.Context //nolint:containedctx // testing.T has one, too, but without a deadline
 
 	oldHeartbeats []store.Heartbeat // left by earlier cases
@@ -61,12 +62,11 @@ func openSubject(t *testing.T, c Config) *subject {
 	return s
 }
 
-// Context returns a context that ends with the case, or when the case has taken too long.
+// Context returns a context that is cancelled when the case ends or times out.
 func (s *subject) Context() context.Context { return s.ctx }
 
 func (s *subject) guarantees() store.Guarantees { return s.store.Capabilities().Guarantees }
 
-// useStore makes all methods use another store.
 func (s *subject) useStore(st rheo.Store) {
 	name := strings.ReplaceAll(s.Name(), "/", "-")
 	if s.stream != nil {
@@ -81,7 +81,6 @@ func newClient(s rheo.Store) *rheo.Client {
 	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 }
 
-// tryEnsureSchema creates the schema, if the store has one.
 func (s *subject) tryEnsureSchema(st rheo.Store) error {
 	if schema, ok := st.(interface {
 		EnsureSchema(ctx context.Context) error
@@ -91,7 +90,6 @@ func (s *subject) tryEnsureSchema(st rheo.Store) error {
 	return nil
 }
 
-// closeStore closes a store, if it can be closed.
 func (s *subject) closeStore(st rheo.Store) {
 	s.Helper()
 	if c, ok := st.(io.Closer); ok {
@@ -101,7 +99,7 @@ func (s *subject) closeStore(st rheo.Store) {
 	}
 }
 
-// reopenStore closes the store and opens it again, like a new process.
+// reopenStore closes and reopens the store, as a restart would.
 func (s *subject) reopenStore() {
 	s.Helper()
 	if s.config.Reopen == nil {
@@ -111,7 +109,7 @@ func (s *subject) reopenStore() {
 	s.noError(s.tryEnsureSchema(s.store))
 }
 
-// joinStore opens the store a second time, like a second process.
+// joinStore opens a second instance on the same data, as another process would.
 func (s *subject) joinStore() rheo.Store {
 	s.Helper()
 	st := s.config.Join(s.T, s.store, s.clock)
@@ -134,14 +132,13 @@ func (s *subject) skipWithout(needs []ability) {
 	}
 }
 
-// recoverPanic turns a panic into a failure of this case, so that the other cases go on. Call it with defer.
+// recoverPanic turns a panic into a failure of this case alone. It must be deferred.
 func (s *subject) recoverPanic() {
 	if r := recover(); r != nil {
 		s.Errorf("panic: %v\n%s", r, debug.Stack())
 	}
 }
 
-// scaleCount returns how many events to use instead of n.
 func (s *subject) scaleCount(n int) int {
 	if s.config.Scale == 0 {
 		return n
@@ -149,7 +146,7 @@ func (s *subject) scaleCount(n int) int {
 	return max(1, int(math.Round(float64(n)*s.config.Scale)))
 }
 
-// runTogether runs f(0) to f(n-1) at the same time. It fails the test if one of them returns an error.
+// runTogether runs f(0) to f(n-1) concurrently, and fails the test if any of them returns an error or panics.
 func (s *subject) runTogether(n int, f func(i int) error) {
 	s.Helper()
 	errs := make([]error, n)

@@ -19,14 +19,14 @@ package storetest
 
 // # Changing the source
 //
-// Most files list the cases of one subject, and allGroups in suite.go collects them. A case gets a subject: a new
-// store, with the steps of steps.go and consume.go, and the assertions of checks.go. A step fails the test if its call
-// fails, unless its name begins with "try". The files model*.go have the model, and workload.go and history*.go the
-// concurrent calls.
+// Most files list the cases for one topic, and allGroups collects them. Each case receives a subject, which is a fresh
+// store with the helpers in steps.go and consume.go and the assertions in checks.go. A helper fails the test if its
+// call fails, unless its name starts with "try". The sequential model is in model*.go, and the concurrent workload and
+// its checker are in workload.go and history*.go.
 //
-// A case runs on every store, including those of other people. So it may check only what [rheo.Store] promises, and
-// lists each optional feature in its needs. It may also run among many waiting events (crowded.go), and without a
-// [testing.T] ([RunCase]). The docs name cases, so search for a name before you change it.
+// Cases run on every store, including third-party ones, so a case may check only what [rheo.Store] promises, and must
+// list every optional feature that it needs. A case may also run among many waiting events (crowded.go), or without a
+// [testing.T] ([RunCase]). The docs refer to cases by name, so search for a name before you change it.
 
 import (
 	"io"
@@ -44,12 +44,13 @@ type Config struct {
 	// Open returns a new, empty store that uses the clock. If the store has an EnsureSchema(ctx) or Close() method,
 	// the suite calls it. Use t.Cleanup for everything else.
 	Open func(t *testing.T, clock storekit.Clock) rheo.Store
-	// Reopen closes s and opens the same data again, like a new process. Stores with [store.Guarantees].Durable need it.
+	// Reopen closes s and opens the same data again, like a new process. Stores with [store.Guarantees].Durable need
+	// it.
 	Reopen func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store
-	// Join opens the same data a second time while s stays open, like a second process. Stores with [store.Guarantees].Shared
-	// need it. Leave it nil if only one process can use the data.
+	// Join opens the same data a second time while s stays open, like a second process. Stores with
+	// [store.Guarantees].Shared need it. Leave it nil if only one process can use the data.
 	Join func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store
-	// BeginTx begins a transaction in the database of s. Stores with [store.Guarantees].Transactions need it.
+	// BeginTx starts a transaction in the database behind s. Stores with [store.Guarantees].Transactions need it.
 	BeginTx func(t *testing.T, s rheo.Store) Transaction
 	// RemoveRows deletes events directly from the database, bypassing s, as an impatient operator would. Leave it
 	// nil if only the store can reach its data.
@@ -77,19 +78,19 @@ type Config struct {
 	Timeout time.Duration
 }
 
-// Transaction is an open transaction of your database.
+// Transaction is an open transaction in your database.
 type Transaction struct {
 	Tx               rheo.Tx
 	Commit, Rollback func() error
 }
 
-// group is a group of cases.
+// group is a named set of cases, not a consumer group.
 type group struct {
 	name  string
 	cases []testCase
 }
 
-// testCase checks one promise. It gets a store of its own.
+// A testCase checks one guarantee, on a store of its own.
 type testCase struct {
 	name  string
 	needs []ability
@@ -125,7 +126,7 @@ func hasInterface[T any](s rheo.Store) bool {
 	return ok
 }
 
-// addNeed returns the cases with an additional feature that they need.
+// addNeed adds a required feature to each case, in place.
 func addNeed(a ability, cases []testCase) []testCase {
 	for i := range cases {
 		cases[i].needs = append([]ability{a}, cases[i].needs...)

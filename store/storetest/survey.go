@@ -6,7 +6,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// createTenants creates three streams beside the one of the case, and returns their names in order. The second has no group.
+// createTenants creates three more streams and returns their names, sorted. The second stream has no group.
 func (s *subject) createTenants() (names []string) {
 	s.Helper()
 	for i, suffix := range []string{"-a", "-b", "-c"} {
@@ -69,7 +69,7 @@ func schedulesOfManyStreams(s *subject) {
 		equal(s, name, infos[name], want)
 	}
 	asked := []string{names[0], names[2]}
-	for i := range 20 { // a store may search in another way for many streams
+	for i := range 20 { // a store may use a different query for many streams
 		asked = append(asked, idAt(i, 0))
 	}
 	next, now, err := s.store.(rheo.Scheduler).NextScheduled(s.Context(), asked)

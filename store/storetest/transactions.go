@@ -9,8 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases append and acknowledge events in a transaction of the user. Either takes effect if and only if the
-// transaction commits.
+// An append or acknowledgement in the user's transaction takes effect if and only if that transaction commits.
 
 func transactionCases() []testCase {
 	return addNeed(transactions, []testCase{
@@ -33,7 +32,7 @@ func transactionCases() []testCase {
 	})
 }
 
-// beginTx begins a transaction, which is rolled back at the end of the case unless that has happened before.
+// beginTx starts a transaction, and rolls it back if it is still open when the case ends.
 func (s *subject) beginTx() Transaction {
 	s.Helper()
 	tx := s.config.BeginTx(s.T, s.store)
@@ -46,7 +45,6 @@ func (s *subject) appendTx(tx Transaction, ids ...string) {
 	s.noError(s.stream.AppendTx(s.Context(), tx.Tx, newEvents(ids...)...))
 }
 
-// settleTx returns the result for each delivery.
 func (s *subject) settleTx(tx Transaction, outcome store.Outcome, deliveries ...*rheo.Delivery) []error {
 	s.Helper()
 	results, err := s.trySettleTx(tx, outcome, deliveries...)
@@ -84,7 +82,8 @@ func appendInTransaction(s *subject) {
 	equalList(s, "events of the group", s.finishAll("g"), []string{"0-1", "a", "b", "c"})
 }
 
-// Each call must find the events of a transaction that has just committed, even if no other call has looked for them before.
+// Every kind of read must see the events of a transaction that has just committed, even if it is the first call since
+// the commit.
 func batchInTransaction(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
@@ -114,7 +113,6 @@ func batchInTransaction(s *subject) {
 	equalList(s, "log", idsOf(s.readPartition(0))[:7], []string{"0-1", "c1", "a1", "b1", "c2", "a2", "b2"})
 }
 
-// commitEvents appends the events in a transaction of their own.
 func (s *subject) commitEvents(events ...rheo.Event) {
 	s.Helper()
 	tx := s.beginTx()
@@ -122,7 +120,8 @@ func (s *subject) commitEvents(events ...rheo.Event) {
 	s.noError(tx.Commit())
 }
 
-// Nothing reads the stream between the commit and the append, which has one partition, or all, or a duplicate.
+// Nothing reads the stream between the commit and the append. The appends vary: they touch one partition, touch all of
+// them, or include a duplicate.
 func appendAfterCommit(s *subject) {
 	s.createStream(3)
 	ctx := s.Context()
@@ -161,7 +160,7 @@ func idAfterCommit(s *subject) {
 	equal(s, "type of the event", s.readPartition(0)[0].Type, "placed")
 }
 
-// The backlog is larger than what a store moves in one step.
+// The backlog is larger than the number of committed events to which a store assigns sequences in one step.
 func backlogInOrder(s *subject) {
 	s.createStream(1)
 	var want []string
@@ -211,7 +210,7 @@ func ackInTransaction(s *subject) {
 	s.noError(joinErrors(s.settleTx(committed, store.Acknowledge, d...), nil))
 	s.noError(committed.Commit())
 	equal(s, "frontier after a commit", s.frontierOf("g"), 2)
-	if finisher, ok := s.store.(store.TxFinisher); ok { // as a consumer does when the handlers have returned
+	if finisher, ok := s.store.(store.TxFinisher); ok { // as a consumer does after its handlers return
 		s.noError(finisher.FinishTx(s.Context(), s.stream.Name(), "g", []store.Lease{d[0].Lease, d[1].Lease}))
 	}
 	s.checkRefused("a lease that a transaction has settled", d[0], rheo.ErrStaleLease)
@@ -237,7 +236,7 @@ func lostLeaseInTransaction(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// The first transaction is rolled back, the second one commits, and the third one comes too late.
+// The first transaction rolls back, the second commits, and the third has lost its lease.
 func ackTxOfReceiver(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 2)

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// In these cases so many events wait that a store may keep them apart from the others.
+// In these cases, so many events are waiting that a store may move them out of its ledger into a separate structure.
 func waitingCases() []testCase {
 	return []testCase{
 		{name: "retries do not stop the partition", run: retriesStopNothing},
@@ -27,7 +27,7 @@ func waitingCases() []testCase {
 	}
 }
 
-// manyWaiting returns how many events must be able to wait.
+// manyWaiting returns a number of waiting events that the store must be able to cope with.
 func (s *subject) manyWaiting() int {
 	if s.config.UnlimitedWaiting {
 		return ledger.MaxBehind + 200
@@ -35,7 +35,7 @@ func (s *subject) manyWaiting() int {
 	return 1200
 }
 
-// appendCycle appends n events to partition 0. They have the letters of keys in turn.
+// appendCycle appends n events to partition 0, cycling through the characters of keys for their keys.
 func (s *subject) appendCycle(n int, keys string) {
 	s.Helper()
 	events := make([]rheo.Event, n)
@@ -47,7 +47,8 @@ func (s *subject) appendCycle(n int, keys string) {
 	}
 }
 
-// failAll lets the next n events of group g fail. Each waits for an hour and a moment, the later ones shorter.
+// failAll makes the next n events of group "g" fail. Each is delayed by a little over an hour, with later events
+// becoming due first.
 func (s *subject) failAll(n int) {
 	s.Helper()
 	for n > 0 {
@@ -62,7 +63,7 @@ func (s *subject) failAll(n int) {
 	}
 }
 
-// createWaiting creates the group g with n failed events, and one of the key z that is finished.
+// createWaiting creates group "g" with n failed events, followed by one finished event with the key "z".
 func (s *subject) createWaiting(c rheo.GroupConfig, n int, keys string) {
 	s.Helper()
 	s.createStream(1)
@@ -79,7 +80,8 @@ func (s *subject) checkWaiting(frontier, n int64) {
 	equal(s, "frontier, waiting and in flight", fmt.Sprint(p.Frontier, p.Retrying, p.InFlight), fmt.Sprint(frontier, n, 0))
 }
 
-// checkKeyOrder finishes n events of group g, and fails the test unless those of each key come in order.
+// checkKeyOrder finishes all due events of group "g", and fails the test unless there are n and each key's events
+// arrive in order.
 func (s *subject) checkKeyOrder(n int) {
 	s.Helper()
 	last := make(map[string]int64)
@@ -107,7 +109,8 @@ func retriesStopNothing(s *subject) {
 	equal(s, "attempt and last error", fmt.Sprint(d[0].Attempt, d[0].LastError), "2down")
 }
 
-// The retries have the lower sequences, and are due again before the consumer has got through them.
+// The retries have lower sequences than the healthy events, and become due again before the consumer has worked through
+// them.
 func retriesStarveNothing(s *subject) {
 	const (
 		failing   = 80

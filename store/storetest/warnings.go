@@ -14,14 +14,14 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// The guides promise warnings for losses that only the store can see. These cases look for them where users do: in the log of the client.
-// Each is listed in the group of its subject.
+// The guides promise warnings for losses that only the store can detect. These cases look for them where users would,
+// in the client's log. Each case is registered with the other cases on its topic.
 
-// warnings records the log of a client, and the notices of its observer.
+// warnings records a client's log and its observer's notices.
 type warnings struct {
 	mu      sync.Mutex
 	lines   strings.Builder
-	notices map[observe.Kind]int // the sum of their counts
+	notices map[observe.Kind]int // sum of Notice.Count per kind
 }
 
 func (w *warnings) Write(line []byte) (int, error) {
@@ -46,7 +46,7 @@ func (w *warnings) countNotices(kind observe.Kind) int {
 	return w.notices[kind]
 }
 
-// recordWarnings gives the case a client whose warnings are recorded.
+// recordWarnings replaces the case's client with one that records its warnings.
 func (s *subject) recordWarnings() *warnings {
 	client, w := newRecordingClient(s.store)
 	s.client = client
@@ -60,7 +60,7 @@ func newRecordingClient(of rheo.Store) (*rheo.Client, *warnings) {
 	return rheo.New(of, &rheo.Options{Logger: logger, Observer: w}), w
 }
 
-// checkWarning fails the test unless there is exactly one warning, which has all the parts.
+// checkWarning fails the test unless exactly one warning was logged and it contains all the parts.
 func (s *subject) checkWarning(w *warnings, parts ...string) {
 	s.Helper()
 	w.mu.Lock()
@@ -73,7 +73,7 @@ func (s *subject) checkWarning(w *warnings, parts ...string) {
 	}
 }
 
-// finishReceived finishes n events of group g with a receiver. When it returns, the receiver has logged everything.
+// finishReceived finishes n events of group "g" through a Receiver, and closes it so that its log is complete.
 func (s *subject) finishReceived(n int) {
 	s.Helper()
 	receiver := rheo.NewReceiver(s.stream.Group("g"), nil)
@@ -123,7 +123,7 @@ func warnOfDeleted(s *subject) {
 	s.finishReceived(3)
 	s.checkWarning(w, "events were deleted from the database", "events=2", "group=g", "use retention or Erase")
 
-	s.fillPartition(0, 3) // follow that advice
+	s.fillPartition(0, 3) // following the warning's advice must not add missed events
 	_, err := s.stream.Erase(s.Context(), rheo.Filter{Where: []rheo.Condition{{Field: "sequence", Op: "=", Value: 7}}})
 	s.noError(err)
 	s.finishReceived(2)
@@ -157,7 +157,7 @@ func checkShorterLog(s *subject, config rheo.GroupConfig) {
 	s.appendNamed("new ", 1, wanted)
 	s.finishReceived(1)
 	s.checkFinished("g")
-	if s.store == running { // a store that was opened after the restore has never seen the longer log
+	if s.store == running { // a store reopened after the restore never saw the longer log
 		s.checkWarning(w, "the log has become shorter", "partitions=[0]")
 	}
 }
@@ -174,7 +174,7 @@ func warnOfLostLeases(s *subject) {
 	equal(s, "leases in the notices", w.countNotices(observe.LeasesLost), 2)
 }
 
-// The event ends each process that handles it. So no handler sees it become a dead letter.
+// The event crashes every process that handles it, so a fetch dead-letters it without any handler being involved.
 func warnOfDeadLetter(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
@@ -183,7 +183,7 @@ func warnOfDeadLetter(s *subject) {
 		s.expireLeases()
 	}
 	for range 2 {
-		s.fetchAll("g") // finds the suspect
+		s.fetchAll("g") // marks the event as a suspect
 		equalList(s, "suspect", sequencesOf(s.fetchOnce("g", store.FetchRequest{Alone: true})), []int64{1})
 		s.expireLeases()
 	}
@@ -194,7 +194,8 @@ func warnOfDeadLetter(s *subject) {
 	s.checkWarning(w, "has become a dead letter", ledger.ReasonProcessEnded)
 }
 
-// Of two scheduled events whose ID is taken, one has the same content. That one is a duplicate, and no loss.
+// The IDs of two scheduled events are already in the log. The one with the same content is merely a duplicate, so only
+// the other deserves a warning.
 func warnOfDroppedScheduled(s *subject) {
 	w := s.recordWarnings()
 	s.createStream(1)
@@ -214,7 +215,8 @@ func warnOfOnlyDroppedScheduled(s *subject) {
 	s.checkWarning(w, "an event was dropped", "taken")
 }
 
-// Two transactions append different events with one ID. If the store lets both commit, it must say that it has dropped one.
+// Two transactions append different events with the same ID. If the store lets both commit, it must warn that it has
+// dropped one of the events.
 func warnOfDroppedInTx(s *subject) {
 	w := s.recordWarnings()
 	s.createStream(1)

@@ -8,13 +8,13 @@ import (
 	"github.com/rheo-go/rheo/internal/wrapped"
 )
 
-// Repeat warns of what has happened in the store between two of its rounds, for example that somebody has cancelled its waiting event.
-// Each round begins with a call of Streams, so these cases act in that call.
+// Repeat warns about changes in the store between two of its rounds, such as someone cancelling its waiting event. Each
+// round starts by calling Streams, so these cases make their changes from a hook in that call.
 
-// tick is the time between two events of Repeat. While the clock of the store stands still, it is also the time between two rounds.
+// tick is the interval between Repeat's events. While the store's clock is frozen, it is also the real time between
+// rounds.
 const tick = 20 * time.Millisecond
 
-// hookedStore calls a function before each call of Streams.
 type hookedStore struct {
 	rheo.Store
 	rheo.Scheduler
@@ -31,7 +31,8 @@ func (h *hookedStore) useStore(s rheo.Store) {
 	h.Scheduler, _ = wrapped.As[rheo.Scheduler](s)
 }
 
-// repeatWithSteps runs Repeat until the times have passed, and returns its warnings. Whenever Repeat has a waiting event, it runs the next step.
+// repeatWithSteps runs Repeat until all the times have passed, and returns its warnings. It runs the next step at each
+// round in which Repeat has an event waiting.
 func (s *subject) repeatWithSteps(times timeList, steps ...func()) *warnings {
 	s.Helper()
 	hooked := new(hookedStore)
@@ -44,7 +45,7 @@ func (s *subject) repeatWithSteps(times timeList, steps ...func()) *warnings {
 		}
 		steps[0]()
 		steps = steps[1:]
-		hooked.useStore(s.store) // a restore may open another one
+		hooked.useStore(s.store) // a restore may have replaced the store
 	}
 	client, w := newRecordingClient(hooked)
 	s.noError(client.Stream(s.stream.Name()).Repeat(s.Context(), "tick", times, rheo.Event{}))

@@ -10,10 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file makes the random calls of several goroutines at once. history.go records them, and history_check.go judges
-// them.
+// The workload makes random calls from several goroutines at once. history.go records the calls, and history_check.go
+// checks them.
 
-// runWorkload lets six workers make random calls on four groups, finishes the groups, and checks the history of all calls.
 func runWorkload(s *subject) {
 	rng := s.newRandom()
 	h := &history{subject: s, partitions: modelPartitions}
@@ -53,7 +52,6 @@ func (h *history) addGroup(name string, c rheo.GroupConfig, replayed bool) {
 	h.groups = append(h.groups, &groupHistory{name: name, config: c, replayed: replayed})
 }
 
-// finishGroups acknowledges events until every group has finished all of them.
 func (h *history) finishGroups() {
 	h.Helper()
 	p := process{h, h.store}
@@ -81,7 +79,7 @@ func (h *history) finishGroups() {
 	}
 }
 
-// worker makes random calls. It uses only the deliveries that it has fetched itself.
+// A worker makes random calls, using only the deliveries that it fetched itself.
 type worker struct {
 	process
 	rng        *rand.Rand
@@ -122,7 +120,7 @@ func (w *worker) appendSome() error {
 	if err := w.appendBatch(batch, false); err != nil || w.rng.IntN(8) > 0 {
 		return err
 	}
-	return w.appendBatch(batch, true) // as after a lost connection
+	return w.appendBatch(batch, true) // as a client would after a lost connection
 }
 
 func (w *worker) fetchSome(g *groupHistory) error {
@@ -138,7 +136,7 @@ func (w *worker) fetchSome(g *groupHistory) error {
 	return err
 }
 
-// chooseDeliveries returns up to 7 of the worker's last 20 deliveries, whether their leases are valid or not.
+// chooseDeliveries returns up to 7 of the worker's last 20 deliveries, including ones with lost leases.
 func (w *worker) chooseDeliveries(g *groupHistory) []*recordedDelivery {
 	all := w.deliveries[g]
 	chosen := slices.Clone(all[max(0, len(all)-20):])
@@ -178,6 +176,6 @@ func (w *worker) replaySome(g *groupHistory) error {
 	for i := range ids {
 		ids[i] = known[w.rng.IntN(len(known))]
 	}
-	// It is known only at the end where these events are.
+	// The callback runs only during the final check, once the log has been read and these events' positions are known.
 	return w.replayEvents(g, rheo.Filter{IDs: ids}, func(p int, sequence int64) bool { return slices.Contains(ids, w.idInLog(p, sequence)) })
 }
