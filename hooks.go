@@ -11,7 +11,8 @@ import (
 
 func init() {
 	storehook.CommitsAfter = func(delivery any) int64 { return delivery.(*Delivery).held.CommitsAfter() }
-	storehook.HandlerOf = func(delivery any) dbpool.Handler { return delivery.(*Delivery).describeHandler() }
+	storehook.HandlerOf = func(deliveries any) dbpool.Handler { return describeHandler(deliveries.([]*Delivery), nil) }
+	storehook.ListOpenTxs = listOpenTxs
 	storehook.StoreOf = func(delivery any) (any, error) { return delivery.(*Delivery).findStore() }
 	storehook.ResultAfterRollback = resultAfterRollback
 	// The compiler does not check these signatures. diagnosis/reader.go asserts them, and panics if they differ.

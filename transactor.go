@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -49,6 +50,10 @@ type Transactor[X any] interface {
 // Errors mean the same as in any [Handler], except for [Continue]. Returning Continue rolls back the step's work like
 // any other error, so the event is rejected.
 //
+// Leave the commit and the rollback to Rheo, and publish with [Stream.AppendTx]. If handle ends the transaction itself,
+// or fails after publishing an event without an ID outside it, a retry could repeat its effect. The event then becomes
+// a dead letter at once. In a group that retries forever, it waits for an operator instead.
+//
 // Consumers need a connection to renew leases, so the InTx handlers that share a pool leave one of its connections
 // free. On SQLite, these handlers run one at a time, and pause regularly during a backlog so that your application can
 // write too.
@@ -86,11 +91,18 @@ func (d *Delivery) findStore() (Store, error) {
 	return groupOf(consumer.RunOf(d.held)).stream.client.store.innermost(), nil
 }
 
-// describeHandler returns where the delivery's handler reports its waits for connections.
-func (d *Delivery) describeHandler() dbpool.Handler {
+// describeHandler describes the handler of at least one delivery to the code that runs its transaction. The store is
+// nil unless that transaction is known to be on the store's database.
+func describeHandler(deliveries []*Delivery, s Store) dbpool.Handler {
+	d := deliveries[0]
 	if d == nil || d.held == nil {
 		return dbpool.Handler{Logger: slog.Default(), Meter: new(dbpool.Meter)}
 	}
 	run := consumer.RunOf(d.held)
-	return dbpool.Handler{Logger: groupOf(run).stream.client.logger, Meter: &run.Pool, BeginQueueing: d.held.BeginQueueing}
+	return dbpool.Handler{
+		Logger: groupOf(run).stream.client.logger, Meter: &run.Pool, BeginQueueing: d.held.BeginQueueing,
+		Guard: func(pool *sql.DB, run dbpool.GuardedFunc) error {
+			return guardTx(deliveries, &dbpool.OpenTx{Pool: pool, Store: s}, run)
+		},
+	}
 }

@@ -72,6 +72,9 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 	defer cancel() // makes database/sql roll back a transaction that unwrap could not find
 	begin := func() (libraryTx[X], error) { return t.beginTx(ctx) }
 	if len(deliveries) == 0 {
+		if err := t.checkWriteLock(ctx); err != nil {
+			return err
+		}
 		tx, err := begin()
 		if err != nil {
 			return err
@@ -85,7 +88,7 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 	if _, ok := s.(dbpool.SingleWriter); ok {
 		dbpool.TakeTurns(t.pool)
 	}
-	return dbpool.RunHandlerTx(ctx, t.pool, deliveries[0].describeHandler(), begin, func(tx libraryTx[X]) error {
+	return dbpool.RunHandlerTx(ctx, t.pool, describeHandler(deliveries, s), begin, func(tx libraryTx[X]) error {
 		if err := work(tx.value); err != nil {
 			return resultAfterRollback(err)
 		}

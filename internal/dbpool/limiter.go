@@ -3,6 +3,7 @@ package dbpool
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"log/slog"
 	"slices"
 	"sync"
@@ -19,6 +20,8 @@ type Handler struct {
 	Meter  *Meter
 	// BeginQueueing stops the clock of HandlerTimeout until end is called. It may be nil.
 	BeginQueueing func() (end func())
+	// Guard keeps a handler that misuses its transaction from being retried. It may be nil.
+	Guard func(pool *sql.DB, run GuardedFunc) error
 }
 
 func (h Handler) beginQueueing() (end func()) {

@@ -30,6 +30,21 @@ func RunAndCommit[T Tx](tx T, work func(T) error) error {
 
 // RunHandlerTx waits until a handler may use the pool, and then runs work in the transaction that begin returns.
 func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func() (T, error), work func(T) error) error {
+	return h.RunGuarded(db, func(noteEnded func(bool)) error {
+		return runWhenAdmitted(ctx, db, h, begin, func(tx T) error {
+			watched := &watchedTx{Tx: tx}
+			defer func() {
+				if watched.hadEnded && ctx.Err() == nil { // database/sql rolls back by itself when ctx is cancelled
+					noteEnded(false)
+				}
+			}()
+			return RunAndCommit(watched, func(*watchedTx) error { return watched.noteWork(work(tx)) })
+		})
+	})
+}
+
+// runWhenAdmitted begins a transaction once the handler may use the pool, and calls finish, which must end it.
+func runWhenAdmitted[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func() (T, error), finish func(T) error) error {
 	var tx T
 	limiter := LimiterOf(db)
 	beginTx := func() (Tx, func(), error) {
@@ -39,7 +54,7 @@ func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func()
 		})
 		return tx, release, err
 	}
-	finishTx := func() error { return RunAndCommit(tx, work) }
+	finishTx := func() error { return finish(tx) }
 	if turns := limiter.turns.Load(); turns != nil {
 		return turns.run(ctx, h, beginTx, finishTx)
 	}

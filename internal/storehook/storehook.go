@@ -5,7 +5,11 @@
 // use type assertions, which panic at run time on a mismatch.
 package storehook
 
-import "github.com/rheo-go/rheo/internal/dbpool"
+import (
+	"context"
+
+	"github.com/rheo-go/rheo/internal/dbpool"
+)
 
 // StoreOf returns the rheo.Store that a *rheo.Delivery came from. It returns rheo.ErrInvalid if the delivery did not
 // come from a consumer or receiver.
@@ -15,8 +19,8 @@ var StoreOf func(delivery any) (store any, err error)
 // has accepted the delivery.
 var CommitsAfter func(delivery any) (sequence int64)
 
-// HandlerOf returns the object to which a *rheo.Delivery's handler reports that it is waiting for a connection.
-var HandlerOf func(delivery any) dbpool.Handler
+// HandlerOf describes the handler of a []*rheo.Delivery to the code that runs its transaction.
+var HandlerOf func(deliveries any) dbpool.Handler
 
 // ResultAfterRollback implements storekit.RefuseContinue.
 var ResultAfterRollback func(err error) error
@@ -30,3 +34,6 @@ var SampleDeadLetters any
 
 // NextScheduled is like rheo.Client.ScheduleInfos, but does not count the events. Package diagnosis uses it.
 var NextScheduled any
+
+// ListOpenTxs returns the transactions that are open for the handler to which ctx belongs.
+var ListOpenTxs func(ctx context.Context) []*dbpool.OpenTx

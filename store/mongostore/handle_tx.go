@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -29,12 +30,23 @@ func HandleSessionTx[T any](client *mongo.Client, handle func(ctx context.Contex
 		return client.UseSession(ctx, func(ctx context.Context) error {
 			session := mongo.SessionFromContext(ctx)
 			_, err := session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
-				if err := handle(ctx, d, payload); err != nil {
-					return nil, storekit.RefuseContinue(err)
-				}
-				return nil, rheo.AckTx(ctx, SessionTx(session), d)
+				return nil, handleAndAck(ctx, session, d, func() error { return handle(ctx, d, payload) })
 			}, durable)
 			return err
 		})
+	})
+}
+
+func handleAndAck(ctx context.Context, session *mongo.Session, d *rheo.Delivery, handle func() error) error {
+	return storeparts.GuardHandlerTx([]*rheo.Delivery{d}, func(noteEnded func(isAcked bool)) error {
+		defer func() {
+			if !session.TransactionRunning() {
+				noteEnded(false)
+			}
+		}()
+		if err := handle(); err != nil {
+			return storekit.RefuseContinue(err)
+		}
+		return rheo.AckTx(ctx, SessionTx(session), d)
 	})
 }

@@ -71,7 +71,7 @@ func (t pgxTransactor) Run(ctx context.Context, work func(pgx.Tx) error, deliver
 	case len(deliveries) == 1:
 		return t.runForOne(ctx, work, deliveries[0])
 	}
-	return t.runHandler(ctx, deliveries[0], pgx.TxOptions{}, work, func(tx pgx.Tx) error {
+	return t.runHandler(ctx, deliveries, pgx.TxOptions{}, work, func(tx pgx.Tx) error {
 		if err := rheo.AckTx(ctx, PgxTx(tx), deliveries...); err != nil {
 			return err
 		}
@@ -89,23 +89,39 @@ func (t pgxTransactor) runForOne(ctx context.Context, work func(pgx.Tx) error, d
 	if err != nil {
 		return err
 	}
-	return t.runHandler(ctx, d, pgx.TxOptions{CommitQuery: commit}, work, func(tx pgx.Tx) error {
+	return t.runHandler(ctx, []*rheo.Delivery{d}, pgx.TxOptions{CommitQuery: commit}, work, func(tx pgx.Tx) error {
 		end := &handlerEnd{txStore: &txStore{pgStore: own}, tx: tx}
 		return cmp.Or(rheo.AckTx(ctx, end, d), end.unanswered)
 	})
 }
 
-func (t pgxTransactor) runHandler(ctx context.Context, d *rheo.Delivery, options pgx.TxOptions, work, commit func(pgx.Tx) error) error {
-	tx, release, err := beginHandlerTx(ctx, t.pool, d, options)
-	if err != nil {
-		return err
-	}
-	defer release()
-	defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
-	if err := work(tx); err != nil {
-		return storekit.RefuseContinue(err)
-	}
-	return commit(tx)
+func (t pgxTransactor) runHandler(
+	ctx context.Context, deliveries []*rheo.Delivery, options pgx.TxOptions, work, commit func(pgx.Tx) error,
+) error {
+	return storeparts.GuardHandlerTx(deliveries, func(noteEnded func(isAcked bool)) error {
+		tx, release, err := beginHandlerTx(ctx, t.pool, deliveries[0], options)
+		if err != nil {
+			return err
+		}
+		defer release()
+		var commitErr error
+		hasWorked := false
+		defer func() {
+			err := tx.Rollback(ctx) // does nothing after the commit
+			if hasWorked {
+				err = commitErr
+			}
+			if errors.Is(err, pgx.ErrTxClosed) {
+				noteEnded(options.CommitQuery != "")
+			}
+		}()
+		if err := work(tx); err != nil {
+			return storekit.RefuseContinue(err)
+		}
+		hasWorked = true
+		commitErr = commit(tx)
+		return commitErr
+	})
 }
 
 // storeOf returns the store that a delivery has come from.

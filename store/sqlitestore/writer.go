@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -69,6 +70,9 @@ func (w *writer) write(ctx context.Context, change func(ctx context.Context, tx 
 	if err := w.files.checkNotLost(); err != nil {
 		return err
 	}
+	if w.isLockedByCaller(ctx) {
+		return errWriteOutsideTx
+	}
 	call := &writeCall{ctx: ctx, change: change, done: make(chan struct{})}
 	w.addCall(call)
 	select {
@@ -77,6 +81,17 @@ func (w *writer) write(ctx context.Context, change func(ctx context.Context, tx 
 	case <-ctx.Done():
 		return w.awaitCanceled(call)
 	}
+}
+
+var errWriteOutsideTx = fmt.Errorf("%w: a handler cannot write outside its transaction, which holds SQLite's only write lock; "+
+	"use AppendTx, ScheduleTx or CancelTx, or make the call after the transaction", rheo.ErrInvalid)
+
+// isLockedByCaller reports whether ctx belongs to a handler with an open transaction on this database.
+func (w *writer) isLockedByCaller(ctx context.Context) bool {
+	return slices.ContainsFunc(storehook.ListOpenTxs(ctx), func(tx *dbpool.OpenTx) bool {
+		own, ok := tx.Store.(*Store)
+		return tx.Pool == w.db || ok && own.sqlite.life == w.life
+	})
 }
 
 func (w *writer) addCall(call *writeCall) {

@@ -14,8 +14,8 @@ import (
 // implements that for all database/sql drivers.
 
 // ErrRolledBack means that the database has rolled back a transaction that the caller is still using.
-var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
-	"roll back and begin again", rheo.ErrUnavailable)
+var ErrRolledBack = dbpool.MarkTxEnded(fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
+	"roll back and begin again", rheo.ErrUnavailable))
 
 // HandleSQLTx returns a handler that begins a transaction, calls handle, acknowledges the event in the transaction,
 // and commits. The bind function adapts the transaction for your store.
@@ -37,7 +37,7 @@ func HandleSQLTx[T any](
 // pool size that would have avoided it.
 func RunHandlerTx(ctx context.Context, db *sql.DB, d *rheo.Delivery, run func(tx *sql.Tx) error) error {
 	begin := func() (*sql.Tx, error) { return db.BeginTx(ctx, nil) }
-	return dbpool.RunHandlerTx(ctx, db, storehook.HandlerOf(d), begin, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
+	return dbpool.RunHandlerTx(ctx, db, storehook.HandlerOf([]*rheo.Delivery{d}), begin, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
 }
 
 // RunSQLTx calls run in a transaction, and commits if it returns no error.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -45,6 +46,9 @@ type Lease struct {
 	state atomicEnum[state]
 	tx    atomicEnum[txProgress]  // how far AckTx, which acknowledges inside a transaction, has come
 	inbox atomicEnum[inboxResult] // what AckTx has found in an inbox, a table that detects repeated events
+
+	openTx  atomic.Pointer[dbpool.OpenTx]
+	mistake atomic.Pointer[error]
 
 	mu       sync.Mutex // guards the next fields, and each change of state, tx and inbox
 	begun    time.Time  // when a handler or caller got the event

@@ -1,5 +1,7 @@
 package lease
 
+import "github.com/rheo-go/rheo/internal/dbpool"
+
 // A handler can acknowledge its event in its own database transaction, with rheo.AckTx. The consumer does not see whether that transaction commits,
 // so this file only notes on the lease what AckTx has done. The settler, which sends outcomes to the store, needs these notes. For example, "lease
 // lost" is normally an error, but after AckTx it means that the transaction has committed.
@@ -70,3 +72,23 @@ func (l *Lease) NoteInbox(wasInInbox bool) (ok bool) {
 
 // IsRepeated reports whether an inbox has the event from an earlier delivery.
 func (l *Lease) IsRepeated() bool { return l.inbox.load() == inboxRepeated }
+
+// IsInInbox reports whether this delivery has recorded the event in an inbox, in a transaction that may still be open.
+func (l *Lease) IsInInbox() bool { return l.inbox.load() == inboxAdded }
+
+// SetOpenTx records the transaction that Rheo has begun for the handler, or nil when it has ended.
+func (l *Lease) SetOpenTx(tx *dbpool.OpenTx) { l.openTx.Store(tx) }
+
+// OpenTx returns what SetOpenTx has recorded.
+func (l *Lease) OpenTx() *dbpool.OpenTx { return l.openTx.Load() }
+
+// NoteMistake records that the handler has misused its transaction in such a way that a retry could repeat its effect.
+func (l *Lease) NoteMistake(err error) { l.mistake.Store(&err) }
+
+// Mistake returns what NoteMistake has recorded, or nil.
+func (l *Lease) Mistake() error {
+	if l.mistake.Load() == nil {
+		return nil
+	}
+	return *l.mistake.Load()
+}

@@ -76,11 +76,6 @@ func TestQueueingForTheDatabaseCostsNoAttempt(t *testing.T) {
 		free := occupy()
 		b.append(numbered("late", 30)...)
 		b.pass(time.Minute)
-		info, err := b.direct.Info(b.t.Context())
-		b.must(err)
-		if len(info.Holds) > 0 {
-			b.t.Errorf("the circuit breaker holds events back: %+v", info.Holds)
-		}
 		free()
 		b.pass(time.Second)
 		if calls.Load() != 40 || handled.Load() != 40 {

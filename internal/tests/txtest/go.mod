@@ -8,9 +8,11 @@ require (
 	github.com/lib/pq v1.12.3
 	github.com/mattn/go-sqlite3 v1.14.53
 	github.com/rheo-go/rheo v0.0.0-20270101193048-07b5e6df547d
+	github.com/rheo-go/rheo/store/mongostore v0.0.0-20270101193048-07b5e6df547d
 	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270101193048-07b5e6df547d
 	github.com/uptrace/bun v1.2.18
 	github.com/uptrace/bun/dialect/pgdialect v1.2.18
+	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 	gorm.io/driver/mysql v1.6.0
 	gorm.io/driver/postgres v1.6.3
@@ -20,6 +22,11 @@ require (
 require (
 	filippo.io/edwards25519 v1.2.0 // indirect
 	github.com/go-sql-driver/mysql v1.11.0 // indirect
+	github.com/klauspost/compress v1.20.3 // indirect
+	github.com/xdg-go/scram v1.4.0 // indirect
+	github.com/xdg-go/stringprep v1.0.4 // indirect
+	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
 	golang.org/x/mod v0.43.0 // indirect
 )
 
@@ -45,3 +52,5 @@ replace github.com/rheo-go/rheo => ../../..
 replace github.com/rheo-go/rheo/store/pgstore => ../../../store/pgstore
 
 replace github.com/rheo-go/rheo/store/mysqlstore => ../../../store/mysqlstore
+
+replace github.com/rheo-go/rheo/store/mongostore => ../../../store/mongostore

@@ -1,0 +1,55 @@
+package dbpool
+
+import (
+	"database/sql"
+	"errors"
+)
+
+// This file notices that a handler's transaction ended before Rheo ended it. transactor_misuse.go in package rheo
+// decides what then becomes of the events.
+
+// OpenTx is a transaction that Rheo has begun for a handler.
+type OpenTx struct {
+	Pool  *sql.DB // nil for other drivers
+	Store any     // the rheo.Store whose database the transaction is on, or nil if that is not known
+}
+
+// GuardedFunc runs a handler's transaction, and calls noteEnded if it finds that the handler has ended it. The argument
+// isAcked says that a commit by the handler would have included the acknowledgement, so that a retry is safe.
+type GuardedFunc func(noteEnded func(isAcked bool)) error
+
+// RunGuarded calls run through h.Guard, and returns the result for the handler.
+func (h Handler) RunGuarded(pool *sql.DB, run GuardedFunc) error {
+	if h.Guard == nil {
+		return run(func(bool) {})
+	}
+	return h.Guard(pool, run)
+}
+
+// MarkTxEnded marks an error that says that the server has ended a transaction which database/sql still considers open.
+// Every statement since then has committed by itself.
+func MarkTxEnded(err error) error { return txEndedError{err} }
+
+type txEndedError struct{ error }
+
+func (e txEndedError) Unwrap() error { return e.error }
+
+// watchedTx records whether a transaction had already ended when Rheo came to end it.
+type watchedTx struct {
+	Tx
+	hadEnded bool
+}
+
+func (w *watchedTx) Commit() error   { return w.noteResult(w.Tx.Commit()) }
+func (w *watchedTx) Rollback() error { return w.noteResult(w.Tx.Rollback()) }
+
+func (w *watchedTx) noteResult(err error) error {
+	w.hadEnded = w.hadEnded || errors.Is(err, sql.ErrTxDone)
+	return err
+}
+
+// noteWork ignores sql.ErrTxDone, which the handler may have got from another transaction.
+func (w *watchedTx) noteWork(err error) error {
+	w.hadEnded = errors.As(err, new(txEndedError))
+	return err
+}
