@@ -52,7 +52,7 @@ type Transactor[X any] interface {
 //
 // Leave the commit and the rollback to Rheo, and publish with [Stream.AppendTx]. If handle ends the transaction itself,
 // or fails after publishing an event without an ID outside it, a retry could repeat its effect. The event then becomes
-// a dead letter at once. In a group that retries forever, it waits for an operator instead.
+// a dead letter at once. With [GroupConfig].StrictOrder, it blocks its key and waits for an operator instead.
 //
 // Consumers need a connection to renew leases, so the InTx handlers that share a pool leave one of its connections
 // free. On SQLite, these handlers run one at a time, and pause regularly during a backlog so that your application can

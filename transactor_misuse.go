@@ -19,7 +19,8 @@ import (
 var (
 	errEndedTx = fmt.Errorf("%w: the handler ended its own transaction; only Rheo may commit or roll back, so return nil or an error instead",
 		ErrInvalid)
-	errMayHaveCommitted = fmt.Errorf("%w. The event is not retried, because the handler's writes may have been committed", errEndedTx)
+	errMayHaveCommitted = fmt.Errorf("%w. The event is not retried, because the handler's writes may have been committed; check them before "+
+		"you redeliver it", errEndedTx)
 	errPublishedOutside = fmt.Errorf("%w: the handler published an event outside its transaction; use AppendTx or ScheduleTx, or give the "+
 		"event an ID. The handler's event is not retried, because that would publish a duplicate", ErrInvalid)
 	errNestedTx = fmt.Errorf("%w: the handler began a transaction inside its transaction; use the one that it was given", ErrInvalid)

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -65,7 +67,7 @@ func TestQueueingForTheDatabaseCostsNoAttempt(t *testing.T) {
 		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
 			calls.Add(1)
 			return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error {
-				time.Sleep(time.Millisecond)
+				b.pass(time.Millisecond)
 				handled.Add(1)
 				return nil
 			})
@@ -74,10 +76,16 @@ func TestQueueingForTheDatabaseCostsNoAttempt(t *testing.T) {
 		b.pass(time.Second)
 
 		free := occupy()
-		b.append(numbered("late", 30)...)
+		_, err := b.direct.Stream().Append(b.t.Context(), slices.Repeat([]rheo.Event{{Key: "alice"}}, 30)...)
+		b.must(err)
 		b.pass(time.Minute)
 		free()
 		b.pass(time.Second)
+		for _, settlement := range b.settlements() {
+			if !strings.HasPrefix(settlement, "acknowledge") {
+				b.t.Fatalf("an event was retried or deferred: %s", settlement)
+			}
+		}
 		if calls.Load() != 40 || handled.Load() != 40 {
 			b.t.Errorf("%d calls have handled %d events, want 40 of each", calls.Load(), handled.Load())
 		}

@@ -25,8 +25,8 @@ type misuse struct {
 	effects   int    // how often the handler's write is stored in the end
 	published int    // events in the other stream
 
-	retriesForever bool // the group has no limit on attempts
-	needsNesting   bool
+	isStrict     bool // the group has StrictOrder
+	needsNesting bool
 }
 
 const (
@@ -63,7 +63,7 @@ func listMisuses() []misuse {
 		{name: "commit", make: commitAnd(nil), says: saysEnded, stops: true, effects: 1},
 		{name: "commit and fail", make: commitAnd(errTest), says: saysEnded, stops: true, effects: 1},
 		{name: "commit and release", make: commitAnd(rheo.Release(0)), says: saysEnded, stops: true, effects: 1},
-		{name: "commit without a limit", make: commitAnd(nil), says: saysEnded, stops: true, effects: 1, retriesForever: true},
+		{name: "commit under StrictOrder", make: commitAnd(nil), says: saysEnded, stops: true, effects: 1, isStrict: true},
 		{name: "commit and panic", says: saysEnded, stops: true, effects: 1, make: func(_ context.Context, tx tx, _ *rheo.Stream) error {
 			panic(cmp.Or(tx.commit(), errTest))
 		}},
@@ -134,8 +134,9 @@ func checkMisuse(t *testing.T, d misusedDatabase, r txRunner, m misuse) {
 	other, err := d.client.EnsureStream(ctx, orders.Name()+"-other", nil)
 	must(t, err)
 	config := &rheo.GroupConfig{MinRetryDelay: time.Millisecond, MaxRetryDelay: time.Millisecond}
-	if m.retriesForever {
-		config.MaxAttempts = -1
+	if m.isStrict {
+		config.Ordering = rheo.OrderingPartition
+		config.StrictOrder = true
 	}
 	group, err := orders.EnsureGroup(ctx, "billing", config)
 	must(t, err)
@@ -171,7 +172,7 @@ func checkMisuse(t *testing.T, d misusedDatabase, r txRunner, m misuse) {
 	var reasons []string
 	waitUntil(t, "no event is going to be delivered", func() bool {
 		var isOver bool
-		reasons, isOver = readStoppedEvents(t, group, m.retriesForever)
+		reasons, isOver = readStoppedEvents(t, group, m.isStrict)
 		return isOver
 	})
 	stop()
@@ -202,13 +203,13 @@ func checkMisuse(t *testing.T, d misusedDatabase, r txRunner, m misuse) {
 	}
 }
 
-// readStoppedEvents returns the reasons of the dead letters, or in a group that retries forever, those of the events
+// readStoppedEvents returns the reasons of the dead letters, or under StrictOrder, those of the events
 // that are waiting for an operator. It also reports whether all other events are finished.
-func readStoppedEvents(t *testing.T, group *rheo.Group, retriesForever bool) (reasons []string, isOver bool) {
+func readStoppedEvents(t *testing.T, group *rheo.Group, isStrict bool) (reasons []string, isOver bool) {
 	t.Helper()
 	info, err := group.Info(t.Context())
 	must(t, err)
-	if retriesForever {
+	if isStrict {
 		for e, err := range group.Pending(t.Context()) {
 			must(t, err)
 			if time.Until(e.Until) > 30*24*time.Hour {
