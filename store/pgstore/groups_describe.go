@@ -16,8 +16,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file describes groups. groups.sql returns a row for each group and partition, whose progress rows_open.go or
-// ledger_describe.go computes.
+// This file describes groups for Groups and GroupsOf. sql/groups.sql returns one row per group and partition, and
+// groupCollector merges each group's rows into one GroupInfo. A partition's progress is computed by rows_open.go or
+// ledger_describe.go, depending on the group's layout.
+//
+// The statement also looks up OldestUnfinished, the timestamp of the event after the frontier (the committed offset).
+// In a ledger, the stored frontier can be out of date, because acknowledgements from transactions are applied to the
+// ledger only later. For those partitions, correctOldestUnfinished reads the timestamp again in a second round trip.
 
 // Groups implements [rheo.Store].
 func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
@@ -33,97 +38,127 @@ func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string
 	return infos, err
 }
 
-// readGroups describes groups of streams, sorted by the ID of the stream and by name. Streams has the names by ID. If
-// names is nil, it describes all their groups. Read sends the statements.
+// readGroups describes the named groups of the streams, or all their groups if names is nil. streams maps each stream's
+// ID to its name. The result is sorted by stream ID and group name.
 func (p *pgStore) readGroups(
-	ctx context.Context, streams map[int64]string, names []string, read func(queue func(*pgx.Batch)) error,
-) (infos []rheo.GroupInfo, err error) {
+	ctx context.Context, streams map[int64]string, names []string, send func(queue func(*pgx.Batch)) error,
+) ([]rheo.GroupInfo, error) {
 	ids := slices.Collect(maps.Keys(streams))
-	var noted []notedPartition
-	err = read(func(batch *pgx.Batch) {
+	var c groupCollector
+	err := send(func(batch *pgx.Batch) {
+		c = groupCollector{streams: streams} // discard the rows of an earlier attempt
+		now := p.clock.NowParameter()
 		batch.Queue(p.sql("generic_plans"))
 		batch.Queue(p.sql("lookups_begin"))
-		batch.Queue(p.sql("groups"), ids, names, p.clock.NowParameter(), storeparts.LastDeadLetters).Query(readGroupInfos(streams, &infos, &noted))
+		batch.Queue(p.sql("groups"), ids, names, now, storeparts.LastDeadLetters).Query(c.readRows)
 	})
-	if err == nil && len(noted) > 0 {
-		err = p.readOldestUnfinished(ctx, infos, noted)
+	if err == nil && len(c.stale) > 0 {
+		err = p.correctOldestUnfinished(ctx, c.infos, c.stale)
 	}
-	for i := range infos {
-		storekit.SumPartitions(&infos[i])
+	for i := range c.infos {
+		storekit.SumPartitions(&c.infos[i])
 	}
-	return infos, err
+	return c.infos, err
 }
 
-// groupRow describes a group in one partition.
-type groupRow struct {
-	stream     int64
-	id         int64
-	name       string
-	config     []byte
-	createdAt  time.Time
-	seenAt     time.Time
-	ledger     delivery.Row
-	now        int64 // microseconds since 1970
-	unfinished *time.Time
-	dead       int64
-	failedAt   *time.Time // of the last dead letter
-	// The notes of the events that transactions have acknowledged, and that are still open in the ledger.
-	noteSequences, noteClaims []int64
-	counts                    []byte // a [rowsCounts] as JSON; nil if the group has ledgers
+// groupCollector builds the descriptions of groups from the rows of sql/groups.sql, which must be sorted by group and
+// partition.
+type groupCollector struct {
+	streams map[int64]string // names by ID
+	infos   []rheo.GroupInfo
+	stale   []stalePartition
 }
 
-// readGroupInfos returns a function that reads rows, which are sorted by group and partition. It fills infos, and noted
-// with the partitions whose OldestUnfinished must be read again.
-func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo, noted *[]notedPartition) func(pgx.Rows) error {
-	*infos = nil
-	*noted = nil
-	return func(rows pgx.Rows) error {
-		var r groupRow
-		targets := []any{
-			&r.stream, &r.id, &r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded,
-			&r.ledger.First, &r.ledger.Last, &r.now, &r.unfinished, &r.dead, &r.failedAt, &r.noteSequences, &r.noteClaims, &r.counts,
-		}
-		_, err := pgx.ForEachRow(rows, targets, func() error {
-			if n := len(*infos); n == 0 || (*infos)[n-1].Name != r.name || (*infos)[n-1].Stream != streams[r.stream] {
-				config, err := settings.DecodeGroup(string(r.config))
-				if err != nil {
-					return err
-				}
-				now := time.UnixMicro(r.now)
-				*infos = append(*infos, rheo.GroupInfo{
-					Stream: streams[r.stream], Name: r.name, CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
-					ID: storekit.Identity(r.createdAt, r.id),
-				})
-				config.Describe(&(*infos)[n], now)
-			}
-			info := &(*infos)[len(*infos)-1]
-			info.DeadLetters += r.dead
-			if r.failedAt != nil {
-				storeparts.NoteFailure(info, *r.failedAt)
-			}
-			partition, hasMoved, err := r.describePartition()
-			if hasMoved && partition.Lag > 0 {
-				*noted = append(*noted, notedPartition{r.stream, len(*infos) - 1, partition.Partition})
-			}
-			info.Partitions = append(info.Partitions, partition)
+func (c *groupCollector) readRows(rows pgx.Rows) error {
+	var r groupRow
+	_, err := pgx.ForEachRow(rows, r.scanTargets(), func() error { return c.addRow(&r) })
+	return err
+}
+
+func (c *groupCollector) addRow(r *groupRow) error {
+	if c.startsGroup(r) {
+		info, err := r.describeGroup(c.streams[r.stream])
+		if err != nil {
 			return err
-		})
-		return err
+		}
+		c.infos = append(c.infos, info)
+	}
+	last := len(c.infos) - 1
+	info := &c.infos[last]
+	info.DeadLetters += r.deadLetters
+	if r.failedAt != nil {
+		storeparts.NoteFailure(info, *r.failedAt)
+	}
+	partition, hasStaleFrontier, err := r.describePartition()
+	if hasStaleFrontier && partition.Lag > 0 {
+		c.stale = append(c.stale, stalePartition{stream: r.stream, group: last, partition: partition.Partition})
+	}
+	info.Partitions = append(info.Partitions, partition)
+	return err
+}
+
+func (c *groupCollector) startsGroup(r *groupRow) bool {
+	if len(c.infos) == 0 {
+		return true
+	}
+	last := &c.infos[len(c.infos)-1]
+	return last.Name != r.name || last.Stream != c.streams[r.stream]
+}
+
+// groupRow is a row of sql/groups.sql, which describes one group in one partition.
+type groupRow struct {
+	stream    int64
+	id        int64
+	name      string
+	config    []byte
+	createdAt time.Time
+	seenAt    time.Time
+	now       int64 // microseconds since 1970
+
+	ledger           delivery.Row // for a group in rows, only Partition, First and Last are used
+	oldestUnfinished *time.Time   // based on the stored frontier
+	deadLetters      int64
+	failedAt         *time.Time // when the last dead letter was written
+
+	noteSequences, noteClaims []int64 // acknowledgements from transactions that the ledger doesn't reflect yet
+	counts                    []byte  // a [rowsCounts] as JSON, or nil if the group uses ledgers
+}
+
+func (r *groupRow) scanTargets() []any {
+	return []any{
+		&r.stream, &r.id, &r.name, &r.config, &r.createdAt, &r.seenAt,
+		&r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded, &r.ledger.First, &r.ledger.Last,
+		&r.now, &r.oldestUnfinished, &r.deadLetters, &r.failedAt, &r.noteSequences, &r.noteClaims, &r.counts,
 	}
 }
 
-// describePartition returns the progress of the group. HasMoved is true if the server has looked up the wrong event for
-// OldestUnfinished.
-func (r *groupRow) describePartition() (info rheo.PartitionInfo, hasMoved bool, err error) {
+// describeGroup returns the part of a group's description that is the same in all its rows.
+func (r *groupRow) describeGroup(stream string) (rheo.GroupInfo, error) {
+	config, err := settings.DecodeGroup(string(r.config))
+	if err != nil {
+		return rheo.GroupInfo{}, err
+	}
+	now := time.UnixMicro(r.now)
+	info := rheo.GroupInfo{
+		Stream: stream, Name: r.name, ID: storekit.Identity(r.createdAt, r.id),
+		CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
+	}
+	config.Describe(&info, now)
+	return info, nil
+}
+
+// describePartition returns the group's progress in the row's partition. If hasStaleFrontier is true, OldestUnfinished
+// is the timestamp of an event that has already been acknowledged, and needs to be corrected.
+func (r *groupRow) describePartition() (info rheo.PartitionInfo, hasStaleFrontier bool, err error) {
 	if r.counts == nil {
-		info, hasMoved, err = r.describeLedger()
+		info, hasStaleFrontier, err = r.describeLedger()
 	} else {
 		var counts rowsCounts
 		err = json.Unmarshal(r.counts, &counts)
 		info = counts.describePartition(r.ledger.Partition, r.ledger.First, r.ledger.Last)
 	}
-	if info.Lag > 0 && r.unfinished != nil {
-		info.OldestUnfinished = r.unfinished.UTC()
+	if info.Lag > 0 && r.oldestUnfinished != nil {
+		info.OldestUnfinished = r.oldestUnfinished.UTC()
 	}
-	return info, hasMoved, err
+	return info, hasStaleFrontier, err
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file computes the statistics of a partition, such as its lag, for groups_describe.go. It serves groups
-// in ledgers.
+// This file computes a partition's statistics, such as its lag, for a group in ledgers.
 //
-// A note reaches the ledger later (ledger_notes.go), but its event must already count as finished. So the notes are
-// applied to a private copy of the ledger, and nothing is written: watching a group must not slow it
-// (TestWatchingWritesNothing). That can move the frontier, the sequence up to which all events are finished.
+// An event that a transaction has acknowledged must count as finished, even while the acknowledgement is only a note
+// that hasn't reached the ledger (ledger_notes.go). The notes are applied to a private copy of the ledger and nothing
+// is written, because watching a group must not slow it down (TestWatchingWritesNothing).
 
-// describeLedger counts the events with a note as finished. HasMoved is true if that has moved the frontier.
-func (r *groupRow) describeLedger() (info rheo.PartitionInfo, hasMoved bool, err error) {
+// describeLedger returns the progress in the row's ledger, including its notes. hasStaleFrontier is true if the notes
+// have advanced the frontier, the sequence up to which every event is finished.
+func (r *groupRow) describeLedger() (info rheo.PartitionInfo, hasStaleFrontier bool, err error) {
 	l, err := storekit.DecodeLedger(r.ledger.Encoded, r.ledger.Cursor, r.ledger.Partition)
 	if err != nil {
 		return rheo.PartitionInfo{}, false, err
@@ -34,23 +34,21 @@ func (r *groupRow) describeLedger() (info rheo.PartitionInfo, hasMoved bool, err
 	return info, l.Frontier() != storedFrontier, nil
 }
 
-// notedPartition is a partition of a described group in which notes have moved the frontier.
-type notedPartition struct {
+// stalePartition identifies a partition whose OldestUnfinished was looked up with a stale frontier.
+type stalePartition struct {
 	stream    int64
-	group     int // the index of its description
+	group     int // index into the group descriptions
 	partition int
 }
 
-// readOldestUnfinished corrects OldestUnfinished, the timestamp of the event after the frontier, in the noted
-// partitions. The query of Groups has used the stored frontier, and so has read the timestamp of an event that a note
-// has finished.
-func (p *pgStore) readOldestUnfinished(ctx context.Context, infos []rheo.GroupInfo, noted []notedPartition) error {
+// correctOldestUnfinished sets OldestUnfinished in the stale partitions from the event after the actual frontier.
+func (p *pgStore) correctOldestUnfinished(ctx context.Context, infos []rheo.GroupInfo, stale []stalePartition) error {
 	var streams, sequences []int64
 	var partitions []int
-	for _, n := range noted {
-		streams = append(streams, n.stream)
-		partitions = append(partitions, n.partition)
-		sequences = append(sequences, infos[n.group].Partitions[n.partition].Frontier+1)
+	for _, s := range stale {
+		streams = append(streams, s.stream)
+		partitions = append(partitions, s.partition)
+		sequences = append(sequences, infos[s.group].Partitions[s.partition].Frontier+1)
 	}
 	var times []*time.Time
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
@@ -63,9 +61,9 @@ func (p *pgStore) readOldestUnfinished(ctx context.Context, infos []rheo.GroupIn
 	if err != nil {
 		return err
 	}
-	for i, n := range noted {
+	for i, s := range stale {
 		if times[i] != nil {
-			infos[n.group].Partitions[n.partition].OldestUnfinished = times[i].UTC()
+			infos[s.group].Partitions[s.partition].OldestUnfinished = times[i].UTC()
 		}
 	}
 	return nil

@@ -1,6 +1,6 @@
 -- Returns the timestamp of each event identified by a stream in $1, a partition in $2 and a sequence in $3, in input
 -- order. The timestamp is NULL if the log doesn't have the event. It is used only to correct OldestUnfinished.
--- Callers: readOldestUnfinished in ledger_describe.go.
+-- Callers: correctOldestUnfinished in ledger_describe.go.
 
 SELECT e.ts
 FROM unnest($1::bigint[], $2::integer[], $3::bigint[]) WITH ORDINALITY AS wanted(stream_id, partition, sequence, number)
