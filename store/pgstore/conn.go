@@ -26,8 +26,8 @@ type connSource interface {
 	readUsage() storeparts.PoolUsage
 	// connect opens a connection outside the pool, with the pool's settings.
 	connect(ctx context.Context) (*pgx.Conn, error)
-	// closeAside closes a connection that is outside the pool, in the background. Store.Close waits for it.
-	closeAside(conn *pgx.Conn)
+	// closeDetached closes a connection that is outside the pool, in the background. Store.Close waits for it.
+	closeDetached(conn *pgx.Conn)
 }
 
 type borrowedConn interface {

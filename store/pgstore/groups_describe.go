@@ -33,7 +33,7 @@ func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string
 		return err
 	})
 	if storeparts.IsAwaited(ctx) {
-		p.passOtherTypes(infos)
+		p.skipOtherTypes(infos)
 	}
 	return infos, err
 }

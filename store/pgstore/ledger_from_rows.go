@@ -51,7 +51,7 @@ func (c *conversion) fillLedger(ctx context.Context, row delivery.Row) error {
 			return c.readKeys(ctx, row.Partition, ranges, receive)
 		},
 	}
-	after := place{partition: row.Partition}
+	after := position{partition: row.Partition}
 	for {
 		var page []openEvent
 		err := c.send(ctx, func(batch *pgx.Batch) { c.queueOpenEvents(batch, c.group.id, after, row.Partition, convertPage, &page) })

@@ -27,21 +27,21 @@ const (
 // mover moves a stream's staged events into the log in the background, while the stream has watchers in this process.
 // Calls that can't wait for it use stream.mover instead (see newCallMover). Both run pgStore.moveStaged.
 type mover struct {
-	life   *storekit.Lifetime
-	step   func(context.Context) (moved, error)
-	member *rotation.Member
-	ticket uint64 // differs per stream, to spread the streams over the processes
-	hints  chan struct{}
+	life    *storekit.Lifetime
+	step    func(context.Context) (moved, error)
+	member  *rotation.Member
+	ticket  uint64 // differs per stream, to spread the streams over the processes
+	wakeUps chan struct{}
 
-	mu        sync.Mutex
-	isRunning bool
-	isStopped bool
-	hintedAt  time.Time
-	busyUntil time.Time
+	mu         sync.Mutex
+	isRunning  bool
+	isStopped  bool
+	notifiedAt time.Time
+	busyUntil  time.Time
 }
 
 func (p *pgStore) newMover(name string) *mover {
-	m := &mover{life: &p.life, ticket: uint64(crc32.ChecksumIEEE([]byte(name))), hints: make(chan struct{}, 1)}
+	m := &mover{life: &p.life, ticket: uint64(crc32.ChecksumIEEE([]byte(name))), wakeUps: make(chan struct{}, 1)}
 	m.member = p.joinRotation(name, moversName, m.wake)
 	m.step = func(ctx context.Context) (moved, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -71,7 +71,7 @@ func (m *mover) stop() {
 // hearStaged handles a notification about staged events. Every process receives it, and the rotation picks one.
 func (m *mover) hearStaged() {
 	m.mu.Lock()
-	m.hintedAt = time.Now()
+	m.notifiedAt = time.Now()
 	m.mu.Unlock()
 	m.member.Call(m.ticket, 1)
 }
@@ -94,13 +94,13 @@ func (m *mover) hearReport(from uint64, r rotation.Report) {
 func (m *mover) isServed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Since(m.hintedAt) < maxMoveBackoff/2
+	return time.Since(m.notifiedAt) < maxMoveBackoff/2
 }
 
 // wake makes this process move the staged events. It never blocks.
 func (m *mover) wake() {
 	m.mu.Lock()
-	m.addHint()
+	m.addWakeUp()
 	mustStart := !m.isRunning
 	m.isRunning = true
 	m.mu.Unlock()
@@ -109,9 +109,9 @@ func (m *mover) wake() {
 	}
 }
 
-func (m *mover) addHint() {
+func (m *mover) addWakeUp() {
 	select {
-	case m.hints <- struct{}{}:
+	case m.wakeUps <- struct{}{}:
 	default:
 	}
 }
@@ -121,7 +121,7 @@ func (m *mover) run() {
 	backoff := minMoveBackoff
 	for mustPoll := true; ctx.Err() == nil && m.keepRunning(mustPoll); {
 		select {
-		case <-m.hints:
+		case <-m.wakeUps:
 			backoff = minMoveBackoff
 		case <-time.After(m.choosePollDelay(backoff)):
 			backoff *= 2
@@ -131,7 +131,7 @@ func (m *mover) run() {
 		began := time.Now()
 		result, err := m.takeStep(ctx)
 		if result.Last < result.Newest {
-			m.addHint()
+			m.addWakeUp()
 			continue
 		}
 		if result.events > 0 || result.IsBusy || m.isBusy() {
@@ -146,7 +146,7 @@ func (m *mover) run() {
 func (m *mover) keepRunning(mustPoll bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.isRunning = !m.isStopped && (mustPoll || len(m.hints) > 0)
+	m.isRunning = !m.isStopped && (mustPoll || len(m.wakeUps) > 0)
 	return m.isRunning
 }
 
@@ -174,8 +174,8 @@ func (m *mover) takeStep(ctx context.Context) (moved, error) {
 	return result, err
 }
 
-// hintMover wakes the stream's mover, if the stream has watchers in this process.
-func (p *pgStore) hintMover(name string) {
+// wakeMover wakes the stream's mover, if the stream has watchers in this process.
+func (p *pgStore) wakeMover(name string) {
 	w := p.watches.find(name)
 	if w != nil {
 		w.mover.wake()

@@ -151,7 +151,7 @@ func countMoves(processes, stopped int) int64 {
 	defer sending.Wait()
 	movers := make([]*mover, processes)
 	for i := range movers {
-		m := &mover{life: &life, hints: make(chan struct{}, 1)}
+		m := &mover{life: &life, wakeUps: make(chan struct{}, 1)}
 		m.step = func(context.Context) (moved, error) {
 			moves.Add(1)
 			return moved{}, nil

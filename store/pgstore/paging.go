@@ -8,18 +8,18 @@ import (
 
 // This file implements keyset pagination for tables ordered by partition and sequence.
 
-type place struct {
+type position struct {
 	partition int
 	sequence  int64
 }
 
 // beforeAll precedes every event of a stream.
-var beforeAll = place{partition: -1}
+var beforeAll = position{partition: -1}
 
 // runPage runs a statement that examines up to limit rows after a position and deletes some or all of them, in its own
 // transaction. The statement takes an ID, a partition, a sequence and the limit, and returns the position of the last
 // row that it examined. If there were no rows, found is false.
-func (p *pgStore) runPage(ctx context.Context, statement string, id int64, after place, limit int) (last place, found bool, err error) {
+func (p *pgStore) runPage(ctx context.Context, statement string, id int64, after position, limit int) (last position, found bool, err error) {
 	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		last = beforeAll
 		p.queueSettings(batch, txSettings{commitsAsync: true})

@@ -280,7 +280,7 @@ type pgStore struct {
 	notifier notifier
 	traffic  storeparts.Cache // stream name → *txTraffic
 
-	hasLookedForLedgers atomic.Bool // see logDueSwitch
+	hasCheckedSwitch atomic.Bool // see logDueSwitch
 
 	reportDropped atomic.Pointer[func(context.Context, store.DroppedEvent)]
 }

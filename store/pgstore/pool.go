@@ -81,14 +81,14 @@ func (c *pgxPool) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
 // After a read-only error it closes all connections, because the pool would otherwise keep them for an hour.
 func (c *pgxPool) releaseConn(ctx context.Context, conn *pgxpool.Conn, failure error) {
 	if isReadOnly(failure) {
-		c.closeAside(conn.Hijack())
+		c.closeDetached(conn.Hijack())
 		if c.resets.Allow() {
 			c.Reset()
 		}
 		return
 	}
 	if conn.Conn().IsClosed() && !isClosedWithin(conn.Conn(), silence) {
-		c.closeAside(conn.Hijack())
+		c.closeDetached(conn.Hijack())
 		c.closeLostConns(ctx)
 		return
 	}
@@ -111,7 +111,7 @@ func (c *pgxPool) closeLostConns(ctx context.Context) {
 		idle[0].Release()
 		return
 	}
-	c.closeAside(idle[0].Hijack())
+	c.closeDetached(idle[0].Hijack())
 	c.Reset()
 }
 
@@ -138,13 +138,13 @@ func (c *pgxPool) connect(ctx context.Context) (*pgx.Conn, error) {
 		return conn, err
 	}
 	if err := config.AfterConnect(ctx, conn); err != nil {
-		c.closeAside(conn)
+		c.closeDetached(conn)
 		return nil, err
 	}
 	return conn, nil
 }
 
-func (c *pgxPool) closeAside(conn *pgx.Conn) {
+func (c *pgxPool) closeDetached(conn *pgx.Conn) {
 	if beforeClose := c.Config().BeforeClose; beforeClose != nil {
 		beforeClose(conn)
 	}

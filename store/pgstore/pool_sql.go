@@ -120,4 +120,4 @@ func (s sqlPool) isFull() bool {
 	return stats.MaxOpenConnections > 0 && stats.OpenConnections >= stats.MaxOpenConnections
 }
 
-func (s sqlPool) closeAside(conn *pgx.Conn) { closeInBackground(s.life, conn) }
+func (s sqlPool) closeDetached(conn *pgx.Conn) { closeInBackground(s.life, conn) }

@@ -96,7 +96,7 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fe
 func (g *rowsGroup) moveStaged(ctx context.Context, f *rowsFetch) error {
 	s := g.group.stream
 	if f.hasFound() {
-		g.hintMover(s.name)
+		g.wakeMover(s.name)
 		return nil
 	}
 	return s.moveAndRepeat(store.AllowPending(ctx), func() error { return g.leaseEvents(ctx, f) })

@@ -28,7 +28,7 @@ type openEvent struct {
 }
 
 // queueOpenEvents reads a page of open events after the given position, up to and including lastPartition.
-func (p *pgStore) queueOpenEvents(batch *pgx.Batch, group int64, after place, lastPartition, limit int, into *[]openEvent) {
+func (p *pgStore) queueOpenEvents(batch *pgx.Batch, group int64, after position, lastPartition, limit int, into *[]openEvent) {
 	batch.Queue(p.sql("rows/open_events"), group, after.partition, after.sequence, lastPartition, limit, p.clock.NowParameter()).
 		Query(func(rows pgx.Rows) (err error) {
 			*into, err = pgx.CollectRows(rows, pgx.RowToStructByPos[openEvent])
@@ -42,7 +42,7 @@ func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]
 	err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		// Check both before and after the read, because a switch in between would make the page look empty.
 		g.queueCheck(batch, &hadNoCursor)
-		g.queueOpenEvents(batch, g.group.id, place{r.AfterPartition, r.AfterSequence}, g.group.stream.partitions-1, r.Limit, &open)
+		g.queueOpenEvents(batch, g.group.id, position{r.AfterPartition, r.AfterSequence}, g.group.stream.partitions-1, r.Limit, &open)
 		g.queueCheck(batch, &hasNoCursor)
 	})
 	if err != nil {

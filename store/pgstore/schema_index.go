@@ -51,7 +51,7 @@ func (p *pgStore) ensurePayloadIndex(ctx context.Context) error {
 	if err != nil {
 		return storeError(ctx, err, reading)
 	}
-	defer p.pool.closeAside(conn)
+	defer p.pool.closeDetached(conn)
 	return p.withSchemaLock(ctx, func(tx pgx.Tx) error {
 		state, err := p.queryIndexState(ctx, conn)
 		if err != nil || !state.needsBuild() {

@@ -30,7 +30,7 @@ type stream struct {
 	appended     []atomic.Int64                    // see [delivery.Options]
 	// checkDuplicatesFirst counts down the upcoming appends that should check for duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
-	nextKept             atomic.Pointer[place] // where removeKept continues
+	nextKept             atomic.Pointer[position] // where removeKept continues
 }
 
 // EnsureStream implements [rheo.Store].

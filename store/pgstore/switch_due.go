@@ -32,7 +32,7 @@ func (p *pgStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
 // logDueSwitch logs the advice to switch. Every fetch from a group in ledgers calls it, so it checks only once per
 // store.
 func (p *pgStore) logDueSwitch(ctx context.Context) {
-	if p.hasLookedForLedgers.Swap(true) {
+	if p.hasCheckedSwitch.Swap(true) {
 		return
 	}
 	defects, _ := p.findDueSwitch(ctx) // failing to give advice must not fail the caller

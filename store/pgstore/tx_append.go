@@ -144,8 +144,8 @@ func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events [
 
 // txTraffic tracks this process's transactional appends to one stream.
 type txTraffic struct {
-	pace     storekit.Pace
-	hintedAt atomic.Pointer[time.Time]
+	pace       storekit.Pace
+	notifiedAt atomic.Pointer[time.Time]
 	// location is the ctid at which appendAll last found the stream's row. Looking there is cheaper than an index
 	// lookup.
 	location atomic.Pointer[string]
@@ -169,13 +169,13 @@ const busyNoticeInterval = 100 * time.Millisecond
 func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (mustNotify bool) {
 	now := time.Now()
 	isBusy := traffic.pace.Add(now)
-	hintedAt := traffic.hintedAt.Load()
+	notifiedAt := traffic.notifiedAt.Load()
 	switch {
 	case p.options.WithoutNotify:
-		p.hintMover(stream)
+		p.wakeMover(stream)
 	case !isBusy:
 		return true
-	case (hintedAt == nil || now.Sub(*hintedAt) > busyNoticeInterval) && traffic.hintedAt.CompareAndSwap(hintedAt, &now):
+	case (notifiedAt == nil || now.Sub(*notifiedAt) > busyNoticeInterval) && traffic.notifiedAt.CompareAndSwap(notifiedAt, &now):
 		p.announce(&notice{Stream: stream, IsBusy: true})
 	}
 	return false

@@ -60,7 +60,7 @@ func (p *pgStore) newCallMover(s *stream) *storekit.Mover {
 		}
 		result, err := p.moveStaged(ctx, s, wait)
 		if err == nil && !wait {
-			p.hintMover(s.name)
+			p.wakeMover(s.name)
 		}
 		return result.Moved, err
 	})

@@ -73,7 +73,7 @@ func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeCon
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		conn, err = p.pool.connect(ctx)
-		return conn, func() { p.pool.closeAside(conn) }, err
+		return conn, func() { p.pool.closeDetached(conn) }, err
 	}
 	const patience = 15 * time.Second // the connector may have to fetch a password first
 	ctx, cancel := context.WithTimeout(ctx, patience)

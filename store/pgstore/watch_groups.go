@@ -22,7 +22,7 @@ type groupWatch struct {
 	watchers  int
 	consumers storekit.Hub
 	member    *rotation.Member
-	passDelay time.Duration // how long to wait before skipping events of other types
+	skipDelay time.Duration // how long to wait before skipping events of other types
 
 	mu      sync.Mutex
 	types   []string  // the stored filter's types as of the last fetch; nil means all
@@ -30,7 +30,7 @@ type groupWatch struct {
 }
 
 func (p *pgStore) newGroupWatch(stream, name string) *groupWatch {
-	g := &groupWatch{name: name, passDelay: min(cmp.Or(p.options.PollInterval, rotation.MaxDelay), rotation.MaxDelay)}
+	g := &groupWatch{name: name, skipDelay: min(cmp.Or(p.options.PollInterval, rotation.MaxDelay), rotation.MaxDelay)}
 	g.member = p.joinRotation(stream, name, g.consumers.Wake)
 	return g
 }
@@ -54,13 +54,13 @@ func (g *groupWatch) hear(n *notice) {
 	if wanted > 0 {
 		g.member.Call(n.Ticket, wanted-n.Taken[g.name])
 	} else if n.hasNewEvents() {
-		g.member.CallLater(g.passDelay)
+		g.member.CallLater(g.skipDelay)
 	}
 }
 
-// passOtherTypes makes the groups skip their unwanted events immediately, because a caller is waiting for them to catch
+// skipOtherTypes makes the groups skip their unwanted events immediately, because a caller is waiting for them to catch
 // up.
-func (p *pgStore) passOtherTypes(groups []rheo.GroupInfo) {
+func (p *pgStore) skipOtherTypes(groups []rheo.GroupInfo) {
 	for i := range groups {
 		g := &groups[i]
 		if len(g.Config.Filter.Types) > 0 && g.Unfinished > g.InFlight+g.Retrying {
@@ -74,7 +74,7 @@ func (p *pgStore) passOtherTypes(groups []rheo.GroupInfo) {
 func (g *groupWatch) isServed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Since(g.heardAt) < g.passDelay
+	return time.Since(g.heardAt) < g.skipDelay
 }
 
 // useTypes records the filter's types. If they have changed, it wakes the consumers, because a notice may have been

@@ -37,8 +37,8 @@ func (m *Member) Begin() (end func(Result)) {
 	m.owed = 0
 	m.spare -= owed
 	m.running++
-	m.hasPassed = false
-	m.passAlarm.cancel()
+	m.hasForwarded = false
+	m.forwardAlarm.cancel()
 	m.leaveAlarm.cancel()
 	return func(r Result) { m.endFetch(owed, r) }
 }
@@ -72,19 +72,19 @@ func (m *Member) awaitFetch() {
 	switch {
 	case m.running > 0:
 	case m.owed > 0 && !m.last.IsPaced:
-		m.passAlarm.ringBy(time.Now().Add(patience))
+		m.forwardAlarm.ringBy(time.Now().Add(patience))
 	case m.owed > 0 || m.last.Left > 0: // other members were usually called for the leftover events
 		m.leaveAlarm.ringBy(time.Now().Add(Grace))
 	}
 }
 
-func (m *Member) passOn() {
-	if m.hasPassed || m.share == 0 || m.last.Room == 0 {
+func (m *Member) forwardCall() {
+	if m.hasForwarded || m.share == 0 || m.last.Room == 0 {
 		m.leave()
 		return
 	}
 	m.self.Send(Report{Share: m.share, Left: m.owed, Ticket: m.ticket + 1})
-	m.hasPassed = true
+	m.hasForwarded = true
 	m.spare = 0
 	m.owed = 0
 	m.awaitFetch()

@@ -27,10 +27,10 @@ func (m *Member) sortMembers(ticket uint64) []uint64 {
 // measureDistance returns how far along the ring a member is from the ticket's starting point. It must be the same in
 // all releases, or their processes would leave work to each other.
 func measureDistance(ticket, id uint64) uint64 {
-	place := id ^ ticket/ticketsPerRing
+	position := id ^ ticket/ticketsPerRing
 	for range 2 {
-		place *= goldenRatio
-		place ^= place >> 32
+		position *= goldenRatio
+		position ^= position >> 32
 	}
-	return place - ticket*goldenRatio
+	return position - ticket*goldenRatio
 }

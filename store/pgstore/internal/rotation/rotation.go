@@ -60,17 +60,17 @@ type Member struct {
 	mustReport bool
 	reportedAt time.Time
 
-	last      Result
-	spare     int    // how many more events the last fetch could have taken
-	owed      int    // events that the member was called for, but hasn't started to fetch
-	running   int    // fetches in progress
-	ticket    uint64 // the last call's ticket
-	hasPassed bool   // the member has forwarded a call, and hasn't started a fetch since
+	last         Result
+	spare        int    // how many more events the last fetch could have taken
+	owed         int    // events that the member was called for, but hasn't started to fetch
+	running      int    // fetches in progress
+	ticket       uint64 // the last call's ticket
+	hasForwarded bool   // the member has forwarded a call, and hasn't started a fetch since
 	// blockedSince is when this member was last called, or zero if another member has been called since. It drives the
 	// backoff for Result.IsBlocked.
 	blockedSince time.Time
 
-	wakeAlarm, passAlarm, leaveAlarm, reportAlarm, overdueAlarm alarm
+	wakeAlarm, forwardAlarm, leaveAlarm, reportAlarm, overdueAlarm alarm
 }
 
 type peer struct {
@@ -83,7 +83,7 @@ type peer struct {
 func New(self Process) *Member {
 	m := &Member{self: self, peers: make(map[uint64]*peer)}
 	m.wakeAlarm = alarm{member: m, ring: m.wake}
-	m.passAlarm = alarm{member: m, ring: m.passOn}
+	m.forwardAlarm = alarm{member: m, ring: m.forwardCall}
 	m.leaveAlarm = alarm{member: m, ring: m.leave}
 	m.reportAlarm = alarm{member: m, ring: m.reportIfDue}
 	m.overdueAlarm = alarm{member: m, ring: m.dropOverdue}
@@ -96,7 +96,7 @@ func (m *Member) Stop() {
 	defer m.mu.Unlock()
 	m.leave()
 	m.isStopped = true
-	for _, a := range []*alarm{&m.wakeAlarm, &m.passAlarm, &m.leaveAlarm, &m.reportAlarm, &m.overdueAlarm} {
+	for _, a := range []*alarm{&m.wakeAlarm, &m.forwardAlarm, &m.leaveAlarm, &m.reportAlarm, &m.overdueAlarm} {
 		a.cancel()
 	}
 }
