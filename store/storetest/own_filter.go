@@ -16,7 +16,7 @@ func ownFilterApplies(s *subject) {
 	ensure := func(isOperator bool, types ...string) *rheo.Group {
 		s.Helper()
 		client := rheo.New(s.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), IsOperator: isOperator})
-		filter := rheo.Filter{Types: types, Where: []rheo.Condition{ // a database may write these values in another way
+		filter := rheo.Filter{Types: types, Where: []rheo.Condition{ // a database may normalize these values
 			{Field: "sequence", Op: "<", Value: json.Number("1.0e3")},
 			{Field: "timestamp", Op: ">", Value: time.Unix(1, 1500).In(time.FixedZone("", 3600))},
 		}}
@@ -98,13 +98,14 @@ func newTypeIsLeftToCanary(s *subject) {
 	equal(s, "dead letters without the canary", len(s.deadLetters("g")), 1)
 }
 
-// awaitProcesses waits for a heartbeat, which a process saves in the background when it starts.
+// awaitProcesses polls until the group lists the expected processes, which save their first heartbeat in the
+// background.
 func (s *subject) awaitProcesses(group string, isExpected func([]rheo.ProcessInfo) bool) {
 	s.Helper()
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		info, err := s.stream.Group(group).Info(s.Context()) // fails when the time of the case is over
+		info, err := s.stream.Group(group).Info(s.Context()) // fails once the case times out
 		s.noError(err)
 		if isExpected(info.Processes) {
 			return

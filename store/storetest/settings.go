@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about changes to the settings of streams and groups: which revision wins when processes start
-// together, and that a release keeps the settings that it does not know.
+// These cases cover changes to stream and group settings: which revision wins when processes start together, and that a
+// release preserves settings that it doesn't know.
 
 var recordsChanges = ability{"RecordsChanges", func(s *subject) bool { return s.store.Capabilities().RecordsChanges }}
 
@@ -72,15 +72,15 @@ func groupRevisionAppliesOnce(s *subject) {
 
 	s.createGroup("g", current)
 	s.createGroup("g", old)
-	old.Ordering = rheo.OrderingKey // no conflict, because it is not applied
+	old.Ordering = rheo.OrderingKey // no conflict, because the old revision is ignored
 	s.createGroup("g", old)
 	equalConfig(s, "configuration after restarts", s.groupInfo("g").Config, want)
 	s.appendEvents(rheo.Event{ID: "refund", Type: "refunded"})
 	equalList(s, "events", s.finishAll("g"), []string{"refund"})
 }
 
-// startTogether lets processes ensure the stream and the group g at the same time, and returns what they log. Each has the limits that fit
-// its revision.
+// startTogether simulates one process per revision, all ensuring the stream and group "g" at once, and returns their
+// log. Each process derives its settings from its revision.
 func (s *subject) startTogether(revisions ...int) string {
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, nil))
@@ -140,7 +140,7 @@ func lastChangeIsKept(s *subject) {
 	equal(s, "last change of the group", describe(s.groupInfo("g").LastChange), "deploy[MaxAttempts from 25 to 3]")
 }
 
-// rewriteDocuments passes the stored documents of the stream and of the group g to rewrite, and stores the results.
+// rewriteDocuments edits the stored JSON settings of the stream and of group "g".
 func (s *subject) rewriteDocuments(rewrite func(document string) string) {
 	s.Helper()
 	ctx := changes.WithRewrite(s.Context(), rewrite)

@@ -23,7 +23,7 @@ func traceCases() []testCase {
 	})
 }
 
-// checkStates compares the states of the first events of partition 0.
+// checkStates compares the states of partition 0's first events with the space-separated list in want.
 func (s *subject) checkStates(when, group, want string) {
 	s.Helper()
 	var states []string
@@ -131,7 +131,7 @@ func historyIsKept(s *subject) {
 	s.checkStates("after a restart", "g", "before_start handled_or_discarded")
 }
 
-// describeTrace returns the IDs and the states of the tree.
+// describeTrace formats the trace of text as a tree of IDs and states.
 func (s *subject) describeTrace(text string) string {
 	s.Helper()
 	trace, err := s.client.Trace(s.Context(), text, nil)
