@@ -9,31 +9,33 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file lists the calls that are cut off. To test another call, add an entry to calls: a name, what it needs
-// before, and a function that makes the call.
+// This file lists the calls that Run interrupts. To test another call, add an entry to calls.
 
-// call is a call that needs more than one write on some store.
+// A call is an operation that needs more than one write on at least one store.
 type call struct {
 	name        string
-	beginsEmpty bool // there is no stream before the call
+	beginsEmpty bool // the stream doesn't exist before the call
 	isLarge     bool // see Config.WithLargeCalls
-	// hasFewWaiting leaves most waiting events out of the setup, which makes it cheaper.
+	// hasFewWaiting makes the setup cheaper by leaving out most of its waiting events.
 	hasFewWaiting bool
-	// changesSettings says that the other process must use the group before it looks at it, because a look refreshes its caches.
+	// changesSettings makes the other process use the group before describing it, because describing it would refresh
+	// any stale cache.
 	changesSettings bool
-	// isLong says that the call has hundreds of commands on a server. There only -cutoff.all tries each of them.
+	// isLong marks a call that takes hundreds of commands on a server, where only -cutoff.all tries every one.
 	isLong bool
-	// runsAlone says that the call refuses to run beside the same call.
+	// runsAlone marks a call that refuses to run concurrently with itself.
 	runsAlone bool
-	// checkCut checks what must hold before the call is repeated. If it is set, the answer of each command is lost once. Optional.
+	// checkCut checks the state after an interruption, before the call is repeated. Setting it also makes Run lose
+	// replies up to the call's last command. Optional.
 	checkCut func(s *setup, where string)
-	// describe returns lines about a change that no description shows. Optional.
+	// describe reports changes that setup.describe doesn't show. Optional.
 	describe func(s *setup) []string
 	// prepare adds to the setup. Optional.
 	prepare func(s *setup)
 	// run makes the call. It must be safe to repeat.
 	run func(ctx context.Context, s *setup, by process) error
-	// compete is other work of the other process. The result must be the same whether it comes before the call or after it. Default: it renews a lease.
+	// compete is what the other process does during the call, and must give the same result whichever of the two comes
+	// first. The default renews a lease.
 	compete func(ctx context.Context, s *setup) error
 }
 
@@ -76,7 +78,7 @@ var calls = []call{
 	{name: "delete a large stream", isLarge: true, prepare: appendMany, run: deleteStream},
 }
 
-// many is more than one step of a call concerns.
+// many is more events than a call handles in one step.
 const many = 1100
 
 func createStream(ctx context.Context, s *setup, by process) error {
@@ -107,11 +109,12 @@ func pause(ctx context.Context, _ *setup, by process) error {
 	return by.group.Pause(ctx, "maintenance", time.Time{})
 }
 
-// pauseAndThrottle stops the whole group in both ways that Resume ends.
+// pauseAndThrottle both pauses and throttles the group, since Resume ends both.
 func pauseAndThrottle(s *setup) {
 	s.must(pause(s.t.Context(), s, s.other))
 	state := limitState{ThrottledUntil: s.start.Add(time.Hour).UnixMicro()}
-	record := store.LimitRecord{ID: 0, Version: 1, Expires: state.ThrottledUntil, Value: string(rheo.JSON(state))} // the group has the ID 0
+	// ID 0 is the record for the whole group.
+	record := store.LimitRecord{ID: 0, Version: 1, Expires: state.ThrottledUntil, Value: string(rheo.JSON(state))}
 	group := store.LimitGroup{Stream: s.name, Group: groupName}
 	_, err := s.other.store.(store.LimitKeeper).SwapLimits(s.t.Context(), group, []store.LimitSwap{{LimitRecord: record}})
 	s.must(err)
@@ -129,7 +132,7 @@ func resumeKey(ctx context.Context, _ *setup, by process) error {
 	return by.group.ResumeKey(ctx, person)
 }
 
-// keyOf has a key for each partition.
+// keyOf lists a key that hashes to each partition.
 var keyOf = [partitions]string{"eve", "max"}
 
 func appendToBoth(ctx context.Context, _ *setup, by process) error {
@@ -170,7 +173,6 @@ func replay(ctx context.Context, _ *setup, by process) error {
 	return err
 }
 
-// repair returns a call that repairs all events.
 func repair(action store.RepairAction) func(context.Context, *setup, process) error {
 	return func(ctx context.Context, s *setup, by process) error {
 		_, err := by.store.Repair(ctx, store.RepairRequest{Stream: s.name, Group: groupName, Action: action})
@@ -191,7 +193,7 @@ func (s *setup) newScheduled(id, key, name string, after time.Duration) rheo.Sch
 	return rheo.ScheduledEvent{Event: rheo.Event{ID: id, Key: key}, Name: name, At: s.start.Add(after)}
 }
 
-// scheduleSome schedules an event that is due in each partition, and two for later.
+// scheduleSome schedules one due event per partition, and two events for later.
 func scheduleSome(s *setup) {
 	_, err := s.other.stream.Schedule(s.t.Context(),
 		s.newScheduled("due-0", keyOf[0], "due", -time.Hour), s.newScheduled("due-1", keyOf[1], "due", -time.Hour),
@@ -225,13 +227,14 @@ func trim(ctx context.Context, _ *setup, by process) error {
 	return err
 }
 
-// trimNothing only removes the copies of events that no group seems to need.
+// trimNothing leaves the log alone, and only drops the retained copies that no group appears to need.
 func trimNothing(ctx context.Context, s *setup) error {
 	_, err := s.other.store.Trim(ctx, store.TrimRequest{Stream: s.name, Through: make([]int64, partitions), Limit: store.MaxBatch})
 	return err
 }
 
-// spreadPerson adds the last places where an erasure must look: a scheduled event, and dead letters whose events the log no longer has.
+// spreadPerson puts the person's data in the remaining places that an erasure must cover: a scheduled event, and dead
+// letters that have been trimmed from the log.
 func spreadPerson(s *setup) {
 	scheduleSome(s)
 	_, err := s.other.store.Trim(s.t.Context(), store.TrimRequest{Stream: s.name, Through: []int64{0, 3}, Limit: store.MaxBatch})
@@ -243,7 +246,7 @@ func erase(ctx context.Context, _ *setup, by process) error {
 	return err
 }
 
-// rejectPerson writes new error texts with the name of the person.
+// rejectPerson stores new error texts that mention the person.
 func rejectPerson(ctx context.Context, s *setup) error {
 	var settlements []store.Settlement
 	for _, d := range s.held {
@@ -256,7 +259,8 @@ func rejectPerson(ctx context.Context, s *setup) error {
 
 func deleteGroup(ctx context.Context, _ *setup, by process) error { return by.group.Delete(ctx) }
 
-// addAllRecords adds what the setup lacks, and a deletion must remove: scheduled events, a limit and a time mark.
+// addAllRecords adds the remaining kinds of record that a deletion must remove: scheduled events, a limit and a time
+// mark.
 func addAllRecords(s *setup) {
 	scheduleSome(s)
 	pausePerson(s)
@@ -292,10 +296,10 @@ func eraseManyKeys(ctx context.Context, _ *setup, by process) error {
 	return err
 }
 
-// stranger is a key of which the stream has no event.
+// stranger is a key that has no events in the stream.
 const stranger = "kim"
 
-// nameStranger writes the key into a limit and a hold.
+// nameStranger records that key in a limit and in a circuit breaker's hold.
 func nameStranger(s *setup) {
 	s.must(s.other.group.PauseKey(s.t.Context(), stranger, "has not paid", time.Time{}))
 	holds := []rheo.Hold{{Kind: rheo.HoldKey, Key: stranger, Reason: "declined", Since: s.start}}
@@ -312,7 +316,7 @@ func eraseOne(ctx context.Context, _ *setup, by process) error {
 	return err
 }
 
-// rejectMany makes dead letters with a finished event between each two.
+// rejectMany alternates dead letters with finished events, so that they don't form one range.
 func rejectMany(s *setup) {
 	events := make([]rheo.Event, 2*many)
 	for i := range events {

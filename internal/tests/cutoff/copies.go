@@ -12,12 +12,14 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// A copy and an import need a second stream. It is in memory, so each command that is cut off is one of the target, which is the stream of the setup.
+// Copies and imports need a source stream. The source is in memory, so every interrupted command belongs to the target,
+// which is the setup's own stream.
 
-// fillSource makes a source with events in every state, scheduled events, and erased ones.
+// fillSource creates a source with events in every state, including scheduled and erased ones.
 func fillSource(s *setup) {
 	clock := new(Clock)
-	clock.advance(200 * 365 * 24 * time.Hour) // so a copy gives each waiting event the longest delay, whenever it runs
+	// With a clock this far ahead, a copy always gives waiting events the maximum delay, regardless of when it runs.
+	clock.advance(200 * 365 * 24 * time.Hour)
 	memory := memstore.New(&memstore.Options{Clock: clock})
 	s.source = newSetup(s.t, &Config{Clock: clock, Caller: memory, Other: memory}, call{beginsEmpty: true})
 	source := s.source
@@ -38,7 +40,7 @@ func copySource(ctx context.Context, s *setup, by process) error {
 	return err
 }
 
-// exportSource makes an export. Of its events and of its erased IDs, the stream has some and lacks others.
+// exportSource exports the source. The target already has some of the exported events and erased IDs, but not all.
 func exportSource(s *setup) {
 	fillSource(s)
 	_, err := rheocopy.Export(s.t.Context(), s.source.other.store, s.source.name, &s.export, nil)
@@ -57,10 +59,10 @@ func importSource(ctx context.Context, s *setup, by process) error {
 	return err
 }
 
-// checkStandIns checks that no consumer can get the empty event that an import appends for an erased ID.
+// checkStandIns checks that no consumer can receive the placeholder event that an import appends for an erased ID.
 func checkStandIns(s *setup, where string) {
 	s.t.Helper()
-	if s.config.Clock.Now().After(time.Now()) { // an import ends its pause by the real time
+	if s.config.Clock.Now().After(time.Now()) { // an import sets the end of its pause by the real clock
 		return
 	}
 	ids := make([]string, partitions)

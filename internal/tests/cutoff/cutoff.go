@@ -1,10 +1,11 @@
-// Package cutoff tests that a call can be cut off anywhere. Many calls need several commands, and a process can be killed, or its context can end, after
-// each of them. [Run] makes each such call again and again, and ends it one command later each time. Then two things must be true:
+// Package cutoff tests that a call can be interrupted at any point. Many calls need several commands, and the process
+// can be killed or the context cancelled after any of them. [Run] makes each such call repeatedly, cutting it off one
+// command later each time, and checks two things:
 //
-//   - If the error is not [rheo.ErrAmbiguous], the call has changed nothing.
-//   - After the call was repeated, everything is as after an undisturbed call.
+//   - Unless the error is [rheo.ErrAmbiguous], the call has changed nothing.
+//   - Repeating the call leads to the same state as an undisturbed call.
 //
-// A store only lets a [Cutter] see the commands of one of two processes:
+// A store's test only has to route the commands of one of two processes through a [Cutter]:
 //
 //	cutter := new(cutoff.Cutter)
 //	clock := new(cutoff.Clock)
@@ -15,13 +16,14 @@
 //		CountRecords: countRows,
 //	})
 //
-// [RunFaults] breaks the connection instead of cancelling the context, to check how a store classifies its driver's errors.
+// [RunFaults] breaks the connection instead of cancelling the context, to check how a store classifies its driver's
+// errors.
 //
-// [RunPairs] tests that two calls at the same time lose no event. It uses these terms:
+// [RunPairs] tests that two concurrent calls never lose an event. It uses these terms:
 //
 //   - An act is something that a consumer, an operator or a deploy does, such as a fetch or a seek.
-//   - A stop is a place in an act at which the test can make it wait.
-//   - A trial runs a second act at one stop of a first act.
+//   - A stop is a point at which the test can suspend an act.
+//   - A trial runs a second act while the first is suspended at one of its stops.
 package cutoff
 
 import (
@@ -41,22 +43,23 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// Config has two processes that use the same empty store.
+// Config describes two processes that share an empty store.
 type Config struct {
 	Cutter *Cutter
 	Clock  *Clock
-	// Caller makes the calls that are cut off, and Cutter sees its commands. Other competes with it, and looks at the results.
+	// Caller makes the calls that are cut off, through Cutter. Other competes with Caller and inspects the results.
 	Caller, Other rheo.Store
-	// CountRecords returns how many events, ledgers, waiting rows, dead letters, limits and time marks the database has, also of deleted streams.
+	// CountRecords counts the events, ledgers, waiting rows, dead letters, limits and time marks in the database,
+	// including those of deleted streams.
 	CountRecords func(ctx context.Context) (int, error)
-	// AwaitWrites returns when the store has finished the write that a call has left behind. Optional.
+	// AwaitWrites blocks until the store has finished any write that a cancelled call left running. Optional.
 	AwaitWrites func(ctx context.Context) error
-	// WithLargeCalls adds calls that take several steps only because they concern thousands of events, and more
-	// kinds of erasures, whose steps are the same on all stores. They are slow on a server.
+	// WithLargeCalls adds calls that take several steps only because they cover thousands of events, and more kinds of
+	// erasure, whose steps are the same on every store. These calls are slow on a server.
 	WithLargeCalls bool
 }
 
-// Clock is the time of both processes. The zero value is ready.
+// Clock is the fake clock of both processes. The zero value is ready to use.
 type Clock struct{ passed atomic.Int64 }
 
 // Now implements storekit.Clock.
@@ -66,13 +69,14 @@ func (c *Clock) Now() time.Time {
 
 func (c *Clock) advance(d time.Duration) { c.passed.Add(int64(d)) }
 
-// disturbance says how a call is cut off.
+// A disturbance is one way of cutting off a call.
 type disturbance struct {
-	// losesAnswer says that the last command runs, but its answer is lost, as if the process were killed. The other process repeats the call.
-	// Otherwise the context ends when the answer has arrived, and the caller repeats the call itself.
+	// If losesAnswer is set, the last command runs but its reply is lost, as if the process had been killed, and the
+	// other process repeats the call. Otherwise, the context is cancelled once the reply arrives, and the caller
+	// repeats the call itself.
 	losesAnswer bool
 	rival       rival
-	// lead is how many commands before the last one the rival acts.
+	// The rival acts this many commands before the last one.
 	lead int
 }
 
@@ -108,8 +112,8 @@ func listDisturbances() (all []disturbance) {
 	return all
 }
 
-// Run ends the context of each call after each of its commands, beside other work. Then it loses the answers around the first write. The flag
-// -cutoff.all tries every disturbance at every command.
+// Run cancels each call's context after each of its commands in turn, while the other process does competing work. It
+// then drops the replies around the call's first write. With -cutoff.all, it tries every disturbance at every command.
 func Run(t *testing.T, config Config) {
 	t.Helper()
 	tier.Ordinary(t)
@@ -139,7 +143,6 @@ func Run(t *testing.T, config Config) {
 	}
 }
 
-// callTest tests one call.
 type callTest struct {
 	t                     *testing.T
 	config                *Config
@@ -147,7 +150,7 @@ type callTest struct {
 	alone, besideNeighbor outcome
 }
 
-// outcome has what can be seen before and after an undisturbed call.
+// outcome describes the state before and after an undisturbed call.
 type outcome struct{ before, after []string }
 
 func (c *callTest) runUndisturbed(r rival) (o outcome) {
@@ -166,8 +169,8 @@ func (c *callTest) runUndisturbed(r rival) (o outcome) {
 	return o
 }
 
-// cutAfterEach cuts the call off after each of the commands with these numbers, as far as it has them. It returns the first one after which the call did not
-// say that it had changed nothing.
+// cutAfterEach cuts the call off after each command in the range, or until the call runs out of commands. It returns
+// the first command at which the call succeeded or returned ErrAmbiguous, and so may have written something.
 func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 	t := c.t
 	t.Helper()
@@ -175,7 +178,7 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 	if d.rival == neighbor {
 		want = c.besideNeighbor
 	}
-	var s *setup // nil once it is used up
+	var s *setup // nil when the next try needs a fresh setup
 	defer func() {
 		if s != nil {
 			s.remove()
@@ -203,7 +206,9 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 				t.Errorf("%s: the call has changed something, but its error is: %v\n%s", where, err, difference)
 			}
 			if d.rival == nobody || c.call.compete == nil {
-				continue // the next call is the repetition, and a lease can be renewed again
+				// Reuse the setup. The next try serves as the repetition, and the default rival can renew its lease
+				// again.
+				continue
 			}
 		}
 		if err != nil {
@@ -218,7 +223,7 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 	return firstWrite
 }
 
-// chooseStride returns how many commands after this one the next cut is.
+// chooseStride returns the distance from this command to the next one to cut at.
 func (c *callTest) chooseStride(command int) int {
 	switch {
 	case *tryAll:
@@ -233,11 +238,12 @@ func (c *callTest) chooseStride(command int) int {
 	return Stride(command)
 }
 
-// Stride returns how far to advance from a command when a test tries one after the other on a server. Each try repeats
-// the earlier commands, so only the long tier tries all of a long call. The other tiers thin out after the sixth.
+// Stride returns the distance to the next command to try, for tests that step through a call's commands on a server.
+// Because each try repeats all earlier commands, only the long tier tries every one. The other tiers start skipping
+// commands after the sixth.
 func Stride(command int) int { return tier.Size(1+command/6, 1) }
 
-// runDisturbed makes the call, and cuts it off after the last command, if it has so many.
+// runDisturbed makes the call and cuts it off after command number last, if it gets that far.
 func (s *setup) runDisturbed(d disturbance, last int) (wasCut bool, err error) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
@@ -264,7 +270,8 @@ func (s *setup) repeatCall(d disturbance, where string) {
 	if d.losesAnswer {
 		by = s.other
 	}
-	if err := ignoreNotFound(s.call.run(s.t.Context(), s, by)); err != nil { // a deletion may have been complete
+	// An interrupted deletion may already have completed.
+	if err := ignoreNotFound(s.call.run(s.t.Context(), s, by)); err != nil {
 		s.t.Errorf("%s: the repeated call returned %v", where, err)
 	}
 }
@@ -276,7 +283,7 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// compare returns the first lines that only one of two descriptions has, or "" if they are the same.
+// compare returns a short diff of two descriptions, or "" if they are equal.
 func compare(got, want []string) string {
 	const maxLines = 6
 	var lines []string

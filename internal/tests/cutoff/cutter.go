@@ -9,33 +9,32 @@ import (
 	"time"
 )
 
-// To cut a call off after its third command, something must count the commands. A Cutter sits in the connection, and
-// takes each round trip for one command. At the chosen one it ends the call's context, and may also throw the answer
-// away. It can let the other process, the rival, act just before.
+// A Cutter wraps the connection and counts each round trip as one command. At the chosen command, it cancels the call's
+// context and may also drop the reply. Just before that, it can let the other process, the rival, act.
 
-// Cutter counts the commands of a process, and cuts a call off after one of them. Connect to a server with Dial. For a store without
-// a server, call BeforeCommand and AfterCommand around each commit. The zero value is ready.
+// Cutter counts a process's commands, and cuts a call off after one of them. Connect to a server through Dial, or, for
+// a store without a server, call BeforeCommand and AfterCommand around each commit. The zero value is ready to use.
 type Cutter struct {
-	// IsExempt reports whether a request is the driver's own, which [RunFaults] then leaves alone. Optional.
+	// IsExempt reports whether a request is internal to the driver, in which case [RunFaults] leaves it alone.
+	// Optional.
 	IsExempt func(request []byte) bool
 
 	mu   sync.Mutex
 	plan *plan // nil between calls
 
-	breakpoint atomic.Pointer[breakpoint] // nil unless a call is to stop
-	outage     atomic.Pointer[outage]     // nil unless the network is to fail
+	breakpoint atomic.Pointer[breakpoint] // set by StopAt
+	outage     atomic.Pointer[outage]     // set by RunFaults during a call
 }
 
-// plan says what happens during one call.
 type plan struct {
 	last        int // the command after which the call is cut off
 	losesAnswer bool
-	cancel      func() // ends the context of the call
+	cancel      func() // cancels the call's context
 	rival       func() error
 	rivalAt     int // the command before which the rival acts
 
 	sent, answered int
-	rivalDone      chan struct{} // nil until the rival has begun
+	rivalDone      chan struct{} // nil until the rival has started
 	rivalErr       error
 }
 
@@ -58,8 +57,9 @@ func (c *Cutter) end() error {
 	return p.rivalErr
 }
 
-// BeforeCommand lets the other process act, if the plan says so. If that waits for a lock of the call, the call goes on
-// after a moment. Each order of the two is right, so the speed of the machine decides only which one is tested.
+// BeforeCommand starts the rival if the plan calls for it at this command. Because the rival may block on a lock that
+// the call holds, BeforeCommand waits for it only briefly. Either order is correct, so the machine's speed only decides
+// which order gets tested.
 func (c *Cutter) BeforeCommand() {
 	const patience = 25 * time.Millisecond
 	c.passBreakpoint()
@@ -71,7 +71,7 @@ func (c *Cutter) BeforeCommand() {
 	}
 }
 
-// startRival counts a command. It returns nil unless the rival begins now.
+// startRival counts a command, and returns nil unless the rival starts at that command.
 func (c *Cutter) startRival() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,12 +91,13 @@ func (c *Cutter) startRival() <-chan struct{} {
 	return p.rivalDone
 }
 
-// AfterCommand ends the context of the call if the command was its last one. If it returns an error, the call must get that in place of the answer.
+// AfterCommand cancels the call's context if this was the last planned command. If it returns an error, hand that error
+// to the call instead of the reply.
 func (c *Cutter) AfterCommand() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.plan
-	if p == nil || p.answered == p.sent { // the command is from before the call
+	if p == nil || p.answered == p.sent { // the command was sent before the call started
 		return nil
 	}
 	p.answered++
@@ -105,12 +106,12 @@ func (c *Cutter) AfterCommand() error {
 	}
 	p.cancel()
 	if p.losesAnswer {
-		return context.Canceled // after an error of the network, drivers wait before they use the server again
+		return context.Canceled // a network error would make drivers back off
 	}
 	return nil
 }
 
-// Dial opens a connection on which each round trip is a command.
+// Dial opens a connection on which each round trip counts as a command.
 func (c *Cutter) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if c.isDown() {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
@@ -125,8 +126,8 @@ func (c *Cutter) Dial(ctx context.Context, network, address string) (net.Conn, e
 type cutConn struct {
 	net.Conn
 	cutter *Cutter
-	waits  atomic.Bool            // for the first bytes of an answer
-	outage atomic.Pointer[outage] // set once this connection has met the fault
+	waits  atomic.Bool            // a request was sent, and its reply hasn't started yet
+	outage atomic.Pointer[outage] // set once the fault has hit this connection
 }
 
 func (c *cutConn) Write(b []byte) (int, error) {
@@ -149,7 +150,7 @@ func (c *cutConn) Read(b []byte) (int, error) {
 		return n, err
 	}
 	if lost := c.cutter.AfterCommand(); lost != nil {
-		_ = c.Close() // the call gets the first error
+		_ = c.Close() // the call gets the error below instead
 		return 0, &net.OpError{Op: "read", Net: "tcp", Err: lost}
 	}
 	return n, err

@@ -11,7 +11,8 @@ import (
 // Fault says how the network fails at one command of a call.
 type Fault string
 
-// After the first three faults, the process can reconnect at once. After the others, it cannot until the call has returned.
+// The first three faults are brief, so the process can reconnect at once. After the others, it cannot reconnect until
+// the call has returned.
 const (
 	RequestLost     Fault = "the request is lost"
 	ReplyLost       Fault = "the reply is lost"
@@ -24,10 +25,10 @@ const (
 
 func (f Fault) isBrief() bool { return f == RequestLost || f == ReplyLost || f == HalfReplyLost }
 
-// outage is a fault that is planned for one call.
+// An outage is a fault that is planned for one call.
 type outage struct {
 	fault  Fault
-	left   atomic.Int64 // commands until the one that meets the fault
+	left   atomic.Int64 // commands left until the fault
 	cancel func()       // cancels the call's context
 }
 
@@ -52,9 +53,9 @@ func (c *cutConn) beginRequest(request []byte) (isLost bool) {
 	return left < 0 || o.fault == RequestLost || o.fault == DownAtRequest
 }
 
-// breakReply closes the connection, and returns how many of the n bytes that were read reach the driver.
+// breakReply closes the connection, and returns how many of the n bytes read should still reach the driver.
 func (c *cutConn) breakReply(o *outage, n int) (int, error) {
-	_ = c.Close() // it may be closed already
+	_ = c.Close() // it may already be closed
 	switch {
 	case o.fault == Killed:
 		o.cancel()

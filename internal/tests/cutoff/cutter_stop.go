@@ -7,11 +7,9 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// This file lets a Cutter stop a call before one of its commands, so that another call can run there.
-
-// breakpoint makes one command wait.
+// A breakpoint suspends a call before one of its commands, so that another call can run at that point.
 type breakpoint struct {
-	left    atomic.Int64 // commands until the one that waits
+	left    atomic.Int64 // commands left until the breakpoint
 	resumed chan struct{}
 }
 
@@ -41,7 +39,7 @@ func (c *Cutter) passBreakpoint() {
 	}
 }
 
-// CallCounter is an observer that takes each call of a client to its store for a command. It suits a store that has no
+// CallCounter is an observer that counts each of a client's store calls as one command. Use it for a store that has no
 // commands of its own.
 type CallCounter struct{ Cutter *Cutter }
 

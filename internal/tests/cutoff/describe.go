@@ -11,12 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The test must decide whether a call that was cut off has left the same state as an undisturbed one. It turns each
-// state into sorted lines of text, so that a difference can be printed:
+// To compare the state after an interrupted call with the state after an undisturbed one, the test describes each as
+// sorted lines of text, which also makes differences easy to print:
 //
 //	unexpected: billing has dead 0-first-1 (ada, "ada") after 1 attempts: the card of ada was declined
 
-// describe returns what users can see of the stream, as sorted lines. It leaves out what differs from one setup to the next.
+// describe returns the stream's user-visible state as sorted lines, omitting details that vary between setups.
 func (s *setup) describe() []string {
 	s.t.Helper()
 	ctx := s.t.Context()
@@ -39,7 +39,8 @@ func (s *setup) describe() []string {
 	return lines
 }
 
-// describeHeld says which of the held events were given up. Only a renewal shows that. It changes no lease, because the clock stands still.
+// describeHeld reports which leased events were given up, by trying to renew their leases. The renewal changes nothing,
+// because the clock is frozen.
 func describeHeld(s *setup) (lines []string) {
 	s.t.Helper()
 	request := store.RenewRequest{Stream: s.name, Group: groupName, LeaseDuration: time.Hour}
@@ -54,7 +55,8 @@ func describeHeld(s *setup) (lines []string) {
 	return lines
 }
 
-// describeLog numbers the events of each partition without those of the neighbor, which may come before or after those of the call.
+// describeLog numbers each partition's events without counting those of the other process, which may land before or
+// after the call's events.
 func (s *setup) describeLog() (lines []string) {
 	s.t.Helper()
 	var counts [partitions]int
@@ -97,7 +99,7 @@ func (s *setup) describeGroup(g *rheo.GroupInfo) []string {
 	return append(lines, s.describeLimits(g)...)
 }
 
-// limitState has some fields of the value of a [store.LimitRecord].
+// limitState mirrors some of the JSON fields in a [store.LimitRecord]'s value.
 type limitState struct {
 	Key            string `json:"key,omitempty"`
 	ThrottledUntil int64  `json:"throttled_until,omitempty"`
@@ -105,7 +107,7 @@ type limitState struct {
 	PauseReason    string `json:"pause_reason,omitempty"`
 }
 
-// describeLimits reads the records, because Group.Limits shows none before they are announced.
+// describeLimits reads the raw records, because Group.Limits doesn't show a limit until it has been announced.
 func (s *setup) describeLimits(g *rheo.GroupInfo) []string {
 	s.t.Helper()
 	request := store.ReadLimitsRequest{LimitGroup: store.LimitGroup{Stream: s.name, Group: g.Name}, Latest: 10}
@@ -130,8 +132,9 @@ func (s *setup) describeTime(t time.Time) string {
 	return t.Sub(s.start).Round(time.Minute).String()
 }
 
-// describeByUsing is like describe, but also uses the stream up, and adds what happens. That shows what no description does, such as a stale
-// cache, or a partition with another configuration. If the call has deleted the stream or the group, it creates them again.
+// describeByUsing is like describe, but also consumes the whole stream and describes the deliveries. That exposes
+// hidden faults, such as a stale cache or a partition with a different configuration. If the call deleted the stream or
+// the group, it re-creates them first.
 func (s *setup) describeByUsing() []string {
 	s.t.Helper()
 	if s.call.changesSettings {
@@ -145,11 +148,11 @@ func (s *setup) describeByUsing() []string {
 	return append(lines, s.useUp()...)
 }
 
-// useUp appends an event to each partition, and acknowledges all events. It returns the deliveries, as sorted lines.
+// useUp appends an event to each partition, acknowledges all events, and describes the deliveries as sorted lines.
 func (s *setup) useUp() (lines []string) {
 	s.t.Helper()
 	s.appendEvents(s.other, s.newEvent(0, "last", "new", "zoe"), s.newEvent(1, "last", "new", "zoe"))
-	s.config.Clock.advance(3 * time.Hour) // all leases and delays end
+	s.config.Clock.advance(3 * time.Hour) // past every lease and delay
 	for more := true; more; {
 		deliveries, report := s.fetch(s.other, groupName)
 		var settlements []store.Settlement

@@ -15,16 +15,17 @@ import (
 
 // FaultConfig describes a store on a server.
 type FaultConfig struct {
-	// Open returns another process of the same store, which connects with the cutter's Dial.
+	// Open returns a new instance on the shared database, which must connect through the cutter's Dial.
 	Open   func(t *testing.T, cutter *Cutter, clock *Clock) rheo.Store
 	Faults []Fault
-	// Recovers says that the calls on events succeed despite a brief fault, with the result of an undisturbed call.
-	// Only those calls are tested.
+	// Recovers requires the calls on events to survive a brief fault, with the same result as an undisturbed call.
+	// Administrative calls are then not tested.
 	Recovers bool
 }
 
-// RunFaults lets the network fail at each command of each call. A call that succeeds must have changed something, and one that
-// fails must have changed nothing unless its error is [rheo.ErrAmbiguous]. Either way, another process can finish all events.
+// RunFaults makes the network fail at each command of each call. A call that succeeds must have changed something, and
+// a call that fails must have changed nothing unless its error is [rheo.ErrAmbiguous]. Either way, another process must
+// be able to finish all events.
 func RunFaults(t *testing.T, faults FaultConfig) {
 	t.Helper()
 	tier.Ordinary(t)
@@ -56,7 +57,8 @@ func RunFaults(t *testing.T, faults FaultConfig) {
 	}
 }
 
-// tryFault reports whether the call has so many commands. If undisturbed is set, a brief fault must lead to the same description.
+// tryFault injects the fault at the given command, and reports whether the call got that far. If undisturbed is set,
+// the state after a brief fault must match it.
 func (s *setup) tryFault(fault Fault, command int, undisturbed []string) (wasCut bool) {
 	t := s.t
 	before := s.describe()
@@ -99,7 +101,8 @@ func (s *setup) reconnect() {
 	}
 }
 
-// checkUsable checks that the fetched leases are valid, that the log accepts events and has no gap, and that the group can finish.
+// checkUsable checks that the fetched leases are valid, that the log accepts events and has no gap, and that the group
+// can finish.
 func (s *setup) checkUsable(where string) {
 	ctx := s.t.Context()
 	s.must(s.settleAll(ctx, s.other, s.fetched, store.Acknowledge))

@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file lists the calls of RunFaults. Unlike those of Run, they need not be safe to repeat.
+// This file lists the calls for RunFaults. Unlike the calls for Run, they don't have to be safe to repeat.
 
 var eventCalls = []call{
 	{name: "append", run: appendIDs(1, nil, "a", "b")},
@@ -26,7 +26,8 @@ var eventCalls = []call{
 	{name: "fetch a poison message", prepare: loseLeases(4), run: fetchWith(store.FetchRequest{})},
 	{name: "fetch that parks", prepare: failMany, run: fetchWith(store.FetchRequest{})},
 	{name: "settle", run: settleWith(store.Acknowledge, store.Retry, store.Reject, store.Release)},
-	{name: "reject many", prepare: holdMore(600), run: settleWith(store.Reject)}, // more than fit into MongoDB's ledger document
+	// More dead letters than fit into MongoDB's ledger document.
+	{name: "reject many", prepare: holdMore(600), run: settleWith(store.Reject)},
 	{name: "renew", run: renewHeld},
 	{name: "seek", run: seekInStore},
 	{name: "replay", run: countRepaired(store.Replay)},
@@ -48,12 +49,12 @@ var adminCalls = []call{
 	{name: "delete a stream", run: deleteStream},
 }
 
-// smallLog is the length of each partition in a setup with few waiting events.
+// smallLog is the length of each partition when hasFewWaiting is set.
 const smallLog = 11
 
 type runner = func(ctx context.Context, s *setup, by process) error
 
-// appendIDs spreads the events over the first few partitions.
+// appendIDs returns a call that distributes its events over the first spread partitions.
 func appendIDs(spread int, expected map[int]int64, ids ...string) runner {
 	return func(ctx context.Context, s *setup, by process) error {
 		var events []rheo.Event
@@ -80,7 +81,8 @@ func (s *setup) newFetch(r store.FetchRequest) store.FetchRequest {
 	return r
 }
 
-// fetchWith also checks that a fetch reports its dead letter, even if it then fails in another partition.
+// fetchWith returns a call that fetches, and checks that a successful fetch reports every dead letter that it created,
+// even if it then failed in another partition.
 func fetchWith(request store.FetchRequest) runner {
 	return func(ctx context.Context, s *setup, by process) error {
 		deadBefore := s.countDead()
@@ -106,7 +108,8 @@ func (s *setup) countDead() int {
 	return len(letters)
 }
 
-// loseLeases lets the leases of the last event in partition 0 expire. Two make it a suspect, and four a poison message.
+// loseLeases lets the lease of partition 0's last event expire n times. Two expiries make the event a suspected poison
+// message, and after four the next fetch dead-letters it.
 func loseLeases(n int) func(*setup) {
 	return func(s *setup) {
 		s.must(s.other.store.Seek(s.t.Context(), s.name, groupName, []int64{smallLog - 1, smallLog - 1}))
@@ -144,7 +147,7 @@ func settleWith(outcomes ...store.Outcome) runner {
 	}
 }
 
-// settleAll uses the outcomes in turn. Unlike settle, it fails if a lease is stale.
+// settleAll cycles through the outcomes. Unlike settle, it returns an error if a lease is stale.
 func (s *setup) settleAll(ctx context.Context, by process, deliveries []*rheo.Delivery, outcomes ...store.Outcome) error {
 	request := store.SettleRequest{Stream: s.name, Group: groupName}
 	for i, d := range deliveries {

@@ -18,49 +18,48 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// A call decides, something else happens, and the call acts on its old decision. This file looks for such faults. For
-// each pair of acts, and for n = 1, 2, 3 and so on, it makes a trial:
+// This file looks for check-then-act races, in which a call acts on a decision that another call has since invalidated.
+// For each pair of acts, and for n = 1, 2, 3 and so on, it runs a trial:
 //
 //  1. The first act runs until its nth stop, such as the moment before its nth command.
-//  2. The second act runs in another process, until it ends or waits for a lock of the first.
-//  3. Both go on to their end.
-//  4. The groups finish their events, and the history must keep all promises.
+//  2. The second act runs in another process, until it returns or blocks on a lock held by the first.
+//  3. Both acts run to completion.
+//  4. The groups finish their events, and the recorded history must satisfy every guarantee.
 //
-// No step waits for a time, so a slow machine makes the same trials.
+// No step depends on timing, so a slow machine runs the same trials.
 
-// PairConfig has two processes that use the same store.
+// PairConfig describes two processes that share a store.
 type PairConfig struct {
 	Clock *Clock
-	// Stopper stops the calls of First.
+	// Stopper suspends First's calls.
 	Stopper       Stopper
 	First, Second Peer
-	// IsBlocked reports whether a call of Second waits for a lock. It is needed if First can have a lock at a stop.
+	// IsBlocked reports whether Second is waiting for a lock. It is required if First can hold a lock at a stop.
 	IsBlocked func(ctx context.Context) (bool, error)
 }
 
-// Peer is the access of one process to the store. Only Store is required.
+// Peer is one process's access to the store. Only Store is required.
 type Peer struct {
 	Store    rheo.Store
 	Observer observe.Observer
-	// InTx calls run in a transaction, and commits unless it returns an error.
+	// InTx calls run in a transaction, and commits unless run returns an error.
 	InTx func(ctx context.Context, run func(rheo.Tx) error) error
-	// Switch changes the way in which the store keeps the progress of a group.
+	// Switch converts a group to the store's other layout for tracking progress.
 	Switch func(ctx context.Context, stream, group string) error
 }
 
-// Stopper makes a process wait in the middle of a call. A [Cutter] does so before a command.
+// Stopper suspends a process in the middle of a call. A [Cutter] suspends it before a command.
 type Stopper interface {
-	// StopAt makes the process wait at its nth stop from now on.
+	// StopAt suspends the process at its nth stop from now.
 	StopAt(ctx context.Context, n int) error
-	// IsStopped reports whether it waits there.
+	// IsStopped reports whether the process has reached that stop.
 	IsStopped(ctx context.Context) (bool, error)
-	// Resume lets it go on without further stops.
+	// Resume lets the process continue without further stops.
 	Resume(ctx context.Context) error
 }
 
 var sampleSize = flag.Int("cutoff.pairs", 0, "how many random pairs of acts to try (default: none, or 8 in the long tier); -cutoff.all tries all")
 
-// pair has two acts, and the state in which they begin.
 type pair struct {
 	fixture       fixture
 	first, second act
@@ -68,7 +67,7 @@ type pair struct {
 
 func (p pair) String() string { return p.fixture.name + "/" + p.first.name + "/" + p.second.name }
 
-// alwaysTried has the pairs that are part of each sample. Each needs a check of its own in the code.
+// alwaysTried lists the pairs that every sample includes, because each of them needs its own safeguard in the library.
 var alwaysTried = []string{
 	"ordered/trim/seek back",
 	"ordered/trim one step/erase",
@@ -78,7 +77,8 @@ var alwaysTried = []string{
 	"ordered/fetch/widen and replay",
 }
 
-// RunPairs tries the fixed pairs, and in the long tier a random sample of the others. The flag -cutoff.all tries all.
+// RunPairs tries a fixed set of pairs, plus a random sample of the others in the long tier. With -cutoff.all, it tries
+// every pair.
 func RunPairs(t *testing.T, config PairConfig) {
 	t.Helper()
 	tier.Ordinary(t)
@@ -128,8 +128,8 @@ func samplePairs(t *testing.T, pairs []pair) (sample []pair) {
 	return sample
 }
 
-// tryPair makes one trial, and reports whether the first act has so many stops. A server may end a transaction that is
-// stopped for seconds. The history then lacks a result, so the trial begins again.
+// tryPair runs one trial, and reports whether the first act reached the stop. A server may abort a transaction that is
+// suspended for seconds, which leaves a result missing from the history, so such a trial is restarted.
 func tryPair(t *testing.T, config *PairConfig, p pair, stop int) (wasStopped bool) {
 	t.Helper()
 	const maxTries = 3
@@ -147,7 +147,7 @@ func tryPair(t *testing.T, config *PairConfig, p pair, stop int) (wasStopped boo
 }
 
 func (t *trial) run(ctx context.Context, p pair, stop int) (wasStopped bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute) // only a trial that hangs needs it
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute) // only reached if the trial hangs
 	defer cancel()
 	defer func() { err = errors.Join(err, t.second.stream.Delete(ctx)) }()
 	if err := t.fill(ctx); err != nil {
@@ -168,7 +168,8 @@ func (t *trial) run(ctx context.Context, p pair, stop int) (wasStopped bool, err
 	return wasStopped, t.finishAndCheck(ctx)
 }
 
-// interleave runs the second act at a stop of the first, or after its end if it has fewer stops.
+// interleave runs the second act at the given stop of the first, or after the first has returned if it never gets
+// there.
 func (t *trial) interleave(ctx context.Context, p pair, stop int) (wasStopped bool, err error) {
 	stopper := t.config.Stopper
 	if err := stopper.StopAt(ctx, stop); err != nil {
@@ -184,7 +185,6 @@ func (t *trial) interleave(ctx context.Context, p pair, stop int) (wasStopped bo
 	return wasStopped, errors.Join(stopErr, blockErr, resumeErr, first.err, second.err)
 }
 
-// runningAct is an act on a goroutine of its own.
 type runningAct struct {
 	done chan struct{}
 	err  error
@@ -201,7 +201,7 @@ func startAct(ctx context.Context, a act, by *actor) *runningAct {
 	return r
 }
 
-// awaitEndOr polls a condition, which may be nil, until it is met or the act has ended.
+// awaitEndOr polls condition, which may be nil, until it is met or the act returns.
 func (r *runningAct) awaitEndOr(ctx context.Context, condition func(context.Context) (bool, error)) (isMet bool, err error) {
 	if condition == nil {
 		<-r.done

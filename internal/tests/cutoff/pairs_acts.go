@@ -11,18 +11,18 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file lists the acts that are paired. To add one, write a method that makes its calls, and that notes in the
-// history what docs/guarantees.md promises and allows afterwards.
+// To add an act, write a method that makes its calls, and that records in the history what docs/guarantees.md promises
+// and allows afterwards.
 
 // act is something that a consumer, an operator or a deploy does.
 type act struct {
 	name string
 	run  func(*actor, context.Context) error
-	// prepare adds to the stream before both acts. It may run twice. Optional.
+	// prepare runs before either act of the pair, and may run twice. Optional.
 	prepare func(*actor, context.Context) error
-	// needs reports whether a store can do the act. Optional.
+	// needs reports whether a store supports the act. Optional.
 	needs func(Peer) bool
-	// isCompound says that the act consists of others, so it has no stops of its own, and is only the second of a pair.
+	// isCompound marks an act that is made up of other acts. It adds no new stops, so it only runs second in a pair.
 	isCompound bool
 }
 
@@ -100,7 +100,8 @@ func (a *actor) trim(ctx context.Context) error {
 	return err
 }
 
-// trimOneStep is a step in the middle of a long trim. No check of the copies follows, which could hide a fault.
+// trimOneStep imitates a step in the middle of a long trim. It omits the final check of the retained copies, which
+// could mask a bug.
 func (a *actor) trimOneStep(ctx context.Context) error {
 	const through = oldEvents / 2
 	_, err := a.store.Trim(ctx, store.TrimRequest{
@@ -118,7 +119,7 @@ func (a *actor) acknowledgeFetched(ctx context.Context) error {
 	return a.settleEvents(ctx, groupName, a.fetched, acknowledge)
 }
 
-// erase selects events in each state.
+// erase erases events in every state.
 func (a *actor) erase(ctx context.Context) error {
 	filter := withSequences(3, 21, 22, 24, 25, 28)
 	filter.IDs = append(filter.IDs, "scheduled-0", "staged-0")
@@ -136,7 +137,9 @@ func (a *actor) erase(ctx context.Context) error {
 }
 
 func (a *actor) checkUnreadable(ctx context.Context, ids []string) error {
-	if _, err := a.readFirsts(ctx); err != nil { // a store may look for copies only before the first event that it knows
+	// Refresh the store's view first, because it may look for retained copies only below the first sequence that it has
+	// cached.
+	if _, err := a.readFirsts(ctx); err != nil {
 		return err
 	}
 	for partition := range partitions {
@@ -153,8 +156,8 @@ func (a *actor) checkUnreadable(ctx context.Context, ids []string) error {
 	return nil
 }
 
-// reopen makes a call after which the selected events come again. A trim may have come first, so that holds for those
-// that the log still has afterwards. Those that were unfinished stay owed in any case.
+// reopen makes a call that causes the selected events to be redelivered. A concurrent trim may have come first, so the
+// promise covers only events that are still in the log afterwards. Events that were unfinished remain owed regardless.
 func (a *actor) reopen(ctx context.Context, call func() error, isSelected func(*rheo.Event) bool) error {
 	began := nextTick()
 	var owed []rheo.Event
@@ -169,7 +172,7 @@ func (a *actor) reopen(ctx context.Context, call func() error, isSelected func(*
 	return a.oweRemaining(ctx, a.history, owed, began)
 }
 
-// oweRemaining notes that a group must get those of the events that are in the log now.
+// oweRemaining records that the group must receive each of the events that is still in the log.
 func (a *actor) oweRemaining(ctx context.Context, h *history, events []rheo.Event, since tick) error {
 	firsts, err := a.readFirsts(ctx)
 	if err != nil {
@@ -201,7 +204,7 @@ func (a *actor) replaySelected(ctx context.Context, filter rheo.Filter, isSelect
 	}, isSelected)
 }
 
-// mayBeDead reports whether an event is a dead letter before the acts, or becomes one by the act "settle".
+// mayBeDead reports whether an event starts out as a dead letter, or is rejected by the "settle" act.
 func mayBeDead(e *rheo.Event) bool {
 	return e.Sequence <= oldEvents && (state(e.Key) == dead || state(e.Key) == toReject)
 }
@@ -253,7 +256,7 @@ func (a *actor) seekToTime(ctx context.Context) error {
 	return a.seek(ctx, rheo.PositionAt(timeOf(first)), isOwed, isSkipped)
 }
 
-// seekToEnd skips all events but those that it appends afterwards.
+// seekToEnd seeks and then appends new events, which are the only ones that the group may not skip.
 func (a *actor) seekToEnd(ctx context.Context) error {
 	var later []rheo.Event
 	err := a.seek(ctx, rheo.End, noEvent, func(e *rheo.Event) bool { return !containsEvent(later, e) })
@@ -271,7 +274,7 @@ func (a *actor) switchLayout(ctx context.Context) error {
 	return a.peer.Switch(ctx, a.trial.name, groupName)
 }
 
-// listOutside returns two events for each partition, which wait outside the log at first.
+// listOutside returns two events per partition, for staging or scheduling.
 func listOutside(prefix string) (events []rheo.Event) {
 	for i := range 2 * partitions {
 		events = append(events, rheo.Event{ID: fmt.Sprint(prefix, i), Key: keyOf[i%partitions], Type: orderType})
@@ -285,7 +288,7 @@ func (a *actor) stage(ctx context.Context) error {
 	return a.peer.InTx(ctx, func(tx rheo.Tx) error { return a.stream.AppendTx(ctx, tx, events...) })
 }
 
-// moveStaged reads the stream, because each read moves the staged events first.
+// moveStaged makes the store assign sequence numbers to events committed in transactions, which every read does first.
 func (a *actor) moveStaged(ctx context.Context) error {
 	_, err := a.store.Streams(ctx, a.trial.name)
 	return err
@@ -334,7 +337,7 @@ func (a *actor) setTypes(ctx context.Context, types ...string) error {
 	return err
 }
 
-// widenFilter is a deploy that adds a type, and then appends events of it.
+// widenFilter imitates a deploy that adds a type to the filter and then appends events of that type.
 func (a *actor) widenFilter(ctx context.Context) error {
 	began := nextTick()
 	if err := a.setTypes(ctx, orderType, noteType, refundType); err != nil {
@@ -347,18 +350,17 @@ func (a *actor) widenFilter(ctx context.Context) error {
 	return err
 }
 
-// widenAndSeek adds a type, and goes back to get its earlier events.
+// widenAndSeek adds a type to the filter, and seeks back to get that type's earlier events.
 func (a *actor) widenAndSeek(ctx context.Context) error {
 	if err := a.setTypes(ctx, orderType, noteType, refundType); err != nil {
 		return err
 	}
-	const after = oldEvents // where the cursor of the fixture with a filter is, so that only the filter differs
+	const after = oldEvents // the filtered fixture's cursor, so that only the filter changes
 	isSkipped := func(e *rheo.Event) bool { return e.Sequence > 0 && e.Sequence <= after }
 	isOwed := func(e *rheo.Event) bool { return e.Sequence > after }
 	return a.seek(ctx, rheo.Position(fmt.Sprint(after, ".", after)), isOwed, isSkipped)
 }
 
-// widenAndReplay adds a type, and replays its earlier events.
 func (a *actor) widenAndReplay(ctx context.Context) error {
 	if err := a.setTypes(ctx, orderType, noteType, refundType); err != nil {
 		return err
@@ -371,7 +373,7 @@ func (a *actor) narrowFilter(ctx context.Context) error {
 	return a.setTypes(ctx, orderType)
 }
 
-// changeOrdering ends the order of a group that has one. Otherwise it begins one, and appends events that must keep it.
+// changeOrdering toggles OrderingKey. After turning it on, it appends events that must then be handled in order.
 func (a *actor) changeOrdering(ctx context.Context) error {
 	ordering := rheo.OrderingKey
 	if a.trial.fixture.config.Ordering == ordering {
@@ -394,7 +396,7 @@ func (a *actor) changeLimits(ctx context.Context) error {
 	return err
 }
 
-// verifyGroup checks at the end that the other act has not undone a change of the group.
+// verifyGroup arranges a final check that the other act hasn't undone a change to the group.
 func (a *actor) verifyGroup(hasChange func(*rheo.GroupInfo) bool) {
 	a.verify = func(ctx context.Context) error {
 		info, err := a.group.Info(ctx)

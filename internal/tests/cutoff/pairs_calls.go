@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the calls of producers and consumers in a trial. Each notes its result in the history.
+// These are the producer and consumer calls that acts are built from. Each records its result in the history.
 
-// noteConfirmed notes events that the store has accepted.
+// noteConfirmed records events that the store has accepted.
 func (a *actor) noteConfirmed(since tick, events ...rheo.Event) {
 	for i := range events {
 		a.history.edit(events[i], func(r *record) {
@@ -31,7 +31,7 @@ func (a *actor) appendEvents(ctx context.Context, events []rheo.Event) ([]rheo.E
 	return stored, err
 }
 
-// appendNew appends events of each type, and one behind each kind of open event.
+// appendNew appends an event of each type, plus one behind each kind of pending event.
 func (a *actor) appendNew(ctx context.Context) ([]rheo.Event, error) {
 	var events []rheo.Event
 	call := nextTick()
@@ -64,7 +64,6 @@ func (a *actor) fetchOnce(ctx context.Context, group string) ([]*rheo.Delivery, 
 	return deliveries, report, err
 }
 
-// fetchEach calls handle with the events of each fetch, until nothing is due.
 func (a *actor) fetchEach(ctx context.Context, group string, handle func([]*rheo.Delivery) error) error {
 	for {
 		deliveries, report, err := a.fetchOnce(ctx, group)
@@ -77,7 +76,6 @@ func (a *actor) fetchEach(ctx context.Context, group string, handle func([]*rheo
 	}
 }
 
-// drain acknowledges events until nothing is due.
 func (a *actor) drain(ctx context.Context, group string) error {
 	return a.fetchEach(ctx, group, func(deliveries []*rheo.Delivery) error {
 		return a.settleEvents(ctx, group, deliveries, acknowledge)
@@ -86,12 +84,12 @@ func (a *actor) drain(ctx context.Context, group string) error {
 
 func acknowledge(d *rheo.Delivery) store.Settlement { return newSettlement(d, store.Acknowledge) }
 
-// settleEvents handles events in their order, and settles them. Their leases may be stale.
+// settleEvents handles the deliveries in order and settles them, tolerating stale leases.
 func (a *actor) settleEvents(
 	ctx context.Context, group string, deliveries []*rheo.Delivery, handle func(*rheo.Delivery) store.Settlement,
 ) error {
 	inTx := slices.IndexFunc(deliveries, func(d *rheo.Delivery) bool { return d.ID == a.trial.txEvent })
-	if inTx >= 0 && group == groupName { // it is the first of its key
+	if inTx >= 0 && group == groupName { // safe to settle early, as it is first in its key
 		if err := a.acknowledgeInTx(ctx, deliveries[inTx]); err != nil {
 			return err
 		}
@@ -121,7 +119,7 @@ func (a *actor) settleEvents(
 	return nil
 }
 
-// acknowledgeInTx does what a consumer does for a handler that calls AckTx. The lease may be stale.
+// acknowledgeInTx imitates a consumer whose handler calls AckTx, tolerating a stale lease.
 func (a *actor) acknowledgeInTx(ctx context.Context, d *rheo.Delivery) error {
 	request := store.SettleRequest{Stream: a.trial.name, Group: groupName, Settlements: []store.Settlement{acknowledge(d)}}
 	handledAt := nextTick()
@@ -138,7 +136,8 @@ func (a *actor) acknowledgeInTx(ctx context.Context, d *rheo.Delivery) error {
 	if err == nil {
 		a.noteAcknowledged(groupName, d, handledAt)
 	}
-	isStale := hasSettled || errors.Is(err, rheo.ErrStaleLease) // the commit reports that with an error of the driver
+	// If the lease is lost after Settle, the commit fails with a driver error instead of ErrStaleLease.
+	isStale := hasSettled || errors.Is(err, rheo.ErrStaleLease)
 	if err != nil && !isStale {
 		return err
 	}
@@ -156,7 +155,7 @@ func (a *actor) noteAcknowledged(group string, d *rheo.Delivery, handledAt tick)
 	})
 }
 
-// readFirsts returns where the log of each partition begins.
+// readFirsts returns the first sequence in each partition's log.
 func (a *actor) readFirsts(ctx context.Context) ([]int64, error) {
 	infos, err := a.store.Streams(store.AllowPending(ctx), a.trial.name)
 	if err != nil {

@@ -11,11 +11,12 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Two acts that overlap may take effect in either order, so a trial has no single right result. Instead, each act
-// notes what it promises and what it excuses. For example, a seek promises that the events in the log come again, and
-// an erasure excuses a group from its events. This file compares these notes with what the group has got.
+// Two overlapping acts may take effect in either order, so a trial has no single correct result. Instead, each act
+// records what it promises and what it excuses. For example, a seek promises that the events in the log are
+// redelivered, and an erasure excuses a group from receiving the erased events. This file checks those records against
+// what the group actually received.
 
-// tick is a logical time, which orders what the two processes do. The first one is 1.
+// A tick is a logical time that orders the actions of the two processes. Ticks start at 1.
 type tick int64
 
 var ticks atomic.Int64
@@ -24,28 +25,27 @@ func nextTick() tick { return tick(ticks.Add(1)) }
 
 // record is the history of one event in one group.
 type record struct {
-	event rheo.Event // without a sequence while it is scheduled or staged
+	event rheo.Event // has no sequence while it is scheduled or staged
 
-	owedSince   tick // it must be acknowledged after this; 0 if the group need not get it
-	bannedSince tick // no fetch that begins after this may return it; 0 if all may
+	owedSince   tick // it must be acknowledged after this tick; 0 if it is optional
+	bannedSince tick // no fetch that starts after this tick may return it; 0 for no ban
 	isExcused   bool // an act allows the group to skip it
-	reopenings  int  // how many acts may have it delivered once more
-	isOrdered   bool // it must be handled after the earlier events of its key
-	mayComeLate bool // later events of its key need not wait for it, as after a redrive
+	reopenings  int  // number of acts that may each cause one redelivery
+	isOrdered   bool // it must be handled after its key's earlier events
+	mayComeLate bool // its key's later events may overtake it, as after a redrive
 
-	fetchedAt tick // when the last fetch that has returned it began
-	handledAt tick // before its last acknowledgement
-	ackedAt   tick // after it
+	fetchedAt tick // start of the last fetch that returned it
+	handledAt tick // just before its last acknowledgement
+	ackedAt   tick // just after its last acknowledgement
 	acks      int
 }
 
-// history has the records of a group, by the IDs of their events. The zero value is ready.
+// history holds a group's records, keyed by event ID. The zero value is ready to use.
 type history struct {
 	mu      sync.Mutex
 	records map[string]*record
 }
 
-// edit changes the record of an event.
 func (h *history) edit(e rheo.Event, change func(*record)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -62,7 +62,6 @@ func (h *history) edit(e rheo.Event, change func(*record)) {
 	change(r)
 }
 
-// editAll calls change for each record.
 func (h *history) editAll(change func(*record)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +70,7 @@ func (h *history) editAll(change func(*record)) {
 	}
 }
 
-// check returns the first promises that were broken. No act may be running.
+// check returns the first few broken promises. Call it only when no act is running.
 func (h *history) check() error {
 	const maxProblems = 5
 	var problems []error

@@ -13,22 +13,22 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each trial has a new stream, with events in every state. This file fills it before the two acts, and lets the groups
-// finish it afterwards. Both partitions look like this:
+// Each trial gets a new stream with events in every state. This file fills the stream before the two acts, and drains
+// it afterwards. Both partitions look like this:
 //
-//	1 to 10    trimmed, with copies of a dead letter and of an event that waits
-//	11 to 100  finished, but for so few that a trim passes them
-//	then       in a crowded fixture, so many that wait that the store keeps them in another way
+//	1 to 10    trimmed, with retained copies of a dead letter and a waiting event
+//	11 to 100  finished, except for few enough events that a trim can pass them
+//	then       in a crowded fixture, enough waiting events to move them out of the ledger
 //	last       new events
 
-// fixture is a kind of group. The stores take other paths for each.
+// A fixture is a kind of group. Each one exercises different code paths in the stores.
 type fixture struct {
 	name      string
 	config    rheo.GroupConfig
 	isCrowded bool
 }
 
-// The types of the events. A filter selects the first two, until an act narrows or widens it.
+// The event types. A group's filter selects the first two, until an act narrows or widens it.
 const (
 	orderType  = "order"
 	noteType   = "note"
@@ -43,15 +43,15 @@ var fixtures = []fixture{
 
 func ofTypes(types ...string) rheo.Filter { return rheo.Filter{Types: types} }
 
-// state says what the group has done with an event before the acts. It is the event's key, too.
+// state is an event's state before the acts. It doubles as the event's key.
 type state string
 
 const (
 	finished state = "finished"
 	dead     state = "dead"
-	waiting  state = "waiting" // for a retry in an hour, or behind such an event
-	due      state = "due"     // for a retry
-	// These events are leased, and the act "settle" ends their leases.
+	waiting  state = "waiting" // its retry is an hour away, or it is behind such an event
+	due      state = "due"     // its retry is due
+	// These events are leased, and the "settle" act settles them as their names say.
 	toAck    state = "to-ack"
 	toRetry  state = "to-retry"
 	toReject state = "to-reject"
@@ -67,10 +67,9 @@ const (
 
 var unfinished = map[int]state{3: dead, 5: waiting, 22: dead, 24: waiting, 25: due, 26: toAck, 27: toRetry, 28: toReject}
 
-// timeOf returns the timestamp of the event with this sequence.
 func timeOf(sequence int) time.Time { return time.Date(2025, 1, 1, 0, 0, sequence, 0, time.UTC) }
 
-// withSequences selects the old events with these sequences in both partitions.
+// withSequences selects the initial events with these sequences in both partitions.
 func withSequences(sequences ...int) (filter rheo.Filter) {
 	for partition := range partitions {
 		for _, sequence := range sequences {
@@ -84,11 +83,11 @@ func withSequences(sequences ...int) (filter rheo.Filter) {
 type trial struct {
 	config        *PairConfig
 	fixture       fixture
-	name          string // of the stream
+	name          string // stream name
 	first, second *actor
 	histories     map[string]*history // by group
-	leased        []*rheo.Delivery    // before the acts
-	txEvent       string              // the ID of the event whose handler uses a transaction, if any
+	leased        []*rheo.Delivery    // deliveries leased before the acts
+	txEvent       string              // ID of the event that is acknowledged in a transaction, if any
 	expireLeases  func()
 }
 
@@ -97,14 +96,14 @@ type actor struct {
 	process
 	peer    Peer
 	trial   *trial
-	history *history // of the group groupName
+	history *history // that of groupName
 
-	// Its act leaves these for the end of the trial.
+	// The actor's act sets these fields for the end of the trial.
 	fetched         []*rheo.Delivery
 	hasNewGroup     bool
-	amend           func(*record) // changes each record, also those that the other act has added
+	amend           func(*record) // applied to every record, including the other act's
 	amendsAllGroups bool
-	verify          func(ctx context.Context) error // checks a promise that is not about deliveries
+	verify          func(ctx context.Context) error // checks a promise that isn't about deliveries
 }
 
 func newTrial(config *PairConfig, f fixture) *trial {
@@ -125,13 +124,13 @@ func (t *trial) newActor(peer Peer) *actor {
 	return &actor{process: p, peer: peer, trial: t, history: t.histories[groupName]}
 }
 
-// isSelected reports whether the filter with which the group begins selects an event.
+// isSelected reports whether the group's initial filter selects the event.
 func (t *trial) isSelected(e *rheo.Event) bool {
 	types := t.fixture.config.Filter.Types
 	return types == nil || slices.Contains(types, e.Type)
 }
 
-// fill lets the first process do the work, so that it has the most in its caches.
+// fill works through the first process, so that its caches are as full as possible.
 func (t *trial) fill(ctx context.Context) error {
 	a := t.first
 	if err := a.store.EnsureStream(ctx, t.name, rheo.StreamConfig{Partitions: partitions, MaxEvents: maxEvents}); err != nil {
@@ -180,7 +179,7 @@ func (t *trial) newEvent(partition int, name string, key state, kind string, at 
 	}
 }
 
-// handleOldEvents brings each old event into its state.
+// handleOldEvents puts each initial event into the state that its key names.
 func (t *trial) handleOldEvents(ctx context.Context) error {
 	err := t.first.fetchEach(ctx, groupName, func(deliveries []*rheo.Delivery) error {
 		var settled []*rheo.Delivery
@@ -193,7 +192,7 @@ func (t *trial) handleOldEvents(ctx context.Context) error {
 		}
 		return t.first.settleEvents(ctx, groupName, settled, settleByState)
 	})
-	t.config.Clock.advance(2 * time.Second) // for the state due
+	t.config.Clock.advance(2 * time.Second) // makes the retries in state due become due
 	return err
 }
 
@@ -210,7 +209,6 @@ func settleByState(d *rheo.Delivery) store.Settlement {
 	}
 }
 
-// finishAndCheck lets the groups finish all events, and checks the history.
 func (t *trial) finishAndCheck(ctx context.Context) error {
 	actors := []*actor{t.first, t.second}
 	for _, a := range actors {
@@ -244,8 +242,8 @@ func (t *trial) finishAndCheck(ctx context.Context) error {
 	return err
 }
 
-// finishEvents first takes what is due, so that an event that can overtake another one does so. It redrives the dead
-// letters last, which shows that they still have their events.
+// finishEvents first handles whatever is due, so that any event able to overtake another does so. It redrives the dead
+// letters last, which shows that their events still exist.
 func (t *trial) finishEvents(ctx context.Context) error {
 	a := t.second
 	if err := a.store.PauseGroup(ctx, t.name, groupName, "", time.Time{}); err != nil {

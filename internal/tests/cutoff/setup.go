@@ -16,29 +16,28 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A call can only leave half of a change behind if there is something to change. So each try begins with a stream that
+// A call can only leave a partial change behind if there is something to change, so each try starts with a stream that
 // has events in every state: finished, leased, waiting, dead and new.
 
-// setup is a new stream for one call. It has two partitions, and a group with events in every state. So many wait in the first partition
-// that they are in rows.
+// setup is a fresh stream with two partitions and one group. In the first partition, enough events are waiting that the
+// store moves them out of its ledger into rows.
 type setup struct {
 	t             *testing.T
 	config        *Config
 	call          call
-	name          string // of the stream
+	name          string // stream name
 	start         time.Time
 	caller, other process
-	// held has the leases that the call may settle, and heldByOther those of the other process.
+	// held lists the leases that the call may settle, and heldByOther those of the other process.
 	held, heldByOther []*rheo.Delivery
-	// fetched has the deliveries that the call returned, and results describes all that it returned.
+	// fetched lists the deliveries that the call returned, and results describes all its return values.
 	fetched []*rheo.Delivery
 	results []string
-	// source is what the call copies, and export what it imports. Other calls have neither.
+	// source and export are the inputs of the copy and import calls, and are otherwise unset.
 	source *setup
 	export bytes.Buffer
 }
 
-// process is what one of the two processes calls.
 type process struct {
 	store  rheo.Store
 	client *rheo.Client
@@ -49,15 +48,15 @@ type process struct {
 const (
 	groupName  = "billing"
 	partitions = 2
-	// person is the key of events in every state.
+	// person is a key that has events in every state.
 	person = "ada"
-	// manyWaiting is more than a ledger keeps to itself.
+	// manyWaiting is enough waiting events to be moved out of a ledger.
 	manyWaiting = 70
 	// byNeighbor is the type of the events that the other process appends during the call.
 	byNeighbor = "neighbor"
 )
 
-// firstEvents says which events each partition begins with, and what the group has done with them.
+// firstEvents lists the events that each partition starts with, and their states in the group.
 var firstEvents = []struct{ state, key string }{
 	{"finished", "bob"},
 	{"dead", person},
@@ -99,14 +98,13 @@ func (s *setup) must(err error) {
 	}
 }
 
-// create creates the stream and the group, unless they exist.
 func (s *setup) create() {
 	s.t.Helper()
 	s.must(s.other.store.EnsureStream(s.t.Context(), s.name, rheo.StreamConfig{Partitions: partitions, IndexKeys: true}))
 	s.must(s.other.store.EnsureGroup(s.t.Context(), s.name, groupName, rheo.GroupConfig{}, make([]int64, partitions)))
 }
 
-// fill appends the events and lets both processes work on them, so that both have something in their caches.
+// fill involves both processes in setting up the events, so that both have warm caches.
 func (s *setup) fill() {
 	s.t.Helper()
 	var events []rheo.Event
@@ -168,7 +166,7 @@ func (s *setup) fetch(by process, group string) ([]*rheo.Delivery, store.FetchRe
 	return deliveries, report
 }
 
-// fetchAll returns all events that are due, by partition and sequence.
+// fetchAll returns all due events, sorted by partition and sequence.
 func (s *setup) fetchAll(by process) (all []*rheo.Delivery) {
 	s.t.Helper()
 	for {
@@ -182,7 +180,7 @@ func (s *setup) fetchAll(by process) (all []*rheo.Delivery) {
 	return all
 }
 
-// newSettlement has the key in the reason, as the errors of handlers often do.
+// newSettlement mentions the key in its reason, as handlers' errors often do.
 func newSettlement(d *rheo.Delivery, outcome store.Outcome) store.Settlement {
 	settlement := store.Settlement{Lease: d.Lease, Outcome: outcome}
 	if outcome != store.Acknowledge {
@@ -194,13 +192,14 @@ func newSettlement(d *rheo.Delivery, outcome store.Outcome) store.Settlement {
 	return settlement
 }
 
-// settle ignores that leases are stale: the call, or its first attempt, may have ended them.
+// settle ignores stale leases, because the call or an earlier attempt at it may have ended them.
 func (s *setup) settle(ctx context.Context, by process, settlements []store.Settlement) error {
 	_, err := by.store.Settle(ctx, store.SettleRequest{Stream: s.name, Group: groupName, Settlements: settlements})
 	return err
 }
 
-// compete does the other work of the other process. Unless the call has its own, that renews a lease, and so changes one of the two ledgers.
+// compete does the other process's competing work. By default it renews a lease, which writes to one of the two
+// ledgers.
 func (s *setup) compete() error {
 	if s.call.compete != nil {
 		return s.call.compete(s.t.Context(), s)
@@ -215,7 +214,7 @@ func (s *setup) compete() error {
 	return ignoreNotFound(err)
 }
 
-// remove deletes the stream, and checks that no call has left anything that the deletion does not find.
+// remove deletes the stream, and checks that no call has left orphaned records behind.
 func (s *setup) remove() {
 	s.t.Helper()
 	err := s.other.stream.Delete(s.t.Context())
