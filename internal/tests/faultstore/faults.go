@@ -11,17 +11,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the ready faults. There are two kinds, because a caller must cope with both: the call does not reach
-// the store (Fail, Hold), or it does and the reply is lost or late (LoseReply, HoldReply).
+// The predefined faults come in two kinds, because callers must cope with both: either the call never reaches the store
+// (Fail, Hold), or it does but the reply is lost or late (LoseReply, HoldReply).
 
-// Next makes the call that a fault received.
+// Next passes an intercepted call on.
 type Next func(ctx context.Context, c *Call) error
 
-// Fault receives a call in place of the store. It may make the call with next, and returns what the caller gets. Write your own,
-// or combine those below.
+// Fault intercepts a call to the store. It may pass the call on to next, and returns the error that the caller gets.
+// Write your own, or combine the predefined faults.
 type Fault func(ctx context.Context, c *Call, next Next) error
 
-// Fail returns err and does not make the call.
+// Fail returns err without making the call.
 func Fail(err error) Fault {
 	return func(context.Context, *Call, Next) error { return err }
 }
@@ -36,8 +36,8 @@ func LoseReply(err error) Fault {
 	}
 }
 
-// Hold makes the call when gate is closed or receives a value. If ctx ends first, it does not make the call, and the error is
-// [rheo.ErrUnavailable].
+// Hold delays the call until gate is closed or receives a value. If ctx is cancelled first, Hold returns
+// [rheo.ErrUnavailable] without making the call.
 func Hold(gate <-chan struct{}) Fault {
 	return func(ctx context.Context, c *Call, next Next) error {
 		select {
@@ -49,8 +49,8 @@ func Hold(gate <-chan struct{}) Fault {
 	}
 }
 
-// HoldReply makes the call and returns when gate is closed or receives a value. If ctx ends first, the error is
-// [rheo.ErrAmbiguous].
+// HoldReply makes the call, but delays the reply until gate is closed or receives a value. If ctx is cancelled first,
+// it returns [rheo.ErrAmbiguous].
 func HoldReply(gate <-chan struct{}) Fault {
 	return func(ctx context.Context, c *Call, next Next) error {
 		err := next(ctx, c)
@@ -63,10 +63,10 @@ func HoldReply(gate <-chan struct{}) Fault {
 	}
 }
 
-// Delay is like [Hold] for a time.
+// Delay is like [Hold], but waits for d.
 func Delay(d time.Duration) Fault { return holdFor(d, Hold) }
 
-// DelayReply is like [HoldReply] for a time.
+// DelayReply is like [HoldReply], but waits for d.
 func DelayReply(d time.Duration) Fault { return holdFor(d, HoldReply) }
 
 func holdFor(d time.Duration, hold func(<-chan struct{}) Fault) Fault {
@@ -78,8 +78,8 @@ func holdFor(d time.Duration, hold func(<-chan struct{}) Fault) Fault {
 	}
 }
 
-// FailLeases makes single leases of a settle or a renewal fail: those for which choose returns an error. The store does not get
-// them.
+// FailLeases fails the individual leases in a Settle or Renew call for which choose returns an error. Those leases
+// never reach the store.
 func FailLeases(choose func(store.Lease) error) Fault {
 	return func(ctx context.Context, c *Call, next Next) error {
 		passed := *c
@@ -107,7 +107,7 @@ func FailLeases(choose func(store.Lease) error) Fault {
 	}
 }
 
-// LoseResults is like [FailLeases], but the store gets all leases and only the result is replaced.
+// LoseResults is like [FailLeases], but passes every lease to the store and replaces only the results.
 func LoseResults(choose func(store.Lease) error) Fault {
 	return func(ctx context.Context, c *Call, next Next) error {
 		if err := next(ctx, c); err != nil {
@@ -148,7 +148,7 @@ func Times(n int, fault Fault) Fault {
 	}
 }
 
-// When applies the fault to the calls that are chosen.
+// When applies the fault to the calls for which choose returns true.
 func When(choose func(*Call) bool, fault Fault) Fault {
 	return func(ctx context.Context, c *Call, next Next) error {
 		if !choose(c) {
@@ -158,7 +158,7 @@ func When(choose func(*Call) bool, fault Fault) Fault {
 	}
 }
 
-// All combines faults. A call goes through the first one first.
+// All chains faults, with the first one outermost.
 func All(faults ...Fault) Fault {
 	return func(ctx context.Context, c *Call, next Next) error {
 		for _, fault := range slices.Backward(faults) {

@@ -1,4 +1,5 @@
-// Package faultstore wraps a [rheo.Store] for tests. It records each call, and makes the calls fail that a test chooses.
+// Package faultstore wraps a [rheo.Store] for tests. It records every call, and injects faults into the calls that a
+// test chooses.
 //
 //	faults := faultstore.New(memstore.New(nil))
 //	faults.Inject(faultstore.Times(2, faultstore.LoseReply(err)), faultstore.Settle)
@@ -14,10 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Op names a method of [rheo.Store], as observers see it.
+// Op is the name under which observers see a [rheo.Store] method.
 type Op string
 
-// The operations. Calls of Capabilities and Notify always succeed.
+// The operations that can fail. Capabilities and Notify always succeed.
 const (
 	EnsureStream Op = "store.ensure_stream"
 	Streams      Op = "store.streams"
@@ -41,23 +42,23 @@ const (
 	KeepAlive    Op = "store.keep_alive"
 )
 
-// Call is a call of the store and its result.
+// Call is a store call and its result.
 type Call struct {
 	Op     Op
-	Number int       // among the calls of this operation, from 1
-	At     time.Time // when the call was made
+	Number int       // counted per operation, from 1
+	At     time.Time // start time
 	Took   time.Duration
 	Err    error
 
-	Max         int                // how many events a fetch asked for
-	Alone       bool               // a fetch asked for a suspect
-	Deliveries  []*rheo.Delivery   // what it returned
-	Settlements []store.Settlement // of a settle
-	Leases      []store.Lease      // of a renewal
+	Max         int                // Fetch: the number of events requested
+	Alone       bool               // Fetch: whether it asked for a suspected poison message
+	Deliveries  []*rheo.Delivery   // Fetch: the result
+	Settlements []store.Settlement // Settle only
+	Leases      []store.Lease      // Renew only
 	Results     []error            // one for each settlement or lease
 }
 
-// Store is a store whose calls are recorded and can fail. Make one with [New]. It is safe for concurrent use.
+// Store records its calls and can make them fail. Create one with [New]. It is safe for concurrent use.
 type Store struct {
 	inner rheo.Store
 
@@ -77,13 +78,13 @@ var (
 	_ store.Notifier = (*Store)(nil)
 )
 
-// New wraps a store. Without faults it behaves like the inner one.
+// New wraps a store, initially without any faults.
 func New(inner rheo.Store) *Store {
 	return &Store{inner: inner, counts: make(map[Op]int)}
 }
 
-// Inject makes calls of the operations go through the fault, until remove is called. Without operations it concerns all calls. If
-// there are several faults, a call goes through the first one first.
+// Inject applies the fault to calls of the given operations, or to all calls if you name none, until remove is called.
+// A call passes through several faults in the order in which they were injected.
 func (s *Store) Inject(fault Fault, ops ...Op) (remove func()) {
 	i := &injected{fault: fault, ops: ops}
 	s.mu.Lock()
@@ -96,7 +97,7 @@ func (s *Store) Inject(fault Fault, ops ...Op) (remove func()) {
 	}
 }
 
-// Calls returns the calls of the operation that have returned, in this order.
+// Calls returns the operation's completed calls, in the order in which they returned.
 func (s *Store) Calls(op Op) []Call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,21 +110,20 @@ func (s *Store) Calls(op Op) []Call {
 	return calls
 }
 
-// Count returns how many calls of the operation were made, including calls that have not returned.
+// Count returns the number of calls of the operation, including those still in progress.
 func (s *Store) Count(op Op) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.counts[op]
 }
 
-// Forget removes the recorded calls. It does not change the counts.
+// Forget discards the recorded calls, but keeps the counts.
 func (s *Store) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls = nil
 }
 
-// callWithFaults makes the call through the faults for its operation, and records it.
 func (s *Store) callWithFaults(ctx context.Context, c *Call, call Next) error {
 	s.mu.Lock()
 	s.counts[c.Op]++
@@ -138,7 +138,7 @@ func (s *Store) callWithFaults(ctx context.Context, c *Call, call Next) error {
 		}
 	}
 	s.mu.Unlock()
-	recorded := *c // with the original request, because a fault may change it
+	recorded := *c // copy the request now, because a fault may modify it
 	c.Err = next(ctx, c)
 	recorded.Deliveries = slices.Clone(c.Deliveries)
 	recorded.Results = slices.Clone(c.Results)
@@ -153,7 +153,7 @@ func (s *Store) callWithFaults(ctx context.Context, c *Call, call Next) error {
 // Capabilities implements [rheo.Store].
 func (s *Store) Capabilities() store.Capabilities { return s.inner.Capabilities() }
 
-// Notify implements [store.Notifier]. If the inner store does not, there are no hints.
+// Notify implements [store.Notifier]. It sends no notifications if the inner store doesn't support them.
 func (s *Store) Notify(stream string) (hints <-chan struct{}, stop func()) {
 	if n, ok := s.inner.(store.Notifier); ok {
 		return n.Notify(stream)

@@ -8,10 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Limits stands for all methods of [store.LimitKeeper].
+// Limits covers all methods of [store.LimitKeeper] when they are called for a group.
 const Limits Op = "limits"
 
-// Timelines stands for these methods if the records belong to no group.
+// Timelines covers the same methods when they are called with the zero LimitGroup.
 const Timelines Op = "timelines"
 
 func (s *Store) callLimitKeeper(ctx context.Context, g store.LimitGroup, call func(context.Context, store.LimitKeeper) error) error {

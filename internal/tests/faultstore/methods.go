@@ -9,9 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each method here records its call, and passes it through the injected faults to the inner store.
-
-// callForResult makes a call that returns a value. If a fault makes it fail, it returns nothing, as a store does.
+// callForResult makes a call that returns a value. Like a real store, it returns the zero value along with any error.
 func callForResult[R any](ctx context.Context, s *Store, op Op, call func(context.Context) (R, error)) (R, error) {
 	var result R
 	err := s.callWithFaults(ctx, &Call{Op: op}, func(ctx context.Context, _ *Call) (err error) {

@@ -8,16 +8,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A [Store] hides most optional interfaces of its inner store, so a client uses its fallbacks. This file shows them.
+// A [Store] hides most of its inner store's optional interfaces, so that a client uses its fallbacks. This file exposes
+// them.
 
-// The operations of [Store.WithOptional].
+// The operations that [Store.WithOptional] adds.
 const (
 	FindDue       Op = "store.find_due"
 	SaveHeartbeat Op = "store.save_heartbeat"
 )
 
-// WithOptional returns the store with all optional interfaces of the innermost one, which must be a [store.DueFinder]
-// and a [store.HeartbeatKeeper]. Polls and the writes of heartbeats pass the faults, and the other added methods do not.
+// WithOptional exposes all optional interfaces of the innermost store, which must be a [store.DueFinder] and a
+// [store.HeartbeatKeeper]. Of the added methods, only FindDue and SaveHeartbeat are subject to faults.
 func (s *Store) WithOptional() rheo.Store { return optional{s} }
 
 type optional struct{ *Store }

@@ -9,14 +9,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A consumer works differently on a database than on the memory store. It does not poll by itself, but waits for the
-// client's one poll for all groups. It also sizes its prefetch by what each fetch has left. A real server cannot run in
-// simulated time, so this file makes a memory store answer as PostgreSQL does.
+// A consumer behaves differently on a database than on the memory store: it relies on the client's shared poll for all
+// groups, and it sizes its prefetch by what each fetch has left behind. Because a real server cannot run in simulated
+// time, this file makes a memory store respond as PostgreSQL does.
 
 // backlogEvents is how many events a fetch must leave to report a backlog, as in package pgstore.
 const backlogEvents = 200
 
-// MemoryStore has the methods of a memory store that a [Store] passes on.
+// MemoryStore lists the memory store's methods that a [Store] forwards.
 type MemoryStore interface {
 	rheo.Store
 	rheo.Reorderer
@@ -67,7 +67,7 @@ func (p postgres) FindDue(ctx context.Context, groups []store.GroupName) ([]stor
 	return due, nil
 }
 
-// countDue returns how many events a fetch from the partitions may find now. In doubt, an event counts.
+// countDue returns how many events a fetch from the partitions could find now, erring on the high side.
 func (p postgres) countDue(ctx context.Context, g store.GroupName, partitions []int) (int64, error) {
 	infos, err := p.Groups(ctx, g.Stream, g.Group)
 	switch {

@@ -7,9 +7,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// WithLongTimeouts gives each fetch, settlement and call for limits two minutes, whatever its context says. Use it for a test in real time that
-// checks the exact result of a consumer. By itself, a consumer gives up a call after 3 seconds, which a busy machine can need. If that call was a
-// fetch, its events stay leased to nobody, and a drain ends without them.
+// WithLongTimeouts gives every fetch, settlement and limit call two minutes, regardless of its context. Use it in
+// real-time tests that check a consumer's exact result. A consumer normally abandons a call after 3 seconds, which a
+// busy machine can exceed. The events of an abandoned fetch stay leased, so a drain would end without them.
 func WithLongTimeouts(inner rheo.Store) rheo.Store {
 	s := New(inner)
 	s.Inject(func(ctx context.Context, c *Call, next Next) error {
@@ -20,7 +20,7 @@ func WithLongTimeouts(inner rheo.Store) rheo.Store {
 	return transparent{s}
 }
 
-// transparent does not hide the optional interfaces of the inner store.
+// transparent exposes the inner store's optional interfaces.
 type transparent struct{ *Store }
 
 // Unwrap returns the inner store.
