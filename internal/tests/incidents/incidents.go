@@ -8,22 +8,22 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Age is how long an incident needs until all tools see it.
+// Age is how long an incident must last before every tool detects it.
 const Age = 3 * time.Minute
 
-// Incident is one kind of trouble, or a healthy group.
+// Incident is one kind of production problem, or a healthy group.
 type Incident struct {
 	Name string
-	// Cause and Severity are those of the worst finding at that age, when no work has waited five minutes yet. They are
-	// empty if no tool may report anything.
+	// Cause and Severity describe the worst finding after [Age], when no work has waited five minutes yet. They are
+	// empty if the tools must report nothing.
 	Cause, Severity string
-	// Says is a part of what each tool prints, and Advice a part of its advice.
+	// Says must appear in each tool's output, and Advice in its advice.
 	Says, Advice string
-	// Alert is the alert rule that fires. It is empty if none may.
+	// Alert is the alert rule that must fire, or empty if no rule may fire.
 	Alert string
-	// Follow does what the advice asks of a person. The command of the finding comes after it. It may be nil.
+	// Follow performs the manual part of the advice, before the finding's command is run. It may be nil.
 	Follow func(*Service)
-	// Then is a further command that the advice names.
+	// Then is an additional command that the advice mentions.
 	Then []string
 
 	partitions int
@@ -36,7 +36,7 @@ func All() []Incident {
 	return append(append(listHealthy(), listStops()...), append(listFailures(), listBacklogs()...)...)
 }
 
-// busy has a healthy load, and a handler with this fault, which may be nil.
+// busy stages a normal load, and a handler with the given fault, which may be nil.
 func busy(fault rheo.Handler) func(*Service) {
 	return func(s *Service) {
 		s.fault = fault
@@ -45,7 +45,7 @@ func busy(fault rheo.Handler) func(*Service) {
 	}
 }
 
-// onPool is like stage, with handlers that share a pool of connections.
+// onPool wraps stage so that each process's handlers share a connection pool.
 func onPool(size int, stage func(*Service)) func(*Service) {
 	return func(s *Service) {
 		s.poolSize = size
@@ -142,7 +142,7 @@ func startBeyondEnd(s *Service) {
 	s.must(s.store.EnsureGroup(s.t.Context(), Stream, Group, rheo.GroupConfig{}, []int64{100}))
 }
 
-// keepEveryOtherEvent is a process that holds 10,000 separate events, and gives them back when it stops.
+// keepEveryOtherEvent simulates a process that holds 10,000 non-adjacent events, and releases them when it stops.
 func keepEveryOtherEvent(s *Service) {
 	const batch = 5000
 	ctx := s.t.Context()
@@ -217,7 +217,7 @@ func listFailures() []Incident {
 	}
 }
 
-// slow has handlers that finish 10 events a second if they all have work.
+// slow stages handlers that together can finish at most 10 events per second.
 func slow(arriving, keys, handlers int) func(*Service) {
 	return func(s *Service) {
 		s.handlerTime.Store(int64(time.Duration(handlers) * 100 * time.Millisecond))

@@ -1,5 +1,6 @@
-// Package incidents stages what goes wrong in production. The tests of the command line, the dashboard and the alert rules go through the
-// same list, and each must find the same cause. Run them in a bubble of testing/synctest, because an incident takes minutes.
+// Package incidents stages production problems. The tests for the command line, the dashboard and the alert rules all
+// use the same list, and each must identify the same cause. Run them in a testing/synctest bubble, because an incident
+// takes minutes.
 package incidents
 
 import (
@@ -16,13 +17,13 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
-// The names of the stream and the group in all incidents.
+// The stream and the group that every incident uses.
 const (
 	Stream = "orders"
 	Group  = "billing"
 )
 
-// Service has a producer, and the processes that consume one group.
+// Service is a producer, plus the processes that consume one group.
 type Service struct {
 	t       *testing.T
 	store   rheo.Store
@@ -31,10 +32,10 @@ type Service struct {
 	running sync.WaitGroup
 	stops   []func()
 
-	isFixed     atomic.Bool // the handler no longer has the fault of the incident
+	isFixed     atomic.Bool // disables fault
 	handlerTime atomic.Int64
 	fault       rheo.Handler
-	poolSize    int // if it is set, the handlers of each new process work in transactions on a pool of this size
+	poolSize    int // if set, new processes run their handlers in transactions on a pool of this size
 }
 
 // Start stages the incident in an empty store. The service runs until the test ends.
@@ -71,7 +72,7 @@ func pass(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// appendEvents appends events whose keys are customer-0 and so on. The first one has the number from.
+// appendEvents appends count events, numbered starting at from, with the keys customer-0, customer-1 and so on.
 func (s *Service) appendEvents(from, count, keys int) {
 	events := make([]rheo.Event, count)
 	for i := range events {
@@ -81,7 +82,6 @@ func (s *Service) appendEvents(from, count, keys int) {
 	s.must(err)
 }
 
-// produce appends so many events each second.
 func (s *Service) produce(perSecond, keys int) {
 	const batches = 5
 	s.running.Go(func() {
@@ -91,7 +91,7 @@ func (s *Service) produce(perSecond, keys int) {
 	})
 }
 
-// consume starts one more process.
+// consume starts another consumer process.
 func (s *Service) consume(options rheo.ConsumerOptions) { s.consumeWith(s.handle, options) }
 
 func (s *Service) consumeWith(handler rheo.Handler, options rheo.ConsumerOptions) {
@@ -118,7 +118,7 @@ func (s *Service) handle(ctx context.Context, d *rheo.Delivery) error {
 	return s.fault(ctx, d)
 }
 
-// inTransaction does what HandleSQLTx of a store does with its pool.
+// inTransaction imitates how a store's HandleSQLTx uses its connection pool.
 func inTransaction(poolSize int, handle rheo.Handler) rheo.Handler {
 	inUse := new(atomic.Int64)
 	describe := func() storeparts.Pool {
@@ -152,12 +152,11 @@ func (s *Service) restart() {
 	s.consume(rheo.ConsumerOptions{})
 }
 
-// Error is the error of handlers that fail. It has markup, which a page must show as text.
+// Error is the text of a failing handler's error. It contains markup, which a web page must escape.
 const Error = "<b>card</b> service is down"
 
 var errDown = errors.New(Error)
 
-// failIf returns a handler that returns err for the selected events.
 func failIf(isSelected func(*rheo.Delivery) bool, err error) rheo.Handler {
 	return func(_ context.Context, d *rheo.Delivery) error {
 		if isSelected(d) {

@@ -14,13 +14,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The view of the lag has the rules for the five counts once more, in SQL. This file checks that it agrees with Group.Info.
+// The lag view reimplements the rules for a group's five counts in SQL. This file checks that it agrees with
+// Group.Info.
 
-// ViewColumns selects the counts of a group from the view, as one text.
+// ViewColumns selects a group's counts from the view as a single string.
 const ViewColumns = `concat_ws(' ', sum(unfinished), sum(not_reached), sum(ready), sum(in_flight), sum(waiting_for_time), sum(waiting_for_key),
 	sum(claimable))`
 
-// viewCase is a group in some state, in a stream with 400 events.
+// viewCase puts a group into some state, in a stream with 400 events.
 type viewCase struct {
 	name             string
 	partitions, keys int
@@ -50,7 +51,8 @@ func listViewCases() []viewCase {
 	}
 }
 
-// CheckView compares a view with Group.Info, in an empty store. ReadView returns [ViewColumns] for the stream with this name.
+// CheckView compares a view with Group.Info, starting from an empty store. The readView function must return
+// [ViewColumns] for the named stream.
 func CheckView(t *testing.T, s rheo.Store, readView func(stream string) string) {
 	t.Helper()
 	client := rheo.New(faultstore.WithLongTimeouts(s), nil)
@@ -86,7 +88,8 @@ func (v *viewCheck) must(err error) {
 	}
 }
 
-// compare reads the group before and after the view, because an estimate can change as time passes.
+// compare accepts a match with Group.Info from either before or after it reads the view, because an estimate can change
+// over time.
 func (v *viewCheck) compare() rheo.GroupInfo {
 	format := func(g *rheo.GroupInfo) string {
 		return fmt.Sprint(g.Unfinished, g.NotReached, g.Ready, g.InFlight, g.WaitingForTime, g.WaitingForKey, g.Claimable)
@@ -138,7 +141,7 @@ func (v *viewCheck) leaseOne() { v.fetch(1) }
 
 func (v *viewCheck) releaseAllButFirst() { v.settle(giveBack, v.fetch(400)[1:]...) }
 
-// serveInTurn queues the whole backlog, and leases fewer events than the keys have room for.
+// serveInTurn moves the whole backlog into per-key queues, and leases fewer events than the keys would allow.
 func (v *viewCheck) serveInTurn() {
 	request := store.FetchRequest{
 		Stream: v.group.Stream().Name(), Group: Group, Consumer: "worker", Max: 5, LeaseDuration: time.Hour,
@@ -154,7 +157,7 @@ func (v *viewCheck) serveInTurn() {
 
 func (v *viewCheck) failMany() {
 	v.settle(retryLater, v.fetch(300)...)
-	v.fetch(10) // it moves the retries out of a ledger
+	v.fetch(10) // this fetch moves the retries out of the ledger
 }
 
 func (v *viewCheck) passPausedKeys() {
@@ -165,7 +168,7 @@ func (v *viewCheck) passPausedKeys() {
 	v.must(err)
 }
 
-// throttle runs a consumer that stops when its handler has asked for one wait.
+// throttle runs a consumer until its handler has returned wait once.
 func (v *viewCheck) throttle(wait error) {
 	ctx, stop := context.WithCancel(v.Context())
 	defer stop()
@@ -176,7 +179,8 @@ func (v *viewCheck) throttle(wait error) {
 	v.must(rheo.NewConsumer(v.group, handle, &rheo.ConsumerOptions{Concurrency: 1, MaxInFlight: 1}).Run(ctx))
 }
 
-// takeRandomSteps gives a ledger each thing that its encoding knows: gaps, long runs, shared and expired leases, times, and texts.
+// takeRandomSteps exercises every feature of the ledger's encoding: gaps, long runs, shared and expired leases, times
+// and strings.
 func (v *viewCheck) takeRandomSteps() {
 	random := rand.New(rand.NewPCG(1, 2))
 	var leased []*rheo.Delivery
