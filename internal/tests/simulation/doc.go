@@ -1,15 +1,16 @@
-// Package simulation generates incidents of a service from a seed, and plays them on the memory store in simulated
-// time. It knows what really happens, so a test can compare that with what Rheo does and reports.
+// Package simulation generates incidents in a service from a seed, and plays them on the memory store in simulated
+// time. Because it knows what really happened, a test can compare that with what Rheo does and reports.
 //
 //	incident := simulation.Generate(seed)
 //	result := simulation.Play(t, incident, simulation.Options{})
 //
-// [GenerateShort] draws incidents after which a group is compared with its [Incident.Twin].
+// [GenerateShort] generates brief incidents, after which a group should behave like its undisturbed [Incident.Twin].
 //
-// For the tests of alerts, [GenerateOperation] draws services of more shapes, and [Watch] returns the truth about them.
+// For testing alerts, [GenerateOperation] generates a wider range of services, and [Watch] returns the ground truth
+// about them.
 //
-// A trouble makes some calls of the handler fail or take long. An event is healthy if no trouble has hit it, nor an
-// earlier event that it must wait for.
+// A [Trouble] makes some handler calls fail or run slowly. An event is healthy if no trouble affects it or any earlier
+// event that it must wait for.
 //
-// A seed fixes the incident and its events. The jitter of retries and the order of goroutines differ from run to run.
+// A seed fixes the incident and its events, but retry jitter and goroutine scheduling still vary between runs.
 package simulation

@@ -9,17 +9,17 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Incident describes a service and what goes wrong in it. Its times count from the start of the service.
+// Incident describes a service and what goes wrong in it. All times are relative to the service's start.
 type Incident struct {
 	Seed     uint64
-	Duration time.Duration // of the traffic
+	Duration time.Duration // how long the traffic lasts
 	Traffic  Traffic
 
-	CallTime time.Duration // the median of the calls without trouble
-	Spread   float64       // of these calls: the sigma of a log-normal distribution
+	CallTime time.Duration // median duration of a normal handler call
+	Spread   float64       // sigma of that duration's log-normal distribution
 
 	Processes   int
-	Concurrency int // of each process
+	Concurrency int // per process
 	Partitions  int // 0 for the default
 	Config      rheo.GroupConfig
 
@@ -28,27 +28,28 @@ type Incident struct {
 	Operation
 }
 
-// Scope says what the calls have in common that a trouble hits.
+// Scope selects the handler calls that a trouble affects.
 type Scope string
 
 // The scopes.
 const (
 	Keys       Scope = "keys"
 	Types      Scope = "types"
-	Payloads   Scope = "payloads" // single events, at each attempt
-	Calls      Scope = "calls"    // single attempts
-	Process    Scope = "process"  // the first one
+	Payloads   Scope = "payloads" // individual events, on every attempt
+	Calls      Scope = "calls"    // individual attempts
+	Process    Scope = "process"  // process 0
 	Everything Scope = "everything"
 )
 
-// Trouble makes some calls fail or take long.
+// Trouble makes some handler calls fail or run slowly.
 type Trouble struct {
 	Scope       Scope
-	Share       float64 // of the keys, types, payloads or calls
+	Share       float64 // the affected fraction of keys, types, payloads or calls
 	From, Until time.Duration
 	CallTime    time.Duration
-	Succeeds    bool // the calls are only slow
-	// Outcome is a rejection, or a release or throttle for Wait, which the calls return in place of an error.
+	Succeeds    bool // the calls are slow, but don't fail
+	// If Outcome is set, the calls return it instead of a plain error. It is a rejection, or a release or throttle that
+	// lasts for Wait.
 	Outcome error
 	Wait    time.Duration
 }
@@ -57,10 +58,10 @@ type Trouble struct {
 type Restart struct {
 	At      time.Duration
 	Process int
-	IsKill  bool // the process loses the store at once, so its leases expire
+	IsKill  bool // the process dies abruptly, so its leases have to expire
 }
 
-// Generate draws an incident with one trouble. Without the trouble, the service would keep up.
+// Generate returns a random incident with one trouble, in a service that would otherwise keep up.
 func Generate(seed uint64) Incident {
 	random := rand.New(rand.NewPCG(seed, 0))
 	in := Incident{
@@ -104,7 +105,7 @@ func drawTrouble(random *rand.Rand) Trouble {
 		From:  drawDuration(random, 5*time.Second, 2*time.Minute),
 	}
 	trouble.Until = trouble.From + drawDuration(random, 6*time.Minute, 20*time.Minute)
-	if random.IntN(4) == 0 { // a refusal
+	if random.IntN(4) == 0 { // the calls fail fast
 		trouble.CallTime = drawDuration(random, time.Millisecond, 200*time.Millisecond)
 		return trouble
 	}
@@ -116,7 +117,7 @@ func drawTrouble(random *rand.Rand) Trouble {
 // Handlers returns how many calls can run at once.
 func (in *Incident) Handlers() int { return in.Processes * in.Concurrency }
 
-// longestCallTime returns the median call time with which the handlers, or the busiest key, would be half busy.
+// longestCallTime returns the median call time at which the handlers, or the busiest key, would be 50% utilized.
 func (in *Incident) longestCallTime() time.Duration {
 	atOnce := float64(in.Handlers())
 	limitsKeys := in.Config.Ordering == rheo.OrderingKey || in.Config.MaxPerKey > 0
@@ -127,8 +128,8 @@ func (in *Incident) longestCallTime() time.Duration {
 	return toDuration(mean / math.Exp(in.Spread*in.Spread/2))
 }
 
-// HandlersForTrouble returns how many handlers the first attempts of the troubles occupy: events a second, times the
-// share that is hit, times the time of such a call.
+// HandlersForTrouble returns how many handlers the affected events' first attempts occupy on average, which is their
+// arrival rate times the duration of an affected call.
 func (in *Incident) HandlersForTrouble() float64 {
 	events := in.listEvents()
 	var handlers float64
@@ -144,11 +145,11 @@ func (in *Incident) HandlersForTrouble() float64 {
 	return handlers
 }
 
-// isInScope reports whether the trouble, while it lasts, hits the next call for the event in this process.
+// isInScope reports whether an active trouble would affect the event's next call in the given process.
 func (in *Incident) isInScope(trouble Trouble, e *Event, process int) bool {
 	switch trouble.Scope {
 	case Keys:
-		if in.Traffic.Keys == 0 { // the customer is only in the payload
+		if in.Traffic.Keys == 0 { // without keys, the customer is identified by the payload
 			return e.payload < trouble.Share
 		}
 		return float64(e.Key) < trouble.Share*float64(in.Traffic.Keys)
@@ -175,7 +176,7 @@ func (in *Incident) String() string {
 
 func drawOne[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
 
-// drawFloat draws from a log-uniform distribution, so 1 to 10 is as likely as 10 to 100.
+// drawFloat samples a log-uniform distribution, so 1 to 10 is as likely as 10 to 100.
 func drawFloat(random *rand.Rand, least, most float64) float64 {
 	return least * math.Pow(most/least, random.Float64())
 }

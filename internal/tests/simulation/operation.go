@@ -8,30 +8,31 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file draws services of all shapes for the tests of alerts. About a third are healthy. The others get one or two
-// mishaps, which last until the end. operator.go plays them, and internal/tests/prometheustest compares their Causes
-// with the names of findings in package diagnosis. A new draw changes what each seed means, so run make alerts then.
+// This file generates a wide range of services for testing alerts. About a third are healthy, and the rest get one or
+// two mishaps that last until the end. operator.go plays them, and internal/tests/prometheustest compares their Causes
+// with the names of findings in package diagnosis. Adding a random draw changes what every seed means, so run make
+// alerts afterwards.
 
-// Operation says how a service is run, beyond consumers that handle each event once. The zero value is such a service.
+// Operation describes how a service is run. The zero value means long-running consumers that handle each event once.
 type Operation struct {
-	Steps         int           // how often each event returns Continue
+	Steps         int           // how many times each event returns Continue
 	FirstWait     time.Duration // each event is released once for this long
-	DrainInterval time.Duration // a job drains the group this often, in place of the processes
+	DrainInterval time.Duration // a cron job drains the group this often, instead of long-running processes
 	IsScheduled   bool          // the events are scheduled a second ahead
-	EventAge      time.Duration // of the timestamps at the append
-	Import        int           // events that are there at the start
+	EventAge      time.Duration // how old the timestamps are when they are appended
+	Import        int           // the backlog at the start
 	Pause         Pause
 
-	StopAt     time.Duration // all processes end, and no job starts any more; 0 for never
+	StopAt     time.Duration // when all processes stop for good; 0 for never
 	IsStopKill bool
-	OverloadAt time.Duration // from then on, more events arrive than the service can handle; 0 for never
+	OverloadAt time.Duration // when events start arriving faster than they can be handled; 0 for never
 	// From SlowStoreAt on, each fetch and settlement takes StoreLatency.
 	SlowStoreAt, StoreLatency time.Duration
 	SlowStoreUntil            time.Duration // 0 for until the end
-	StoreOutage               Period        // during which the consumers cannot reach the store
+	StoreOutage               Period        // when the consumers cannot reach the store
 	SteadyAt                  time.Duration // no further mishap starts after this time
 	Raise                     Raise
-	// Causes has the findings that would be a true explanation. It is empty for a healthy service.
+	// Causes lists the findings that would be a correct diagnosis. It is empty for a healthy service.
 	Causes []string
 }
 
@@ -44,17 +45,17 @@ type Raise struct {
 	Limits
 }
 
-// Limits selects limits. Handlers is the Concurrency of all processes together.
+// Limits selects the limits to raise. Handlers is the total Concurrency of all processes.
 type Limits struct{ Handlers, MaxConcurrent, MaxPerKey, Rate bool }
 
-// Pause is a wait of the group or of its first key.
+// Pause suspends the group, or only its first key.
 type Pause struct {
 	From, Until time.Duration
 	IsOfKey     bool
-	IsThrottle  bool // handlers ask for it, and not an operator
+	IsThrottle  bool // requested by a handler rather than an operator
 }
 
-// GenerateOperation draws a service, and what goes wrong in it.
+// GenerateOperation returns a random service, along with whatever goes wrong in it.
 func GenerateOperation(seed uint64) Incident {
 	random := rand.New(rand.NewPCG(seed, 2))
 	in := Generate(seed)
@@ -78,12 +79,12 @@ func GenerateOperation(seed uint64) Incident {
 	}
 	in.SteadyAt = max(from, in.Pause.From)
 	if in.Pause.Until > 0 && len(in.Causes) > 0 {
-		in.OverloadAt = 0 // the backlog has another reason, too
+		in.OverloadAt = 0 // the pause is a second cause of the backlog
 	}
 	return in
 }
 
-// shapes make a healthy service of some kind.
+// Each shape turns the incident into a different kind of healthy service.
 var shapes = []func(*Incident, *rand.Rand){
 	func(*Incident, *rand.Rand) {},
 	func(in *Incident, random *rand.Rand) { // a producer on a timer
@@ -93,17 +94,17 @@ var shapes = []func(*Incident, *rand.Rand){
 	func(in *Incident, random *rand.Rand) { // rare events
 		in.Traffic.PerSecond = drawFloat(random, 0.001, 0.05)
 	},
-	func(in *Incident, random *rand.Rand) { // long jobs, of which some wait at the start
+	func(in *Incident, random *rand.Rand) { // long jobs, with an initial backlog
 		in.setJobTime(drawDuration(random, time.Minute, 9*time.Minute))
 		in.Import = random.IntN(40)
 	},
-	func(in *Incident, random *rand.Rand) { // jobs in steps
+	func(in *Incident, random *rand.Rand) { // multi-step jobs
 		in.Steps = 5 + random.IntN(60)
 		in.setJobTime(time.Duration(in.Steps+1) * 10 * time.Second)
 		in.CallTime = 10 * time.Second
 		in.Import = random.IntN(40)
 	},
-	func(in *Incident, random *rand.Rand) { // an import that takes long
+	func(in *Incident, random *rand.Rand) { // a long import
 		in.Import = int(in.Traffic.PerSecond * drawFloat(random, 300, 3000))
 		in.CallTime = min(in.longestCallTime(), 20*time.Second)
 	},
@@ -113,7 +114,7 @@ var shapes = []func(*Incident, *rand.Rand){
 		in.Restarts = nil
 		in.CallTime = min(in.CallTime, in.longestCallTime()/2)
 	},
-	func(in *Incident, random *rand.Rand) { // each event waits for its time
+	func(in *Incident, random *rand.Rand) { // every event is deferred once
 		in.FirstWait = drawDuration(random, time.Minute, 40*time.Minute)
 		in.Config = rheo.GroupConfig{Ordering: rheo.OrderingNone}
 	},
@@ -126,7 +127,7 @@ var shapes = []func(*Incident, *rand.Rand){
 	},
 }
 
-// setJobTime makes the events so rare that the service is at most half busy with jobs of this length.
+// setJobTime thins out the traffic until jobs of length d keep the service at most 50% utilized.
 func (in *Incident) setJobTime(d time.Duration) {
 	in.Spread = 0
 	in.Processes = min(in.Processes, 3)
@@ -136,12 +137,12 @@ func (in *Incident) setJobTime(d time.Duration) {
 	in.Config.Rate = rheo.Rate{}
 }
 
-// habits fit each shape.
+// habits are harmless variations that can be combined with any shape.
 var habits = []func(*Incident, *rand.Rand){
 	func(in *Incident, _ *rand.Rand) { in.IsScheduled = true },
 	func(in *Incident, _ *rand.Rand) { in.EventAge = 2 * time.Hour },
 	func(in *Incident, _ *rand.Rand) { in.Config.MaxConcurrent = in.Handlers() },
-	func(in *Incident, _ *rand.Rand) { // single calls fail
+	func(in *Incident, _ *rand.Rand) { // occasional calls fail
 		in.Troubles = append(in.Troubles, Trouble{Scope: Calls, Share: 0.02, Until: forever, CallTime: 10 * time.Millisecond})
 	},
 }
@@ -158,10 +159,10 @@ var mishaps = []func(*Incident, *rand.Rand, time.Duration){
 	func(in *Incident, random *rand.Rand, from time.Duration) { // an outage
 		in.addTrouble(Trouble{Scope: Everything, From: from, CallTime: drawDuration(random, time.Millisecond, time.Minute)}, "all_failing", "retrying")
 	},
-	func(in *Incident, _ *rand.Rand, from time.Duration) { // calls hang, until they fail by HandlerTimeout
+	func(in *Incident, _ *rand.Rand, from time.Duration) { // calls hang until HandlerTimeout
 		in.addTrouble(Trouble{Scope: Everything, From: from, CallTime: forever}, "handlers_stuck", "old_event", "all_failing")
 	},
-	func(in *Incident, random *rand.Rand, from time.Duration) { // handlers wait for something that never comes
+	func(in *Incident, random *rand.Rand, from time.Duration) { // handlers keep deferring their events
 		wait := drawOne(random, rheo.Release, rheo.Release, rheo.Throttle, rheo.ThrottleGroup) //nolint:gocritic // a repeat is a weight
 		delay := drawDuration(random, 30*time.Second, 10*time.Minute)
 		in.addTrouble(Trouble{Scope: Everything, From: from, Wait: delay, Outcome: wait(delay)}, "released", "throttled")
@@ -203,7 +204,7 @@ var soleMishaps = map[uint64]func(*Incident, *rand.Rand, time.Duration){1: rejec
 
 var errRejected = rheo.Reject(errTrouble)
 
-// rejectEvents makes dead letters of all events, nearly all, or only a few.
+// rejectEvents dead-letters all events, nearly all, or only a few.
 func rejectEvents(in *Incident, random *rand.Rand, from time.Duration) {
 	trouble := Trouble{
 		Scope: Payloads, Share: drawOne(random, 1, 1, 0.99, 0.1), Outcome: errRejected,
@@ -212,7 +213,8 @@ func rejectEvents(in *Incident, random *rand.Rand, from time.Duration) {
 	in.addTrouble(trouble, "all_failing", "dead_letters")
 }
 
-// slowStoreDown often adds a limit that would be high enough with a quick store, and must not get the blame.
+// slowStoreDown usually also sets MaxConcurrent. That limit would be ample with a fast store, so the diagnosis must not
+// blame it.
 func slowStoreDown(in *Incident, random *rand.Rand, from time.Duration) {
 	in.SlowStoreAt = from
 	in.StoreLatency = drawDuration(random, 500*time.Millisecond, 5*time.Second)
@@ -224,7 +226,7 @@ func slowStoreDown(in *Incident, random *rand.Rand, from time.Duration) {
 	in.Causes = append(in.Causes, "store_slow")
 }
 
-// slowDown makes the calls too slow for the traffic, if that is possible below the limit of a call.
+// slowDown makes the calls too slow for the traffic, unless such calls would be close to timing out.
 func slowDown(in *Incident, random *rand.Rand, from time.Duration) {
 	callTime := toDuration(drawFloat(random, 1.3, 4) * float64(in.Handlers()) / in.Traffic.PerSecond / float64(in.Steps+1))
 	if callTime > 9*time.Minute || in.DrainInterval > 0 && callTime > in.DrainInterval/4 {

@@ -6,7 +6,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file does what an [Operation] asks of people and of a cron daemon.
+// This file plays the operator's and the cron daemon's parts in an [Operation].
 
 func (s *service) isStopped() bool { return s.incident.StopAt > 0 && s.now() >= s.incident.StopAt }
 

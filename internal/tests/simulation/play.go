@@ -23,16 +23,16 @@ const (
 	Group  = "send"
 )
 
-// patience is how long a simulation goes on after the traffic, if events are left. It outlasts MaxRetryDelay.
+// patience is how long a simulation waits for unfinished events after the traffic ends. It exceeds MaxRetryDelay.
 const patience = 70 * time.Minute
 
 // Options says how to play an incident.
 type Options struct {
-	// IgnoreOutages is that of [rheo.ConsumerOptions].
+	// IgnoreOutages is passed to [rheo.ConsumerOptions].
 	IgnoreOutages bool
 }
 
-// service is an incident that is being played.
+// service is the running state of an incident.
 type service struct {
 	t        *testing.T
 	incident *Incident
@@ -42,14 +42,14 @@ type service struct {
 	running  sync.WaitGroup
 	fetches  atomic.Int64
 
-	mu          sync.Mutex // guards what follows, and what changes in the events
+	mu          sync.Mutex // guards the fields below, and the events' mutable fields
 	events      []*Event
 	processes   map[int]*process
 	starts      int
 	failedCalls int
-	progress    int           // successes and steps
-	waitEnds    time.Duration // of the first wait that a trouble has asked for
-	rateEnds    time.Duration // when the rate allows a call after the last good one
+	progress    int           // successful calls, including steps
+	waitEnds    time.Duration // end of the first delay that a trouble requested
+	rateEnds    time.Duration // when the rate limit allows the next call after the last successful one
 }
 
 // Play plays the incident in simulated time, until each event is finished.
@@ -59,7 +59,7 @@ func Play(t *testing.T, incident Incident, options Options) (result Result) {
 		s := newService(t, &incident, options)
 		s.run(t.Context())
 		result = s.measureResult()
-		_ = sleep(t.Context(), time.Minute) // for the last timers of the consumers
+		_ = sleep(t.Context(), time.Minute) // let the consumers' last timers fire
 	})
 	return result
 }
@@ -112,7 +112,7 @@ func (s *service) run(ctx context.Context) {
 	}
 }
 
-// appendEvents appends each event at its time. The ID of an event is its index.
+// appendEvents appends each event at its planned time, using its index as its ID.
 func (s *service) appendEvents(ctx context.Context, stream *rheo.Stream) {
 	var batch []rheo.Event
 	for i, e := range s.events {
@@ -150,7 +150,6 @@ func (s *service) publishEvents(ctx context.Context, stream *rheo.Stream, events
 
 var errTrouble = errors.New("the service has failed")
 
-// handleEvent is the handler of the process with this number.
 func (s *service) handleEvent(ctx context.Context, d *rheo.Delivery, process int) error {
 	index, err := strconv.Atoi(d.ID)
 	if err != nil {
@@ -184,7 +183,7 @@ func (s *service) handleEvent(ctx context.Context, d *rheo.Delivery, process int
 	return nil
 }
 
-// beginCall counts a call, and decides how it goes.
+// beginCall counts a call and decides its duration and outcome.
 func (s *service) beginCall(e *Event, process int) (callTime time.Duration, outcome error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

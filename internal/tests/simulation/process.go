@@ -11,13 +11,13 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// process is a running consumer with a client of its own.
+// process is a running consumer with its own client.
 type process struct {
-	stop context.CancelFunc // begins a graceful shutdown
-	kill context.CancelFunc // ends its calls, and cuts it off from the store
+	stop context.CancelFunc // starts a graceful shutdown
+	kill context.CancelFunc // cancels its handlers and cuts it off from the store
 }
 
-// startProcess starts the process with this number, and returns the one that it replaces.
+// startProcess starts the process with the given number, and returns the process that it replaces, if any.
 func (s *service) startProcess(ctx context.Context, number int) (old *process) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +56,8 @@ func (s *service) restartProcess(ctx context.Context, restart Restart) {
 	old.stop()
 }
 
-// connection is the store as one process sees it. A killed process still shuts down, but its writes do not arrive.
+// connection is one process's view of the store. A killed process still goes through its shutdown, but its writes never
+// arrive.
 type connection struct {
 	*memstore.Store
 	killed  <-chan struct{}
@@ -89,7 +90,7 @@ func (c *connection) checkAlive() error {
 }
 
 func (c *connection) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
-	// A round trip with jitter, so that no process always wins.
+	// Add jitter to the round trip, so that the same process doesn't always win.
 	if err := sleep(ctx, c.service.storeLatency()+time.Millisecond+rand.N(time.Millisecond)); err != nil {
 		return nil, store.FetchReport{}, err
 	}

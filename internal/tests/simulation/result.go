@@ -7,16 +7,16 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Result says how a service has got through an incident.
+// Result describes how a service coped with an incident.
 type Result struct {
-	// Healthy is the number of healthy events that were appended during a trouble. P50 and P99 are their waits, from the
-	// append to the start of the call that succeeded.
+	// Healthy is the number of healthy events that were appended during a trouble. P50 and P99 are percentiles of their
+	// latency, from the append to the start of the successful call.
 	Healthy  int
 	P50, P99 time.Duration
-	// Recovery is the time from the end of the last trouble until each earlier event has had such a call.
+	// Recovery is the time from the end of the last trouble until every earlier event's successful call had started.
 	Recovery    time.Duration
 	FailedCalls int
-	// NotDone is the number of events for which no call has succeeded.
+	// NotDone is the number of events that were never handled successfully.
 	NotDone int
 }
 
@@ -51,8 +51,8 @@ func (s *service) measureResult() Result {
 	return result
 }
 
-// ListHealthy returns the indexes of the healthy events that are appended during a trouble. It judges by the first
-// call in the last process, so the list does not depend on what the consumers do.
+// ListHealthy returns the indexes of the healthy events that are appended during a trouble. It assumes that each
+// event's first call runs in the last process, so that the list doesn't depend on what the consumers do.
 func (in *Incident) ListHealthy() []int {
 	isOrdered := in.Config.Ordering == rheo.OrderingKey && in.Traffic.Keys > 0
 	isBlocked := make(map[int]bool) // by key

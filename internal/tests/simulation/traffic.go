@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Traffic describes the events of a service. They arise at random times.
+// Traffic describes a service's events, which arrive at random times.
 type Traffic struct {
 	PerSecond float64
-	Interval  time.Duration // the producer collects events, and appends them this often; 0 for at once
+	Interval  time.Duration // the producer appends in batches this often; 0 for immediately
 	Keys      int           // 0 for events without a key
 	Types     int
 	// LargeKey gets LargeShare of the events on top of its even share.
@@ -17,19 +17,19 @@ type Traffic struct {
 	LargeShare float64
 }
 
-// Event describes an event and its calls.
+// Event describes an event and its handler calls.
 type Event struct {
 	Key, Type int
 	Appended  time.Duration
-	Calls     int           // that have begun
+	Calls     int           // calls started so far
 	IsDone    bool          // a call has succeeded
-	Began     time.Duration // that call
+	Began     time.Duration // start of the successful call
 
-	process       int // that made the successful call
+	process       int // the process that made the successful call
 	isRejected    bool
-	payload       float64 // from 0 to 1
+	payload       float64 // uniform in [0, 1)
 	callTime      time.Duration
-	waitEnds      time.Duration // of its first wait
+	waitEnds      time.Duration // end of the Operation.FirstWait delay
 	progressUntil time.Duration // its running call counts as progress until then
 }
 
@@ -41,14 +41,14 @@ func drawTraffic(random *rand.Rand) Traffic {
 		Types:      drawOne(random, 1, 2, 5, 20),
 		LargeShare: drawOne(random, 0, 0, 0.1, 0.4),
 	}
-	traffic.LargeKey = drawOne(random, 0, max(traffic.Keys-1, 0)) // a trouble hits the lowest keys
+	traffic.LargeKey = drawOne(random, 0, max(traffic.Keys-1, 0)) // troubles affect the lowest keys
 	return traffic
 }
 
-// largestShare returns the share of the events that the busiest key has.
+// largestShare returns the busiest key's share of the events.
 func (t Traffic) largestShare() float64 { return t.LargeShare + (1-t.LargeShare)/float64(t.Keys) }
 
-// listEvents returns the events of the incident in the order of their appends. Each call returns the same ones.
+// listEvents returns the incident's events in append order. It is deterministic.
 func (in *Incident) listEvents() []*Event {
 	random := rand.New(rand.NewPCG(in.Seed, 1))
 	traffic := in.Traffic

@@ -10,35 +10,39 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file says what has really happened in a service. It asks only the handlers and the incident, and never Rheo.
+// This file derives the ground truth about a service from its handlers and its incident, without ever asking Rheo.
 
-// Truth is what alerts should tell. A time is 0 if there was no such thing.
+// Truth is what the alerts should report. A time is 0 if the condition never occurred.
 type Truth struct {
-	// Standstill is the first time from which work was overdue, and none got done, for five minutes.
+	// Standstill is the start of the first five minutes in which work was overdue and no progress was made.
 	Standstill time.Duration
-	// Overload is the start of an overload that has lasted half an hour, and left at least one event a minute behind.
+	// Overload is the start of an overload that lasted half an hour, with the backlog growing by at least one event per
+	// minute.
 	Overload time.Duration
-	// GetsWorkDone is true if, in any two minutes with late or rejected work, the progress was at least a fifth of the arrivals.
+	// GetsWorkDone is true if progress was at least a fifth of the arrivals in every two-minute window with late or
+	// rejected work.
 	GetsWorkDone bool
-	// DrainsFallBehind is true if each run of a quarter of an hour has left more events untried, and ten more in all.
-	// That needs no mishap: with order per key, a single failure can stop a busy key until the next run.
+	// DrainsFallBehind is true if, for a quarter of an hour, each drain left more events untried than the one before,
+	// and at least ten more in total. This can happen without a mishap, because with OrderingKey a single failure can
+	// block a busy key until the next drain.
 	DrainsFallBehind bool
-	// MassRejection is the first time from which more than ten events were rejected in each of two periods of five
-	// minutes, with at most one success for every fifty of them.
+	// MassRejection is the start of the first two consecutive five-minute periods that each had more than ten
+	// rejections, and at most one success per fifty rejections.
 	MassRejection time.Duration
-	// Backlog has the work that is left at each look: one call for each unfinished event, and one for each step it still needs.
+	// Backlog is the remaining work at each sample, counted in calls: one per unfinished event, plus one per step that
+	// it still needs.
 	Backlog []int
 }
 
-// moment is the state of the service at one time.
+// A moment is one sample of the service's state.
 type moment struct {
 	at                time.Duration
 	arrived, progress int
 	rejected          int
-	owed              int // events that wait, but not on purpose
-	untried           int // events that were there at the start of the last drain, and have had no call
+	owed              int // events that are due but not being handled
+	untried           int // events that predate the latest drain and have had no call
 	isOverdue, isLate bool
-	hasLongCall       bool // one runs that counts as progress
+	hasLongCall       bool // a running call counts as progress
 }
 
 // Watch plays the incident for its Duration, and calls look after each interval.
@@ -52,14 +56,14 @@ func Watch(t *testing.T, incident Incident, interval time.Duration, look func(t 
 		s.running.Go(func() { s.appendEvents(ctx, group.Stream()) })
 		var moments []moment
 		for s.now() <= incident.Duration {
-			s.failOn(sleep(ctx, interval+3*time.Millisecond)) // not in step with the producer
+			s.failOn(sleep(ctx, interval+3*time.Millisecond)) // drift out of step with the producer
 			moments = append(moments, s.describeMoment())
 			look(t, s.store, s.now() > incident.Duration)
 		}
 		truth = incident.findTruth(moments, interval)
 		cancel()
 		s.running.Wait()
-		_ = sleep(t.Context(), time.Minute) // for the last timers of the consumers
+		_ = sleep(t.Context(), time.Minute) // let the consumers' last timers fire
 	})
 	return truth
 }
@@ -106,11 +110,11 @@ func (in *Incident) doDrainsFallBehind(moments []moment) bool {
 	if in.DrainInterval == 0 {
 		return false
 	}
-	left := make([]int, moments[len(moments)-1].at/in.DrainInterval+1) // by each run
+	left := make([]int, moments[len(moments)-1].at/in.DrainInterval+1) // untried events per drain
 	for _, m := range moments {
 		left[m.at/in.DrainInterval] = m.untried
 	}
-	first := 0 // of the rise
+	first := 0 // where the current rise started
 	for i := 1; i < len(left); i++ {
 		if left[i] <= left[i-1] {
 			first = i
@@ -138,7 +142,7 @@ func (in *Incident) findTruth(moments []moment, interval time.Duration) Truth {
 		if truth.MassRejection == 0 && m.rejected > 0 && rejectsAll(m.at) && rejectsAll(m.at+5*time.Minute) {
 			truth.MassRejection = m.at
 		}
-		lastRun := during(max(0, m.at-in.DrainInterval-interval), 0)[0] // without drains, that is m
+		lastRun := during(max(0, m.at-in.DrainInterval-interval), 0)[0] // without drains, this is m
 		goesOn := func(later moment) bool {
 			return !later.isOverdue || later.hasLongCall || later.progress > lastRun.progress
 		}

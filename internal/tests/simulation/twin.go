@@ -12,12 +12,12 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The runtime has many special modes: it yields limits, opens circuits, serves keys round-robin and isolates suspects.
-// Each mode must end with its cause. This file draws short incidents for that property, so that a test can compare the
-// group some minutes later with a twin that has had the same events but no trouble.
+// The runtime has many special modes: it yields limits, opens circuits, serves keys round-robin and isolates suspected
+// poison messages. Each mode must end once its cause is gone. To test that, this file generates short incidents, so
+// that the group can be compared a few minutes later with a twin that had the same events but no incident.
 
 const (
-	// recoveryTime is how long a service gets to return to normal. It must work off its backlog in that time.
+	// recoveryTime is how long a service gets to work off its backlog and return to normal.
 	recoveryTime = 5 * time.Minute
 	// aftermathTime is how long the service is then measured.
 	aftermathTime = 2 * time.Minute
@@ -25,8 +25,8 @@ const (
 
 var orderings = []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}
 
-// GenerateShort draws a busy service with an incident of up to a minute. Consecutive seeds go through all combinations
-// of limit, ordering and mishap, because the numbers of these have no common factor.
+// GenerateShort returns a busy service with an incident of up to a minute. Consecutive seeds cover every combination of
+// limit, ordering and mishap, because their counts are coprime.
 func GenerateShort(seed uint64) Incident {
 	random := rand.New(rand.NewPCG(seed, 3))
 	in := drawBusyService(seed, random)
@@ -37,7 +37,7 @@ func GenerateShort(seed uint64) Incident {
 	return in
 }
 
-// drawBusyService draws a healthy service whose handlers are 60% busy, so that it needs most of its processes.
+// drawBusyService returns a healthy service whose handlers are 60% utilized, so that it needs most of its processes.
 func drawBusyService(seed uint64, random *rand.Rand) Incident {
 	const load = 0.6
 	in := Incident{
@@ -77,7 +77,7 @@ func drawBusyService(seed uint64, random *rand.Rand) Incident {
 func typeName(number int) string { return "type-" + strconv.Itoa(number) }
 
 var shortMishaps = []func(*Incident, *rand.Rand, Period){
-	func(in *Incident, _ *rand.Rand, p Period) { // the service behind the handler refuses all calls
+	func(in *Incident, _ *rand.Rand, p Period) { // the handler's downstream service refuses all calls
 		in.Troubles = []Trouble{{Scope: Everything, From: p.From, Until: p.Until, CallTime: min(in.CallTime, time.Second)}}
 	},
 	func(in *Incident, random *rand.Rand, p Period) { // one process is broken
@@ -100,13 +100,13 @@ var shortMishaps = []func(*Incident, *rand.Rand, Period){
 		in.SlowStoreUntil = p.Until
 		in.StoreLatency = drawDuration(random, 200*time.Millisecond, 5*time.Second)
 	},
-	func(in *Incident, random *rand.Rand, p Period) { // processes are killed, which makes suspects of their events
+	func(in *Incident, random *rand.Rand, p Period) { // killed processes turn their events into suspects
 		for range 2 * in.Processes {
 			at := drawDuration(random, p.From, p.Until)
 			in.Restarts = append(in.Restarts, Restart{At: at, Process: random.IntN(in.Processes), IsKill: true})
 		}
 	},
-	func(in *Incident, random *rand.Rand, p Period) { // an operator or a handler makes the group or a key wait
+	func(in *Incident, random *rand.Rand, p Period) { // the group or a key is paused or throttled
 		in.Pause = Pause{From: p.From, Until: p.Until, IsOfKey: random.IntN(3) == 0, IsThrottle: random.IntN(2) == 0}
 	},
 	func(in *Incident, random *rand.Rand, p Period) { // most calls fail, but not all
@@ -128,15 +128,15 @@ func (in *Incident) Twin() Incident {
 
 // Aftermath describes the last two minutes of a service.
 type Aftermath struct {
-	Finished []int // events, by each process
+	Finished []int // events finished per process
 	Fetches  int
-	MeanWait time.Duration // from the append to the call, of the events that were appended in these minutes
+	MeanWait time.Duration // from append to call, for the events appended in these minutes
 	// At the end:
 	Unfinished, Retrying, DeadLetters int64
 	OpenCircuits                      int
 }
 
-// MeasureAftermath plays the incident for its Duration, and describes the end of that time.
+// MeasureAftermath plays the incident for its Duration, and describes the last two minutes.
 func MeasureAftermath(t *testing.T, incident Incident) (after Aftermath) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -162,7 +162,7 @@ func MeasureAftermath(t *testing.T, incident Incident) (after Aftermath) {
 		after.Retrying = info.Retrying - info.Behind
 		after.DeadLetters = info.DeadLetters
 		after.OpenCircuits = len(info.Holds)
-		_ = sleep(t.Context(), time.Minute) // for the last timers of the consumers
+		_ = sleep(t.Context(), time.Minute) // let the consumers' last timers fire
 	})
 	return after
 }
@@ -185,13 +185,13 @@ func (s *service) describeCallsSince(from time.Duration) Aftermath {
 	return after
 }
 
-// GenerateFlaky draws a backlog in a healthy service whose calls sometimes fail, as they do when transactions conflict.
-// It has few keys, so that in an ordered group the delays of retries add up.
+// GenerateFlaky returns a healthy service with a backlog, whose calls fail occasionally, as they do when transactions
+// conflict. It has few keys, so that retry delays add up in an ordered group.
 func GenerateFlaky(seed uint64) Incident {
 	random := rand.New(rand.NewPCG(seed, 4))
 	in := Incident{
 		Seed:        seed,
-		Duration:    time.Nanosecond, // there is only the import
+		Duration:    time.Nanosecond, // no traffic after the import
 		Traffic:     Traffic{PerSecond: 1, Keys: drawOne(random, 1, 3, 3, 30), Types: 3},
 		CallTime:    drawDuration(random, 2*time.Millisecond, 200*time.Millisecond),
 		Processes:   drawOne(random, 1, 1, 1, 2, 4),
@@ -218,7 +218,7 @@ func GenerateFlaky(seed uint64) Incident {
 	return in
 }
 
-// MeasureBacklog plays the incident, and returns when the last successful call began.
+// MeasureBacklog plays the incident, and returns the time at which the last successful call started.
 func MeasureBacklog(t *testing.T, incident Incident) (took time.Duration) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -227,7 +227,7 @@ func MeasureBacklog(t *testing.T, incident Incident) (took time.Duration) {
 		for _, e := range s.events {
 			took = max(took, e.Began)
 		}
-		_ = sleep(t.Context(), time.Minute) // for the last timers of the consumers
+		_ = sleep(t.Context(), time.Minute) // let the consumers' last timers fire
 	})
 	return took
 }
