@@ -1,16 +1,15 @@
-// Package testservers starts the servers that tests need: real ones, in a
-// directory of their own, on a private socket and port, as an unprivileged user,
-// durable as in production. A test gets at one with [Postgres], [PgBouncer], [MySQL], [Galera], [Redis],
-// [RedisCluster] or [Mongo]; without the server's programs it is skipped, or fails if RHEO_TEST_REQUIRE is
-// set (for MongoDB: RHEO_TEST_REQUIRE_MONGO). A package whose tests use them says so:
+// Package testservers starts real database servers for tests. Each runs in its own directory, on a private port, and
+// normally as an unprivileged user. A test gets a server from [Postgres], [PgBouncer], [MySQL], [Galera], [Redis],
+// [RedisCluster] or [Mongo]. If the server isn't installed, the test is skipped, or fails if RHEO_TEST_REQUIRE is set
+// (RHEO_TEST_REQUIRE_MONGO for MongoDB). A package that uses servers needs this TestMain:
 //
 //	func TestMain(m *testing.M) {
 //		goleak.VerifyTestMain(testservers.Main(m))
 //	}
 //
-// With -short, a test is skipped if it needs a pooler, a cluster, or a server of its own other than Redis, because those start slowly.
+// With -short, a test is skipped if it needs a pooler, a cluster, or a dedicated server other than Redis, because those
+// start slowly.
 //
-// What was started ends with the test process, however that ends: a small
-// shell beside each server waits for a pipe from here to close, and then kills
-// the server and removes its directory.
+// Servers never outlive the test process, even if it is killed. For each server, a small shell script waits for a pipe
+// from this process to close, and then kills the server and removes its directory.
 package testservers

@@ -9,7 +9,7 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// Galera returns the three nodes of a MariaDB cluster for one test. The test may kill a node, but cannot restart it.
+// Galera starts a three-node MariaDB cluster for one test. The test may kill a node, but cannot restart it.
 func Galera(tb testing.TB) []*MySQLServer {
 	tb.Helper()
 	tier.Ordinary(tb)
@@ -30,7 +30,7 @@ func Galera(tb testing.TB) []*MySQLServer {
 	return nodes
 }
 
-// startGalera starts one node after the other. The later ones copy the data of the first one with rsync.
+// startGalera starts the nodes one at a time. The later nodes copy the first node's data with rsync.
 func startGalera(ctx context.Context, provider string, nodes []*MySQLServer) error {
 	if err := nodes[0].createData(ctx); err != nil {
 		return err
@@ -40,7 +40,7 @@ func startGalera(ctx context.Context, provider string, nodes []*MySQLServer) err
 		if err := node.account.newCommand(ctx, node.dir, "mkdir", "-p", "data").Run(); err != nil {
 			return err
 		}
-		var addresses [3]string // for the cluster, for a copy of all data, and for missed changes
+		var addresses [3]string // for cluster traffic, full state transfers and incremental ones
 		for i := range addresses {
 			port, err := ReservePort()
 			if err != nil {

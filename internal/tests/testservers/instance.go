@@ -13,22 +13,21 @@ import (
 	"time"
 )
 
-// instance has the life cycle that all servers share: prepare once, then startProcess, waitUntilReady and killProcess
-// any number of times, with the same port and data.
+// instance implements the life cycle that all servers share. Call prepare once, and then startProcess, waitUntilReady
+// and killProcess any number of times, with the same port and data.
 type instance struct {
 	account account
-	dir     string // of the data, the socket and the log
+	dir     string // holds the data, the socket and the log
 	port    int
 
-	mu     sync.Mutex // for the calls of tests, such as Kill and Restart; the methods here do not lock it
-	server *exec.Cmd  // nil while it is down
+	mu     sync.Mutex // taken by exported methods such as Kill and Restart, never by those in this file
+	server *exec.Cmd  // nil while the server is down
 	exited chan struct{}
 }
 
 // PID returns the process ID of a running server.
 func (in *instance) PID() int { return in.server.Process.Pid }
 
-// prepare finds an account, a port and a directory.
 func (in *instance) prepare(name string) (err error) {
 	if in.account, err = serverAccount(); err != nil {
 		return err
@@ -46,7 +45,8 @@ func (in *instance) address() string { return net.JoinHostPort("127.0.0.1", strc
 
 func (in *instance) logFile() string { return filepath.Join(in.dir, "log") }
 
-// killFile may have the ID of the process. The cleaner then kills it, because an orderly shutdown can take seconds.
+// killFile is where a server may record its PID. The cleaner then uses SIGKILL, because a graceful shutdown can take
+// seconds.
 func (in *instance) killFile() string { return filepath.Join(in.dir, "server.kill") }
 
 // newServer returns a command that outlives ctx.
@@ -61,7 +61,7 @@ func (in *instance) startProcess(server *exec.Cmd) error {
 	exited := make(chan struct{})
 	servers.Go(func() {
 		_ = server.Wait()
-		_ = os.Remove(in.killFile()) // another process may get the ID
+		_ = os.Remove(in.killFile()) // the PID may be reused
 		close(exited)
 	})
 	in.server = server
@@ -69,7 +69,8 @@ func (in *instance) startProcess(server *exec.Cmd) error {
 	return nil
 }
 
-// waitUntilReady polls until check returns nil. If the server ends or takes too long, the error has the end of its log.
+// waitUntilReady polls until check returns nil. If the server exits or takes too long, the error includes the tail of
+// its log.
 func (in *instance) waitUntilReady(ctx context.Context, check func(context.Context) error) error {
 	const patience = 2 * time.Minute
 	const logBytes = 16 << 10
@@ -91,10 +92,9 @@ func (in *instance) waitUntilReady(ctx context.Context, check func(context.Conte
 	return nil
 }
 
-// killProcess sends SIGKILL if the server is up, and waits for its end.
 func (in *instance) killProcess() {
 	if in.server != nil {
-		_ = in.server.Process.Kill() // it may have ended by itself
+		_ = in.server.Process.Kill() // it may have exited already
 		in.waitForExit()
 	}
 }
@@ -104,7 +104,7 @@ func (in *instance) waitForExit() {
 	in.server = nil
 }
 
-// sharedServer starts a server for the first test that asks, and gives all later tests the same result.
+// sharedServer starts a server on first use, and returns the same result to all later tests.
 type sharedServer[T any] struct {
 	once   sync.Once
 	server T

@@ -19,7 +19,7 @@ import (
 
 var errNoMongo = errors.New("MongoDB is not installed: run make servers, put mongod on the PATH, or set RHEO_TEST_MONGO_URL")
 
-// mongoSettings allow fail points, and turn off work that no test needs.
+// mongoSettings enable fail points, and turn off work that no test needs.
 var mongoSettings = []string{
 	"--bind_ip", "127.0.0.1", "--nounixsocket", "--quiet", "--slowms", "60000",
 	"--setParameter", "enableTestCommands=1", "--setParameter", "diagnosticDataCollectionEnabled=false",
@@ -29,11 +29,11 @@ var mongoStorage = []string{"--wiredTigerCacheSizeGB", "1", "--wiredTigerJournal
 
 var sharedMongo sharedServer[MongoSet]
 
-// Mongo returns the URL of the replica set that the tests of this process share: RHEO_TEST_MONGO_URL, or a set with one member that is
-// started for the first test that asks.
+// Mongo returns the URL of the replica set that this process's tests share. That is RHEO_TEST_MONGO_URL if it is set,
+// and otherwise a single-member set that starts on first use.
 //
-// The server is the mongod on the PATH, or the one that make servers has put into rheo/mongodb in the user's cache. Without one, the
-// test is skipped. It fails if RHEO_TEST_REQUIRE_MONGO is set.
+// It runs the mongod on the PATH, or the one that make servers installed under rheo/mongodb in the user's cache.
+// Without either, the test is skipped, or fails if RHEO_TEST_REQUIRE_MONGO is set.
 func Mongo(tb testing.TB) string {
 	tb.Helper()
 	if given := os.Getenv("RHEO_TEST_MONGO_URL"); given != "" {
@@ -44,7 +44,7 @@ func Mongo(tb testing.TB) string {
 	return set[0].URL()
 }
 
-// OwnMongoSet returns a replica set that the test has for itself. The first member is the primary. The arguments are those of mongod.
+// OwnMongoSet starts a replica set for one test, passing args to each mongod. The first member is the primary.
 func OwnMongoSet(tb testing.TB, members int, args ...string) MongoSet {
 	tb.Helper()
 	return ownNamedSet(tb, mongoSetName, members, args...)
@@ -61,7 +61,7 @@ func ownNamedSet(tb testing.TB, name string, members int, args ...string) MongoS
 	return set
 }
 
-// SingleMongo returns a server that belongs to no replica set, so it has no transactions. The test has it for itself.
+// SingleMongo starts a standalone server for one test. Without a replica set, it has no transactions.
 func SingleMongo(tb testing.TB, args ...string) *MongoServer {
 	tb.Helper()
 	tier.Ordinary(tb)
@@ -81,12 +81,12 @@ func checkMongo(tb testing.TB, err error) {
 	}
 }
 
-// MongoSet has the members of a replica set.
+// MongoSet lists the members of a replica set.
 type MongoSet []*MongoServer
 
 const mongoSetName = "rheo"
 
-// URL returns a URL that leads to the primary, also after a failover.
+// URL returns a URL that finds the primary, even after a failover.
 func (s MongoSet) URL() string {
 	return "mongodb://" + strings.Join(s.listAddresses(), ",") + "/?replicaSet=" + mongoSetName
 }
@@ -165,7 +165,8 @@ func newMongo(args ...string) (m *MongoServer, err error) {
 	if m.program, err = findMongo(); err != nil {
 		return nil, err
 	}
-	// Unlike prepare, this keeps the user of the tests, even root, because no other account can read that user's cache.
+	// Unlike prepare, keep the current user even if it is root, because no other account can read mongod from that
+	// user's cache.
 	if m.port, err = ReservePort(); err != nil {
 		return nil, err
 	}
@@ -188,7 +189,7 @@ func (m *MongoServer) start(ctx context.Context) error {
 	return m.waitUntil(ctx, "")
 }
 
-// waitUntil waits until the server answers the command hello, and until this field of the reply is true, unless it is "".
+// waitUntil waits until the server answers "hello" and, unless field is empty, that field of the reply is true.
 func (m *MongoServer) waitUntil(ctx context.Context, field string) error {
 	return m.waitUntilReady(ctx, func(ctx context.Context) error {
 		reply, err := runMongoCommand(ctx, m.Address(), bsonDocument{}.withInt("hello", 1))
@@ -202,10 +203,10 @@ func (m *MongoServer) waitUntil(ctx context.Context, field string) error {
 // Address returns the TCP address of the server.
 func (m *MongoServer) Address() string { return m.address() }
 
-// URL returns a URL that leads to this server only.
+// URL returns a URL that connects directly to this server.
 func (m *MongoServer) URL() string { return "mongodb://" + m.Address() + "/?directConnection=true" }
 
-// Kill ends the server as a crash would, by SIGKILL.
+// Kill simulates a crash by sending SIGKILL.
 func (m *MongoServer) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,11 +13,10 @@ import (
 	"time"
 )
 
-// bsonDocument has the encoded fields of a BSON document. This module must not import the driver of MongoDB, and a server comes without
-// a shell, so this file has the little of the protocol that starts a replica set.
+// bsonDocument holds the encoded fields of a BSON document. This module must not import the MongoDB driver, and the
+// server ships without a shell, so this file implements just enough of the wire protocol to start a replica set.
 type bsonDocument []byte
 
-// The types of BSON fields.
 const (
 	bsonDouble   = 0x01
 	bsonString   = 0x02
@@ -63,7 +62,7 @@ func (d bsonDocument) isOK() bool {
 	return bytes.Contains(d, bsonDocument{}.with(bsonDouble, "ok", binary.LittleEndian.AppendUint64(nil, math.Float64bits(1))))
 }
 
-// runMongoCommand runs a command on the database admin.
+// runMongoCommand runs a command on the admin database.
 func runMongoCommand(ctx context.Context, address string, command bsonDocument) (reply bsonDocument, err error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -73,7 +72,7 @@ func runMongoCommand(ctx context.Context, address string, command bsonDocument) 
 	if err := conn.SetDeadline(time.Now().Add(mongoPatience)); err != nil {
 		return nil, err
 	}
-	// A message has its length, its ID, the ID of the request, the operation OP_MSG, flags, and a section of kind 0.
+	// The layout is: length, request ID, response ID, opcode, flags, and one section of kind 0.
 	const opMsg = 2013
 	message := slices.Concat(encodeInt(1), encodeInt(0), encodeInt(opMsg), encodeInt(0), []byte{0}, command.withString("$db", "admin").encode())
 	if _, err := conn.Write(append(encodeInt(4+len(message)), message...)); err != nil {

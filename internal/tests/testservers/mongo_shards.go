@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// OwnMongoShards returns a mongos and its shards, which have so many members. The first member of each is its primary.
+// OwnMongoShards starts a mongos, and one shard per argument with that many members. Each shard's first member is its
+// primary.
 func OwnMongoShards(tb testing.TB, members ...int) (router *MongoServer, shards []MongoSet) {
 	tb.Helper()
 	config := ownNamedSet(tb, "config", 1, "--configsvr")
@@ -26,7 +27,7 @@ func OwnMongoShards(tb testing.TB, members ...int) (router *MongoServer, shards 
 	return router, shards
 }
 
-// describe returns the set in the form that mongos takes.
+// describe formats the set as mongos expects it.
 func (s MongoSet) describe(name string) string {
 	return name + "/" + strings.Join(s.listAddresses(), ",")
 }

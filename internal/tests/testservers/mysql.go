@@ -16,7 +16,7 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// MySQLServer is a server of MariaDB or MySQL with its data. Its user root has no password.
+// MySQLServer is a MariaDB or MySQL server with its data. Its root user has no password.
 type MySQLServer struct {
 	instance
 	program  string
@@ -28,8 +28,8 @@ type MySQLServer struct {
 
 var sharedMySQL sharedServer[*MySQLServer]
 
-// MySQL returns the server of this process, which starts for the first test that asks. It is MariaDB, unless RHEO_TEST_MYSQLD is the path
-// of MySQL's program mysqld.
+// MySQL returns this process's shared server, which starts on first use. It is MariaDB, unless RHEO_TEST_MYSQLD is the
+// path to MySQL's mysqld.
 func MySQL(tb testing.TB) *MySQLServer {
 	tb.Helper()
 	server, err := sharedMySQL.startOnce(func() (*MySQLServer, error) { return startMySQL(tb.Context(), nil) })
@@ -39,7 +39,7 @@ func MySQL(tb testing.TB) *MySQLServer {
 	return server
 }
 
-// OwnMySQL returns a server for one test, which may kill it. The settings are options of its command line.
+// OwnMySQL starts a server for one test, which may kill it. The settings are command-line options.
 func OwnMySQL(tb testing.TB, settings ...string) *MySQLServer {
 	tb.Helper()
 	tier.Ordinary(tb)
@@ -64,7 +64,7 @@ func startMySQL(ctx context.Context, settings []string) (*MySQLServer, error) {
 	return s, err
 }
 
-// newMySQL returns a server without data. If mysqld is empty, it is MariaDB.
+// newMySQL returns a server whose data hasn't been created yet. An empty mysqld selects MariaDB.
 func newMySQL(mysqld string) (s *MySQLServer, err error) {
 	s = &MySQLServer{program: mysqld, isOracle: mysqld != ""}
 	if !s.isOracle {
@@ -76,7 +76,7 @@ func newMySQL(mysqld string) (s *MySQLServer, err error) {
 	return s, err
 }
 
-// listArguments returns the settings of a small production machine, and more.
+// listArguments returns the options for a small production machine, followed by more.
 func (s *MySQLServer) listArguments(more ...string) []string {
 	args := []string{"--no-defaults", "--datadir=" + filepath.Join(s.dir, "data"), "--tmpdir=" + s.dir, "--innodb-buffer-pool-size=256M"}
 	if s.isOracle {
@@ -114,16 +114,17 @@ func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
 }
 
 func (s *MySQLServer) checkReady(ctx context.Context) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", s.Socket()) // much cheaper than to start the client
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", s.Socket()) // much cheaper than starting the client
 	if err != nil {
 		return err
 	}
 	_ = conn.Close()
-	_, err = s.RunSQL(ctx, "SELECT COUNT(*) FROM mysql.db") // a node refuses to read tables until it has joined its cluster
+	// A Galera node refuses to read tables until it has joined its cluster.
+	_, err = s.RunSQL(ctx, "SELECT COUNT(*) FROM mysql.db")
 	return err
 }
 
-// RunSQL runs statements with the program mariadb, and returns their rows.
+// RunSQL runs statements with the mariadb client, and returns their rows.
 func (s *MySQLServer) RunSQL(ctx context.Context, statements string) (string, error) {
 	client := exec.CommandContext(ctx, "mariadb", "--no-defaults", "--socket="+s.Socket(), "--user=root", "--skip-ssl", "--skip-column-names")
 	client.Stdin = strings.NewReader(statements)
@@ -150,15 +151,15 @@ func (s *MySQLServer) CreateDatabase(tb testing.TB) string {
 	return name
 }
 
-// DSN returns the connection string of a database, for the driver.
+// DSN returns the driver's connection string for a database.
 func (s *MySQLServer) DSN(database string) string { return "root@tcp(" + s.Address() + ")/" + database }
 
-// URL returns the URL of a database, for the command line tool.
+// URL returns a database's URL for the rheo command.
 func (s *MySQLServer) URL(database string) string {
 	return "mysql://root@" + s.Address() + "/" + database
 }
 
-// Kill ends the server with SIGKILL.
+// Kill simulates a crash by sending SIGKILL.
 func (s *MySQLServer) Kill(tb testing.TB) {
 	tb.Helper()
 	s.mu.Lock()

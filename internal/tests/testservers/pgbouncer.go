@@ -12,8 +12,7 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// PgBouncer starts a pooler in transaction mode before the database, for one
-// test, and returns the URL that leads through it.
+// PgBouncer starts a transaction-mode pooler in front of the database for one test, and returns the pooler's URL.
 func PgBouncer(tb testing.TB, database string) string {
 	tb.Helper()
 	tier.Ordinary(tb)
@@ -59,8 +58,7 @@ func startPgBouncer(tb testing.TB, database string) (string, error) {
 	return through.String(), err
 }
 
-// bouncerConfig has few connections to the server, so that clients do change
-// them from one transaction to the next.
+// bouncerConfig uses a small pool, so that clients really do switch server connections between transactions.
 func bouncerConfig(target *url.URL, dir string, port int) string {
 	host := target.Hostname()
 	serverPort := target.Port()

@@ -7,13 +7,14 @@ import (
 	"sync"
 )
 
-// reservedPorts has a UDP socket for each port. Without a reference, the garbage collector would close it.
+// reservedPorts keeps each port's UDP socket reachable, because the garbage collector would otherwise close it.
 var reservedPorts sync.Map
 
-// ReservePort returns a TCP port for a server. No other test gets it while this process runs, even while the server starts or is down.
+// ReservePort returns a TCP port for a server. No other test gets that port while this process runs, even while the
+// server is starting or down.
 //
-// The port is below those that the system gives to connections and to listeners on port 0. The UDP port with the same number is a lock, which
-// keeps other processes with tests from choosing it.
+// The port is below the system's ephemeral range. Binding the UDP port with the same number serves as a lock against
+// other test processes.
 func ReservePort() (port int, err error) {
 	const (
 		lowest = 12_000
@@ -37,7 +38,8 @@ func lockPort(port int) error {
 		return err
 	}
 	reservedPorts.Store(port, lock)
-	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: loopback, Port: port}) // another program may use it
+	// Check that no unrelated program is using the port.
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: loopback, Port: port})
 	if err != nil {
 		return err
 	}

@@ -22,17 +22,17 @@ import (
 // Cluster is a PostgreSQL server with its data.
 type Cluster struct {
 	instance
-	bin   string   // where its programs are
-	extra []string // settings of one test
+	bin   string   // directory of the server's programs
+	extra []string // the test's own settings
 
-	given     *url.URL // RHEO_TEST_POSTGRES_URL: not ours to stop
+	given     *url.URL // from RHEO_TEST_POSTGRES_URL; we must not stop that server
 	databases atomic.Int64
 }
 
 var sharedPostgres sharedServer[*Cluster]
 
-// Postgres returns the cluster of this process, started for the first test that
-// asks: that of RHEO_TEST_POSTGRES_URL, if it is set, or one of our own.
+// Postgres returns this process's shared cluster. That is the one at RHEO_TEST_POSTGRES_URL if it is set, and otherwise
+// one that starts on first use.
 func Postgres(tb testing.TB) *Cluster {
 	tb.Helper()
 	server, err := sharedPostgres.startOnce(func() (*Cluster, error) { return open(tb.Context()) })
@@ -42,7 +42,7 @@ func Postgres(tb testing.TB) *Cluster {
 	return server
 }
 
-// OwnPostgres returns a cluster for one test, which may kill it. Settings such as "fsync=on" replace the usual ones.
+// OwnPostgres starts a cluster for one test, which may kill it. Settings such as "fsync=on" override the defaults.
 func OwnPostgres(tb testing.TB, settings ...string) *Cluster {
 	tb.Helper()
 	tier.Ordinary(tb)
@@ -88,11 +88,11 @@ func createCluster(ctx context.Context, settings ...string) (*Cluster, error) {
 
 func (c *Cluster) dataDir() string { return filepath.Join(c.dir, "data") }
 
-// settingsForSpeed returns the settings that differ between a run of tests and a benchmark, which measures what users get.
+// settingsForSpeed returns the settings that differ between tests and benchmarks, which must measure what users get.
 //
-// Tests end processes and never the machine, so what the server has written to the kernel is as safe as on a disk. They also create many
-// databases, and the server starts a process for each of them in every autovacuum_naptime. With mmap, a killed server leaves nothing
-// in /dev/shm.
+// Tests kill processes but never the machine, so they don't need fsync. They also create many databases, for each of
+// which the server starts a process every autovacuum_naptime. With mmap, a killed server leaves nothing behind in
+// /dev/shm.
 func settingsForSpeed() []string {
 	if bench := flag.Lookup("test.bench"); bench != nil && bench.Value.String() == "" {
 		return []string{"fsync=off", "autovacuum_naptime=1min", "dynamic_shared_memory_type=mmap"}
@@ -144,7 +144,7 @@ func (c *Cluster) Run(ctx context.Context, program string, args ...string) (outp
 	return strings.TrimSpace(string(out)), err
 }
 
-// URL names a database of the cluster.
+// URL returns the URL of a database in the cluster.
 func (c *Cluster) URL(database string) string {
 	if c.given != nil {
 		u := *c.given
@@ -187,7 +187,7 @@ func (c *Cluster) createDatabase(tb testing.TB, template string) string {
 	if out, err := c.Run(tb.Context(), "psql", "-d", admin, "-XAtqc", "CREATE DATABASE "+name+" TEMPLATE "+template); err != nil {
 		tb.Fatalf("creating a database: %v: %s", err, out)
 	}
-	if c.given != nil { // our own cluster is removed with all its databases
+	if c.given != nil { // a cluster that we started is removed as a whole
 		tb.Cleanup(func() {
 			if out, err := c.Run(context.WithoutCancel(tb.Context()), "psql", "-d", admin, "-XAtqc", "DROP DATABASE "+name+" WITH (FORCE)"); err != nil {
 				tb.Errorf("dropping the database: %v: %s", err, out)
@@ -197,7 +197,8 @@ func (c *Cluster) createDatabase(tb testing.TB, template string) string {
 	return name
 }
 
-// Kill sends SIGKILL to every process of the server. Unlike a crash of the machine, it loses nothing that the kernel has cached.
+// Kill sends SIGKILL to all of the server's processes. Unlike a machine crash, this loses nothing that the kernel has
+// cached.
 func (c *Cluster) Kill(tb testing.TB) {
 	tb.Helper()
 	c.mu.Lock()
@@ -209,8 +210,10 @@ func (c *Cluster) Kill(tb testing.TB) {
 		return
 	}
 	pid := c.server.Process.Pid
-	suspendProcess(tb, pid)                                                        // so that it makes no more children, which would keep a new server from starting
-	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid)) // elsewhere they end by themselves, soon
+	// Suspend the postmaster so that it forks no more children, which would keep a new server from starting.
+	suspendProcess(tb, pid)
+	// On systems without this file, the children soon exit by themselves.
+	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
 	_ = syscall.Kill(pid, syscall.SIGKILL)
 	for child := range strings.FieldsSeq(string(children)) {
 		if n, err := strconv.Atoi(child); err == nil {
@@ -220,7 +223,7 @@ func (c *Cluster) Kill(tb testing.TB) {
 	c.waitForExit()
 }
 
-// suspendProcess sends SIGSTOP. If the system shows the state of the process, it waits until it has stopped.
+// suspendProcess sends SIGSTOP and, where /proc is available, waits until the process has stopped.
 func suspendProcess(tb testing.TB, pid int) {
 	tb.Helper()
 	_ = syscall.Kill(pid, syscall.SIGSTOP)
@@ -231,7 +234,8 @@ func suspendProcess(tb testing.TB, pid int) {
 		}
 		return nil
 	}
-	_ = pollUntil(context.WithoutCancel(tb.Context()), time.Second, stands) // it is killed in either case
+	// The caller kills the process even if this times out.
+	_ = pollUntil(context.WithoutCancel(tb.Context()), time.Second, stands)
 }
 
 // Restart starts the server again after a Kill, on the same port and data.
@@ -249,7 +253,7 @@ func (c *Cluster) Restart(tb testing.TB) {
 	}
 }
 
-// Stop ends the server in an orderly way.
+// Stop shuts the server down cleanly.
 func (c *Cluster) Stop(tb testing.TB) {
 	tb.Helper()
 	c.mu.Lock()

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// PostgresTemplate gives each test a copy of a prepared database on the shared server. A copy costs less than the
-// migrations.
+// PostgresTemplate gives each test a copy of a prepared database on the shared server, which is cheaper than running
+// the migrations.
 type PostgresTemplate struct {
-	// Prepare fills an empty database, and closes its connections.
+	// Prepare fills an empty database. It must close its connections before returning.
 	Prepare func(tb testing.TB, url string)
 
 	mu   sync.Mutex
@@ -19,7 +19,7 @@ type PostgresTemplate struct {
 func (p *PostgresTemplate) Database(tb testing.TB) string {
 	tb.Helper()
 	c := Postgres(tb)
-	if c.given != nil { // there, the template would be dropped with the first test
+	if c.given != nil { // on an external server, the template would be dropped after the first test
 		url := c.Database(tb)
 		p.Prepare(tb, url)
 		return url

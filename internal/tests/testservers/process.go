@@ -17,11 +17,7 @@ import (
 	"time"
 )
 
-// This file has what all servers need: a user that is not root, a directory, and the shell that ends the server when
-// the tests end, even if they are killed.
-
-// skipOrFail ends a test that cannot have its server: by a skip, unless servers
-// are required.
+// skipOrFail skips a test whose server is unavailable, or fails it if servers are required.
 func skipOrFail(tb testing.TB, err error) {
 	tb.Helper()
 	if os.Getenv("RHEO_TEST_REQUIRE") != "" {
@@ -30,7 +26,8 @@ func skipOrFail(tb testing.TB, err error) {
 	tb.Skipf("%v", err)
 }
 
-// account is the user that runs the servers. It is never root, because PostgreSQL refuses that.
+// account is the user that runs the servers. serverAccount never chooses root, because PostgreSQL refuses to run as
+// root.
 type account struct {
 	credential *syscall.Credential // nil for the user that runs the tests
 	uid, gid   int
@@ -59,8 +56,7 @@ func serverAccount() (account, error) {
 	return account{}, errors.New("there is no unprivileged user to run a server as")
 }
 
-// newCommand returns a command that runs as the account, and is not reached by the
-// terminal's interrupt.
+// newCommand returns a command that runs as the account, in its own session so that Ctrl-C doesn't reach it.
 func (a account) newCommand(ctx context.Context, dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
@@ -69,7 +65,7 @@ func (a account) newCommand(ctx context.Context, dir, name string, args ...strin
 	return cmd
 }
 
-// cleaner is a shell that ends a server and removes its files, even if the tests are killed.
+// cleaner is a shell process that stops a server and removes its files, even if the tests are killed.
 type cleaner struct {
 	pipe io.WriteCloser
 	cmd  *exec.Cmd
@@ -80,8 +76,8 @@ var cleaners struct {
 	list []*cleaner
 }
 
-// startCleaner starts the shell that cleans dir up when this process ends: it kills what
-// the files named *.pid and *.kill in it name, and removes it.
+// startCleaner starts a cleaner for dir. When this process exits, the cleaner kills the processes listed in dir's *.pid
+// and *.kill files, and removes dir.
 func startCleaner(dir string) error {
 	const script = `cat >/dev/null
 for f in "$1"/*.pid "$1"/*/postmaster.pid; do [ -f "$f" ] && kill -QUIT "$(head -n 1 "$f")" 2>/dev/null; done
@@ -102,8 +98,7 @@ for i in 1 2 3 4 5 6 7 8 9 10; do rm -rf "$1" 2>/dev/null; [ -e "$1" ] || exit 0
 	return nil
 }
 
-// Shutdown ends every server that this process started, and removes what they
-// have stored.
+// Shutdown stops every server that this process started, and removes their data.
 func Shutdown() {
 	cleaners.Lock()
 	defer cleaners.Unlock()
@@ -117,22 +112,21 @@ func Shutdown() {
 	servers.Wait()
 }
 
-// servers are the goroutines that wait for a server to end.
+// servers tracks the goroutines that wait for servers to exit.
 var servers sync.WaitGroup
 
-// Main returns m with a [Shutdown] after its tests.
+// Main wraps m so that [Shutdown] runs after the tests.
 func Main(m *testing.M) Tests { return Tests{m} }
 
 // Tests wraps the [testing.M] of a TestMain.
 type Tests struct{ m *testing.M }
 
-// Run runs the tests, and ends the servers that they started.
+// Run runs the tests, and then stops the servers that they started.
 func (t Tests) Run() int {
 	defer Shutdown()
 	return t.m.Run()
 }
 
-// makeTempDir makes a directory that the account owns.
 func (a account) makeTempDir(pattern string) (string, error) {
 	dir, err := os.MkdirTemp("", pattern)
 	if err != nil {
@@ -144,8 +138,7 @@ func (a account) makeTempDir(pattern string) (string, error) {
 	return dir, os.Chown(dir, a.uid, a.gid)
 }
 
-// pollUntil polls until check returns nil, and returns its last error if that takes
-// too long.
+// pollUntil polls until check returns nil. If that takes longer than limit, it returns check's last error.
 func pollUntil(ctx context.Context, limit time.Duration, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -164,7 +157,7 @@ func pollUntil(ctx context.Context, limit time.Duration, check func() error) err
 	}
 }
 
-// findProgram finds a server's program on the PATH or where Debian puts it.
+// findProgram looks for a program on the PATH, and then in the given directories, which may be glob patterns.
 func findProgram(name string, places ...string) (string, error) {
 	if found, err := exec.LookPath(name); err == nil {
 		if target, err := filepath.EvalSymlinks(found); err == nil {

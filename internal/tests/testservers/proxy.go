@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Proxy stands before a server on a TCP port. It counts round trips, delays them, and loses
-// connections in ways that networks do.
+// Proxy is a TCP proxy in front of a server. It counts and delays round trips, and simulates network failures.
 type Proxy struct {
 	target   atomic.Pointer[string]
 	listener net.Listener
@@ -24,12 +23,12 @@ type Proxy struct {
 	running  sync.WaitGroup
 
 	mu       sync.Mutex
-	conns    map[net.Conn]*atomic.Bool // whether the connection was there when the network went silent
+	conns    map[net.Conn]*atomic.Bool // true for a connection that Silence has black-holed
 	restored chan struct{}             // closed unless the network is silent
 	closed   bool
 }
 
-// NewProxy starts one for the test.
+// NewProxy starts a proxy that runs until the test ends.
 func NewProxy(tb testing.TB, target string) *Proxy {
 	tb.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // it is done at once
@@ -41,7 +40,7 @@ func NewProxy(tb testing.TB, target string) *Proxy {
 	close(p.restored)
 	p.running.Go(p.acceptConnections)
 	tb.Cleanup(func() {
-		_ = listener.Close() // accept ends
+		_ = listener.Close() // ends acceptConnections
 		p.EndSilence()
 		p.mu.Lock()
 		p.closed = true
@@ -52,7 +51,7 @@ func NewProxy(tb testing.TB, target string) *Proxy {
 	return p
 }
 
-// URL is the server's URL, led through the proxy.
+// URL rewrites the server's URL to go through the proxy.
 func (p *Proxy) URL(tb testing.TB, server string) string {
 	tb.Helper()
 	u, err := url.Parse(server)
@@ -66,25 +65,25 @@ func (p *Proxy) URL(tb testing.TB, server string) string {
 // Address returns the TCP address of the proxy.
 func (p *Proxy) Address() string { return p.listener.Addr().String() }
 
-// Trips is how often, so far, a client has sent something after it had received
-// something: its round trips.
+// Trips returns the number of round trips so far, counted whenever a client sends data after having received some.
 func (p *Proxy) Trips() int64 { return p.trips.Load() }
 
-// Bytes is how many bytes the proxy has passed so far, in both directions.
+// Bytes returns the number of bytes forwarded so far, in both directions.
 func (p *Proxy) Bytes() int64 { return p.bytes.Load() }
 
-// BetweenTrips makes the call. Whenever a round trip begins meanwhile, it holds the request back and calls look, on another goroutine. So look
-// sees the server as others do while the messages of the call cross the network.
+// BetweenTrips runs call. At the start of each round trip, it holds the request back and calls look on another
+// goroutine, so that look sees the server as other clients would between the call's messages.
 func (p *Proxy) BetweenTrips(look func(), call func()) {
 	p.between.Store(&look)
 	defer p.between.Store(nil)
 	call()
 }
 
-// MoveTo leads new connections to another server, as a name does after a failover. The others stay where they are.
+// MoveTo sends new connections to another server, like a DNS change after a failover. Existing connections are
+// unaffected.
 func (p *Proxy) MoveTo(target string) { p.target.Store(&target) }
 
-// CountConns returns how many connections lead to the server.
+// CountConns returns the number of open connections to target.
 func (p *Proxy) CountConns(target string) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,7 +95,7 @@ func (p *Proxy) CountConns(target string) (n int) {
 	return n
 }
 
-// Cut loses every connection.
+// Cut closes every connection.
 func (p *Proxy) Cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,29 +104,28 @@ func (p *Proxy) Cut() {
 	}
 }
 
-// Swallow says whether what clients send still reaches the server, but its
-// answers are lost, and the connection with them.
+// Swallow turns the loss of replies on or off. While it is on, requests still reach the server, but the connection is
+// closed instead of forwarding the reply.
 func (p *Proxy) Swallow(yes bool) { p.swallow.Store(yes) }
 
-// Refuse says whether new connections are lost at once. Refuse(false) also ends what CutAt has begun.
+// Refuse sets whether new connections are closed immediately. It also cancels any CutAt.
 func (p *Proxy) Refuse(yes bool) {
 	p.cut.Store(nil)
 	p.refuse.Store(yes)
 }
 
-// cut says in which round trip the connection is lost, and whether the request reaches the server.
 type cut struct {
 	trip         int64
 	afterRequest bool
 }
 
-// CutAt loses the connection in the nth round trip from now on: before the request reaches the server, or after it, but before the reply
-// reaches the client. Then the proxy refuses new connections until you call Refuse(false).
+// CutAt closes the connection during the nth round trip from now, either before the request reaches the server or, with
+// afterRequest, before the reply reaches the client. The proxy then refuses new connections until you call
+// Refuse(false).
 func (p *Proxy) CutAt(nth int64, afterRequest bool) {
 	p.cut.Store(&cut{p.trips.Load() + nth, afterRequest})
 }
 
-// isCut reports whether the connection is lost now.
 func (p *Proxy) isCut(afterRequest bool) bool {
 	c := p.cut.Load()
 	if c == nil || c.afterRequest != afterRequest || c.trip != p.trips.Load() {
@@ -137,8 +135,8 @@ func (p *Proxy) isCut(afterRequest bool) bool {
 	return true
 }
 
-// Silence makes the network lose everything, without closing a connection. The connections of this moment stay silent forever, as
-// after a failover to another machine. Those that clients open from now on work after EndSilence.
+// Silence drops all traffic without closing any connection. Existing connections stay silent forever, as after a
+// failover to another machine, while new ones start working after EndSilence.
 func (p *Proxy) Silence() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -148,7 +146,7 @@ func (p *Proxy) Silence() {
 	}
 }
 
-// EndSilence ends what Silence has begun.
+// EndSilence lets the connections opened since Silence proceed.
 func (p *Proxy) EndSilence() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -159,12 +157,12 @@ func (p *Proxy) EndSilence() {
 	}
 }
 
-// addConn adds a connection that Cut closes. It returns a channel that is closed when there is a network.
+// addConn registers a connection for Cut. The returned channel is closed unless the network is silent.
 func (p *Proxy) addConn(conn net.Conn, silent *atomic.Bool) (restored <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.conns[conn] = silent
-	if p.closed || p.refuse.Load() { // a Cut may have missed it since it was accepted
+	if p.closed || p.refuse.Load() { // a concurrent Cut may have missed this connection
 		_ = conn.Close()
 	}
 	return p.restored
@@ -184,7 +182,6 @@ func (p *Proxy) acceptConnections() {
 	}
 }
 
-// serveClient forwards one connection in both directions.
 func (p *Proxy) serveClient(client net.Conn) {
 	silent := new(atomic.Bool)
 	<-p.addConn(client, silent)
@@ -212,7 +209,8 @@ func (p *Proxy) serveClient(client net.Conn) {
 	})
 }
 
-// forwardBytes copies until one side is gone, or pass says to lose the connection. It drops everything if the connection is silent.
+// forwardBytes copies data until either side closes or pass returns false. On a silent connection, it discards the data
+// instead.
 func (p *Proxy) forwardBytes(from, to net.Conn, silent *atomic.Bool, pass func() bool) {
 	defer func() {
 		_ = from.Close()

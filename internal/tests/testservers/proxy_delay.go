@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// SetDelay makes all bytes take this long, in each direction. So a round trip takes twice as long.
+// SetDelay sets the one-way latency, so a round trip takes twice as long.
 func (p *Proxy) SetDelay(d time.Duration) { p.delay.Store(int64(d)) }
 
-// delayedWriter writes to a connection after a delay, in order. Bytes that are under way do not hold up later ones, as in a network.
+// delayedWriter writes to a connection in order, after a delay. As on a real network, the delays of successive writes
+// overlap instead of adding up.
 type delayedWriter struct {
 	to      net.Conn
 	queue   chan delayedBytes // nil until the first delay
@@ -42,7 +43,7 @@ func (w *delayedWriter) writeWhenDue() {
 	}
 }
 
-// flush waits until all bytes have arrived. No write may follow.
+// flush waits until all queued bytes have been written. Don't write afterwards.
 func (w *delayedWriter) flush() {
 	if w.queue != nil {
 		close(w.queue)

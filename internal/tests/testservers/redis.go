@@ -21,14 +21,13 @@ type RedisServer struct {
 	program  string
 	settings []string
 
-	given *url.URL // RHEO_TEST_REDIS_URL: not ours to stop
+	given *url.URL // from RHEO_TEST_REDIS_URL; we must not stop that server
 }
 
 var sharedRedis sharedServer[*RedisServer]
 
-// Redis returns the server of this process, started for the first test that asks:
-// that of RHEO_TEST_REDIS_URL, if it is set, or one of our own, which is as durable as
-// Redis' documentation advises: an append-only file, flushed every second.
+// Redis returns this process's shared server. That is the one at RHEO_TEST_REDIS_URL if it is set, and otherwise one
+// that starts on first use, with an append-only file that is flushed every second, as the Redis documentation advises.
 func Redis(tb testing.TB) *RedisServer {
 	tb.Helper()
 	server, err := sharedRedis.startOnce(func() (*RedisServer, error) { return openRedis(tb.Context()) })
@@ -38,8 +37,7 @@ func Redis(tb testing.TB) *RedisServer {
 	return server
 }
 
-// OwnRedis returns a server that the test has for itself and may kill. The settings,
-// name and value in turn, are those of redis.conf.
+// OwnRedis starts a server for one test, which may kill it. The settings are alternating redis.conf names and values.
 func OwnRedis(tb testing.TB, settings ...string) *RedisServer {
 	tb.Helper()
 	r, err := newRedis(tb.Context(), settings...)
@@ -63,7 +61,8 @@ func openRedis(ctx context.Context) (*RedisServer, error) {
 }
 
 func newRedis(ctx context.Context, settings ...string) (*RedisServer, error) {
-	redis, err := exec.LookPath("redis-server") // do not follow links: the name of the program decides what it does
+	// Don't resolve symlinks, because the binary chooses what to do by the name that it was started under.
+	redis, err := exec.LookPath("redis-server")
 	if err != nil {
 		return nil, fmt.Errorf("redis-server is not installed (Debian: apt-get install redis-server): %w", err)
 	}
@@ -95,7 +94,7 @@ func (r *RedisServer) start(ctx context.Context) error {
 	return r.waitUntilReady(ctx, r.checkReady)
 }
 
-// checkReady returns nil if the server is up and has read its data.
+// checkReady returns nil once the server has loaded its data.
 func (r *RedisServer) checkReady(ctx context.Context) error {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", r.Address())
@@ -129,10 +128,10 @@ func (r *RedisServer) URL() string {
 	return "redis://" + r.Address()
 }
 
-// Own reports whether the server is one that this process has started.
+// Own reports whether this process started the server.
 func (r *RedisServer) Own() bool { return r.given == nil }
 
-// Kill ends the server as a crash would, by SIGKILL.
+// Kill simulates a crash by sending SIGKILL.
 func (r *RedisServer) Kill(tb testing.TB) {
 	tb.Helper()
 	r.mu.Lock()
@@ -156,7 +155,7 @@ func (r *RedisServer) Restart(tb testing.TB) {
 	}
 }
 
-// Empty removes the data of the server. Call it while the server is down.
+// Empty removes the server's data. Call it while the server is down.
 func (r *RedisServer) Empty(tb testing.TB) {
 	tb.Helper()
 	r.mu.Lock()

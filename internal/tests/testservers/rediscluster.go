@@ -17,19 +17,18 @@ import (
 
 // RedisNodes is a Redis Cluster.
 type RedisNodes struct {
-	// Masters are the servers that began as masters, each with a third of the slots.
+	// Masters are the servers that started as masters, each with a third of the slots.
 	Masters []*RedisServer
-	// Replicas copy the first master, and can replace it.
+	// Replicas replicate the first master, and can replace it.
 	Replicas []*RedisServer
 
-	given []string // RHEO_TEST_REDIS_CLUSTER_URL: host and port of some
+	given []string // addresses from RHEO_TEST_REDIS_CLUSTER_URL
 }
 
 var sharedNodes sharedServer[*RedisNodes]
 
-// RedisCluster returns the cluster of this process, of three masters, started for the
-// first test that asks; or that of RHEO_TEST_REDIS_CLUSTER_URL, host and port of some of
-// its servers, separated by commas.
+// RedisCluster returns this process's shared cluster of three masters, which starts on first use. To use an existing
+// cluster, set RHEO_TEST_REDIS_CLUSTER_URL to a comma-separated list of some of its host:port addresses.
 func RedisCluster(tb testing.TB) *RedisNodes {
 	tb.Helper()
 	tier.Ordinary(tb)
@@ -44,8 +43,7 @@ func RedisCluster(tb testing.TB) *RedisNodes {
 	return nodes
 }
 
-// OwnRedisCluster returns a cluster that the test has for itself, whose first master has
-// that many replicas.
+// OwnRedisCluster starts a cluster for one test, with the given number of replicas of its first master.
 func OwnRedisCluster(tb testing.TB, replicas int, settings ...string) *RedisNodes {
 	tb.Helper()
 	tier.Ordinary(tb)
@@ -61,7 +59,7 @@ func OwnRedisCluster(tb testing.TB, replicas int, settings ...string) *RedisNode
 	return c
 }
 
-// Addresses are host and port of the servers.
+// Addresses returns the host:port addresses for connecting to the cluster.
 func (c *RedisNodes) Addresses() []string {
 	if c.given != nil {
 		return c.given
@@ -83,7 +81,8 @@ func newRedisCluster(ctx context.Context, replicas int, settings ...string) (*Re
 			return nil, err
 		}
 		r, err := newRedis(ctx, append([]string{
-			"cluster-enabled", "yes", "cluster-port", strconv.Itoa(bus), "cluster-node-timeout", "5000", // a busy machine may stop a server for seconds
+			// The node timeout is generous because a busy machine can stall a server for seconds.
+			"cluster-enabled", "yes", "cluster-port", strconv.Itoa(bus), "cluster-node-timeout", "5000",
 			"cluster-config-file", "nodes.conf", "cluster-require-full-coverage", "no",
 			"repl-diskless-sync", "yes", "repl-diskless-sync-delay", "0",
 		}, settings...)...)
@@ -102,7 +101,6 @@ func newRedisCluster(ctx context.Context, replicas int, settings ...string) (*Re
 	return c, nil
 }
 
-// formCluster makes the servers a cluster.
 func (c *RedisNodes) formCluster(ctx context.Context) error {
 	const slots = 16384
 	first := c.Masters[0]
@@ -165,14 +163,13 @@ func (c *RedisNodes) checkComplete(ctx context.Context) error {
 	return nil
 }
 
-// Run sends a command with redis-cli, and returns the answer.
+// Run sends a command with redis-cli, and returns the reply.
 func (r *RedisServer) Run(ctx context.Context, command ...string) (string, error) {
 	args := []string{"-u", r.URL(), "--raw"}
 	out, err := exec.CommandContext(ctx, "redis-cli", append(args, command...)...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
-// runExpectingOK sends a command, and returns an error unless the answer is OK.
 func (r *RedisServer) runExpectingOK(ctx context.Context, command ...string) error {
 	out, err := r.Run(ctx, command...)
 	if err == nil && out != "OK" {

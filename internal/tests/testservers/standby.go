@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// NewStandby returns a server that copies this one asynchronously. It connects to the address, which may be that of a [Proxy].
+// NewStandby starts an asynchronous replica of this server. It replicates through address, which may belong to a
+// [Proxy].
 func (c *Cluster) NewStandby(tb testing.TB, address string) *Cluster {
 	tb.Helper()
 	check := func(err error) {
