@@ -1,6 +1,7 @@
-// Package browsertest tests the dashboard and the playground in a headless Chromium. It is a module of its own, so that users do not
-// depend on the library that drives the browser.
+// Package browsertest tests the dashboard and the playground in headless Chromium. It is a separate module, so that
+// users don't depend on the browser automation library.
 //
-// The tests need Debian's chromium-headless-shell, or the path of a Chrome in RHEO_TEST_CHROMIUM. They also need axe-core, which `npm ci`
-// installs in this directory. `make test-all` installs both. `make screenshots` saves a picture of every page.
+// The tests need Debian's chromium-headless-shell, or the path to Chrome in RHEO_TEST_CHROMIUM, as well as axe-core,
+// which `npm ci` installs in this directory. `make test-all` installs both. `make screenshots` saves a picture of every
+// page.
 package browsertest

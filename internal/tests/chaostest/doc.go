@@ -1,39 +1,41 @@
-// Package chaostest handles events while processes are killed and started again, and while a service that the handlers need is down.
-// Some events are poison: their handlers fail, hang or end the process. In the end, these must be the dead letters, and all other events
-// must be finished.
+// Package chaostest runs campaigns that handle events while processes are killed and restarted, and while a service
+// that the handlers depend on is down. Some events are poison messages, whose handlers fail, hang or crash the process.
+// In the end, exactly those must be dead letters, and all other events must be finished.
 //
-// A second group has a customer who floods it, and one who fails until the last event of the others is handled. It must have no dead
-// letter. It begins with MaxPerKey, and changes to the order of keys in the middle.
+// In a second group, one customer floods the stream and another keeps failing until everyone else's events are handled.
+// That group must have no dead letters. It starts with MaxPerKey and switches to OrderingKey halfway through.
 //
-// A plain go test plays short campaigns on every durable store. For a large one, run
+// A plain go test runs short campaigns on every durable store. For a large one, run
 //
 //	make chaos STORE=postgres EVENTS=100000 SEED=1
 //
-// The same seed makes the same plan: which events are poison, and after how many events something happens to a process. It cannot
-// repeat what a process is doing at that moment.
+// The seed fixes the plan: which events are poison, and after how many events each process is hit. It cannot reproduce
+// what the process is doing at that moment.
 //
-// On a server, a failover to a replica that is behind follows. With STORE=redis-cluster or mongo-shards, a shard loses its primary
-// halfway through the campaign instead.
+// On a database server, the campaign is followed by a failover to a lagging replica. With STORE=redis-cluster or
+// mongo-shards, a shard loses its primary halfway through instead.
 //
-// TestTroublePasses puts each store into trouble that passes, such as a read-only server or a silent proxy. To see how many seconds
-// the stores need to get back to work, run
+// TestTroublePasses subjects each store to temporary faults, such as a read-only server or a silent proxy. To see how
+// long the stores take to recover, run
 //
 //	make trouble
 //
-// A second campaign schedules, replaces and cancels events while its processes are killed. None may be early, lost, twice in the log, or both
-// cancelled and appended. It has no plan, and ignores the seed.
+// A second campaign schedules, replaces and cancels events while processes are killed. No event may be early, lost,
+// duplicated, or both cancelled and appended. This campaign ignores the seed.
 //
-// In a third campaign, handlers write their effects in transactions, while a third of the events wait. Each event must have exactly one effect.
-// One group has StrictOrder and rejects some events for a while, and no event may overtake another of its key.
-// Redis and files use an inbox in SQLite.
+// In a third campaign, handlers write in transactions while a third of the events are waiting, and each event must take
+// effect exactly once. One group has StrictOrder and temporarily rejects some events, which later events with the same
+// key must not overtake. The Redis and file stores use an inbox in SQLite.
 //
-// A fourth campaign has rates, a throttle, a paused key, an endless retry, work in steps, waits and retention on together. The stream must come
-// down to its limit while events wait, and each event must be handled in the order of its key.
-// No more handlers may run at once than its MaxConcurrent allows.
+// A fourth campaign combines rate limits, a throttle, a paused key, an endless retry, multi-step work, waits and
+// retention. The stream must shrink to its limit while events are waiting, each key must stay in order, and
+// MaxConcurrent must never be exceeded.
 //
-// A fifth campaign calls the store directly with short leases, to check that it refuses stale ones and keeps what it has confirmed.
+// A fifth campaign calls the store directly with short leases, to check that it refuses stale leases and keeps
+// confirmed writes.
 //
-// TestBystanders keeps a disturbance in place, such as a stuck transaction, and requires that everybody else makes progress.
+// TestBystanders keeps a disturbance in place, such as a stuck transaction, and requires everyone else to make
+// progress.
 //
-// The long tier also runs small campaigns on stores with bugs, to show that a campaign finds them.
+// The long tier also runs small campaigns on deliberately buggy stores, to show that the campaigns catch the bugs.
 package chaostest

@@ -1,4 +1,5 @@
--- Appends the orders from $1 up to $2, which begin at the time $3, as shop.appendOrders does. Like an earlier release, it makes no time marks.
+-- Appends the orders numbered from $1 up to $2, with timestamps based on $3, as shop.appendOrders does. Like an earlier
+-- release, it creates no time marks.
 WITH added AS (
     INSERT INTO rheo_events (stream_id, partition, sequence, ts, id, key, type, payload)
     SELECT s.id, p.partition, p.high + 1 + (n - $1::integer) / s.partitions, $3::timestamptz + n * interval '1 second',

@@ -19,8 +19,9 @@ func (l *Load) AwaitProgress(n int) {
 	}
 }
 
-// CheckNothingLost stops the load, and lets its groups finish. An event whose acknowledgement was lost then comes
-// again, which fails the test. The log must have no gap, and each confirmed event once, at its confirmed position.
+// CheckNothingLost stops the load and lets its groups finish. If the store has lost a confirmed acknowledgement, the
+// event is redelivered, which fails the test. The log must have no gaps, and must contain each confirmed event exactly
+// once, at its confirmed position.
 func (l *Load) CheckNothingLost() {
 	l.t.Helper()
 	l.Stop()
@@ -81,7 +82,7 @@ func (l *Load) readPartition(s rheo.Store, partition int) []rheo.Event {
 
 func (l *Load) waitUntil(what string, isTrue func() bool) {
 	l.t.Helper()
-	const patience = 5 * time.Minute // only for a test that hangs
+	const patience = 5 * time.Minute // only reached if the test hangs
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for end := time.Now().Add(patience); !isTrue(); <-tick.C {

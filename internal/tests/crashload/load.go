@@ -1,5 +1,5 @@
-// Package crashload appends and acknowledges events while a test kills the servers of a store. It remembers what the
-// store has confirmed, and checks afterwards that all of that has survived.
+// Package crashload appends and acknowledges events while a test kills a store's servers. It records every write that
+// the store confirms, and checks afterwards that they all survived.
 package crashload
 
 import (
@@ -17,17 +17,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The test creates this stream and these groups.
+// The calling test must create this stream and these groups.
 const (
 	Stream        = "orders"
-	FetchedGroup  = "g"        // the load calls Fetch and Settle for it
-	ConsumedGroup = "consumer" // only for [Load.StartConsumer]
+	FetchedGroup  = "g"        // consumed directly, with Fetch and Settle
+	ConsumedGroup = "consumer" // only needed for [Load.StartConsumer]
 )
 
-// Lease is short, because the events of a fetch whose reply was lost must wait for its end.
+// Lease is short because, when a fetch's reply is lost, its events are stuck until their leases expire.
 const Lease = 2 * time.Second
 
-// Load is some processes at work. Each has a goroutine that appends, and one that fetches and acknowledges.
+// Load is a set of simulated processes. Each has one goroutine that appends, and one that fetches and acknowledges.
 type Load struct {
 	t           *testing.T
 	processes   []*process
@@ -41,13 +41,12 @@ type Load struct {
 	acknowledged map[string]bool        // by ID
 }
 
-// process counts the calls that a store has confirmed.
 type process struct {
 	store            rheo.Store
 	appends, settles atomic.Int64
 }
 
-// Start starts a process for each store. The stores share one database, and the first one must work in the end.
+// Start starts one process per store. The stores must share a database, and the first must still be usable at the end.
 func Start(t *testing.T, stores ...rheo.Store) *Load {
 	t.Helper()
 	tier.NoRerun(t)
@@ -62,7 +61,7 @@ func Start(t *testing.T, stores ...rheo.Store) *Load {
 	return l
 }
 
-// StartConsumer runs a consumer of [ConsumedGroup] until the test ends. It must get over each outage.
+// StartConsumer runs a consumer for [ConsumedGroup] until the test ends. The consumer must survive every outage.
 func (l *Load) StartConsumer(s rheo.Store) {
 	l.hasConsumer = true
 	group := rheo.New(s, nil).Stream(Stream).Group(ConsumedGroup)
@@ -76,10 +75,10 @@ func (l *Load) StartConsumer(s rheo.Store) {
 	})
 }
 
-// AllowOutages lets calls fail from now on, but only with the errors of an outage.
+// AllowOutages permits calls to fail from now on, but only with ErrUnavailable or ErrAmbiguous.
 func (l *Load) AllowOutages() { l.mayFail.Store(true) }
 
-// Stop ends the processes, and waits for their last calls.
+// Stop stops the processes and waits for their calls in flight.
 func (l *Load) Stop() {
 	l.isStopped.Store(true)
 	l.running.Wait()
@@ -87,7 +86,7 @@ func (l *Load) Stop() {
 
 const pollInterval = 20 * time.Millisecond
 
-// repeatUntilStop pauses only after a step that has done nothing, so that a kill hits running calls.
+// repeatUntilStop sleeps only after an idle step, so that a kill is likely to interrupt a call.
 func (l *Load) repeatUntilStop(step func() (hasWorked bool)) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -98,7 +97,7 @@ func (l *Load) repeatUntilStop(step func() (hasWorked bool)) {
 	}
 }
 
-// appendEvents repeats a failed append with the same IDs, so the store must find its duplicates.
+// appendEvents retries a failed append with the same IDs, so the store has to detect the duplicates.
 func (l *Load) appendEvents(p *process) {
 	stream := rheo.New(p.store, nil).Stream(Stream)
 	writer := rand.Text()
@@ -122,13 +121,15 @@ func (l *Load) appendEvents(p *process) {
 	})
 }
 
-// acknowledgeEvents fetches once, and reports whether the store has confirmed a settlement.
+// acknowledgeEvents fetches and acknowledges one batch, and reports whether the store confirmed the call.
 func (l *Load) acknowledgeEvents(p *process) bool {
 	ctx := l.t.Context()
 	fetch := store.FetchRequest{Stream: Stream, Group: FetchedGroup, Consumer: "test", Max: 50, LeaseDuration: Lease}
 	deliveries, _, err := p.store.Fetch(ctx, fetch)
 	if err == nil && len(deliveries) == 0 {
-		fetch.Alone = true // a short lease can expire twice, which makes its event a suspect
+		// A short lease can expire twice, which marks its event as a suspected poison message that only such a fetch
+		// returns.
+		fetch.Alone = true
 		deliveries, _, err = p.store.Fetch(ctx, fetch)
 	}
 	if err != nil {
@@ -168,7 +169,6 @@ func (l *Load) recordResult(id string, result error) {
 	}
 }
 
-// checkOutage fails the test unless an allowed outage can have caused the error.
 func (l *Load) checkOutage(call string, err error) {
 	isOutage := errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous)
 	if !isOutage || !l.mayFail.Load() {

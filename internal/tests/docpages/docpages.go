@@ -1,5 +1,5 @@
-// Package docpages reads the Markdown pages of the repository, for the tests that keep them true.
-// docs/design/repository.md has the rules.
+// Package docpages parses the repository's Markdown pages, for the tests that keep them accurate. The rules are in
+// docs/design/repository.md.
 package docpages
 
 import (
@@ -13,25 +13,25 @@ import (
 
 // Page is a Markdown file.
 type Page struct {
-	Path   string // from the root, with slashes
-	Prose  string // everything but the blocks
+	Path   string // slash-separated, relative to the root
+	Prose  string // the text without its code blocks
 	Blocks []Block
 }
 
-// Block is a fenced block of code.
+// Block is a fenced code block.
 type Block struct {
 	Language string
-	Line     int // of the opening fence
+	Line     int // line number of the opening fence
 	Text     string
 }
 
-// Command is a line for a shell.
+// Command is a shell command.
 type Command struct {
 	Text   string // without its comment
-	Output string // as the page shows it, if it does
+	Output string // the output that the page shows, if any
 }
 
-// Read returns the pages in the root of the repository and in docs.
+// Read returns the pages in the repository's root and under docs.
 func Read(tb testing.TB, root string) []Page {
 	tb.Helper()
 	var pages []Page
@@ -57,7 +57,7 @@ var (
 	comment     = regexp.MustCompile(`(^|\s)# .*`)
 )
 
-// Parse separates the blocks of a page from its prose.
+// Parse separates a page's code blocks from its prose.
 func Parse(path, text string) Page {
 	page := Page{Path: path, Prose: fencedBlock.ReplaceAllString(text, "")}
 	for _, at := range fencedBlock.FindAllStringSubmatchIndex(text, -1) {
@@ -68,7 +68,7 @@ func Parse(path, text string) Page {
 	return page
 }
 
-// Spans returns the code between backticks in the prose.
+// Spans returns the page's inline code spans.
 func (p Page) Spans() []string {
 	var spans []string
 	for _, match := range codeSpan.FindAllStringSubmatch(p.Prose, -1) {
@@ -77,7 +77,8 @@ func (p Page) Spans() []string {
 	return spans
 }
 
-// Commands returns the lines of the blocks "sh", and in all other blocks the lines that begin with "$ ". Only blocks "console" have output.
+// Commands returns every line of the "sh" blocks, and the lines that start with "$ " in other blocks. Only commands in
+// "console" blocks have output.
 func (p Page) Commands() []Command {
 	var commands []Command
 	for _, block := range p.Blocks {
@@ -96,7 +97,7 @@ func (p Page) Commands() []Command {
 	return commands
 }
 
-// CommandsAndSpans returns every text of the page that may be a command.
+// CommandsAndSpans returns everything on the page that could be a command.
 func (p Page) CommandsAndSpans() []string {
 	texts := p.Spans()
 	for _, command := range p.Commands() {
@@ -105,7 +106,8 @@ func (p Page) CommandsAndSpans() []string {
 	return texts
 }
 
-// Text has lines without indentation, alignment, empty lines and directives for the linter. Each line is between two line feeds.
+// Text is normalized text, without indentation, alignment, blank lines or linter directives. Each line has a newline on
+// both sides.
 type Text string
 
 // NewText prepares code or output for [Text.HasExcerpt].
@@ -120,7 +122,7 @@ func NewText(s string) Text {
 	return Text(text.String())
 }
 
-// HasExcerpt reports whether the lines of the excerpt follow each other in t. A line "..." stands for any number of lines.
+// HasExcerpt reports whether the excerpt's lines appear consecutively in t. The line "..." matches any number of lines.
 func (t Text) HasExcerpt(excerpt Text) bool {
 	rest := string(t)
 	found := false

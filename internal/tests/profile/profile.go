@@ -1,4 +1,4 @@
-// Package profile has the workload for tests that imitate the settings and limits of a managed database.
+// Package profile provides the workload for tests that imitate a managed database's settings and limits.
 package profile
 
 import (
@@ -13,14 +13,16 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 )
 
-// The first event of each key fails, so more events wait than a ledger holds, and more keys than one request should name.
+// The first event of each key fails, which leaves more events waiting than a ledger keeps inline, and more keys than
+// one request should name.
 const (
 	keys   = 150
 	rounds = 12
 	events = keys * rounds
 )
 
-// Run appends, schedules, consumes with order per key, repairs and trims, in a new stream. It fails the test if an event is lost or out of order.
+// Run creates a stream, and then appends, schedules, consumes with OrderingKey, repairs and trims. It fails the test if
+// an event is lost or handled out of order.
 func Run(t *testing.T, s rheo.Store) {
 	t.Helper()
 	client := rheo.New(faultstore.WithLongTimeouts(s), nil)
@@ -71,7 +73,7 @@ func Run(t *testing.T, s rheo.Store) {
 	}
 }
 
-// checkOrder returns a handler that rejects the reminders.
+// checkOrder also rejects the reminders.
 func checkOrder(t *testing.T) rheo.Handler {
 	t.Helper()
 	var last sync.Map

@@ -1,3 +1,3 @@
-// Package prometheustest checks that the guide, the alert rules and the dashboard use the metrics that rheootel serves to
-// Prometheus. It is a module of its own, so that rheootel does not need the exporter.
+// Package prometheustest checks that the guide, the alert rules and the dashboard use the metrics that rheootel serves
+// to Prometheus. It is a separate module, so that rheootel doesn't depend on the exporter.
 package prometheustest

@@ -1,4 +1,5 @@
-// Package rowstest checks what the conformance suite cannot see: which waiting rows a store has in its database.
+// Package rowstest checks something that the conformance suite cannot see: the rows in which a store keeps waiting
+// events.
 package rowstest
 
 import (
@@ -11,10 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Events is how many events [Stream.Park] lets wait. It is enough to leave the ledger.
+// Events is how many events [Stream.Park] delays: enough to leave the ledger.
 const Events = 100
 
-// Stream has one partition, in which each event has its own key.
+// Stream is a single-partition stream in which every event has its own key.
 type Stream struct {
 	*rheo.Stream
 	t     *testing.T
@@ -35,7 +36,8 @@ func NewStream(t *testing.T, s rheo.Store, name string) *Stream {
 	return &Stream{stream, t, s}
 }
 
-// Park creates a group, whose events fail and wait for an hour. Only the last one succeeds: its fetch moves each of the others to a row.
+// Park creates a group in which all events but the last have failed and are delayed for an hour. Fetching the last
+// event moves each of the others into a row.
 func (s *Stream) Park(group string) {
 	s.t.Helper()
 	_, err := s.EnsureGroup(s.t.Context(), group, nil)
@@ -64,7 +66,7 @@ func (s *Stream) fetchEvents(group string, want int) []*rheo.Delivery {
 	return deliveries
 }
 
-// Run checks that an empty store keeps the rows that it needs and no others. Count returns how many rows its database has.
+// Run checks that an initially empty store keeps exactly the rows that it needs, as reported by count.
 func Run(t *testing.T, st rheo.Store, count func() int64) {
 	t.Helper()
 	ctx := t.Context()
@@ -83,7 +85,7 @@ func Run(t *testing.T, st rheo.Store, count func() int64) {
 	expect("after the deletion of a group", st.DeleteGroup(ctx, s.Name(), "goes"), Events)
 	_, err := st.Erase(ctx, store.EraseRequest{Stream: s.Name(), Ranges: map[int][]store.Range{0: {{From: 1, To: 1}}}})
 	expect("after an erasure", err, Events-1)
-	for range 2 { // the second call looks for copies that nobody needs
+	for range 2 { // the second call looks for unneeded retained copies
 		_, err = st.Trim(ctx, store.TrimRequest{Stream: s.Name(), Through: []int64{Events / 2}, Limit: Events})
 		expect("after a trim", err, Events-1)
 	}

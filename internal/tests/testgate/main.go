@@ -1,6 +1,6 @@
-// Command testgate has the last word on test runs. It reads the JSON files that gotestsum has written, lists the tests
-// that were rerun, and ends with a line that counts each test and subtest once. Unlike gotestsum, it fails if a test
-// was skipped unexpectedly, or if a rerun has passed without proving anything.
+// Command testgate decides whether a test run has passed. It reads gotestsum's JSON files, lists the tests that were
+// rerun, and prints totals that count each test and subtest once. Unlike gotestsum, it fails if a test was skipped
+// unexpectedly, or if a rerun passed without proving anything.
 //
 //	testgate ALLOWED-SKIPS RESULTS...
 //	testgate -may-rerun PACKAGE RESULTS
@@ -20,8 +20,8 @@ import (
 	"strings"
 )
 
-// alwaysAllowed matches the skips of package tier, and those for the one server that Debian lacks. In CI, a missing
-// MongoDB is a failure.
+// alwaysAllowed matches skips by package tier, and skips for MongoDB, the one server that Debian lacks. In CI, a
+// missing MongoDB fails the tests instead.
 var alwaysAllowed = regexp.MustCompile(`: (not in this tier|MongoDB is not installed):`)
 
 func main() {
@@ -75,8 +75,8 @@ func readFile(file string) (*run, error) {
 	return r, errors.Join(err, f.Close())
 }
 
-// checkRuns prints the reruns and the counts. It returns an error if no test passed, for each failure that no rerun has
-// cleared, and for each skip that the list does not allow.
+// checkRuns prints the reruns and the totals. It returns an error if no test passed, if a failure wasn't cleared by a
+// rerun, or if a skip isn't on the list.
 func checkRuns(runs []*run, list string, out io.Writer) error {
 	allowed, err := parseAllowedSkips(list)
 	if err != nil {

@@ -26,7 +26,7 @@ const (
 
 type event struct{ Action, Package, Test, Output, Key, Value string }
 
-// run is what one call of gotestsum has recorded.
+// run is the output of one gotestsum invocation.
 type run struct {
 	name     string
 	packages []*packageRun
@@ -44,8 +44,8 @@ type packageRun struct {
 }
 
 type testRun struct {
-	// first and rerun count results by action. A test has several if go test was given -count, and a parent runs again
-	// with each of its failed subtests.
+	// first and rerun count results by action. A test can have several results, because of -count or because a parent
+	// runs again with each of its failed subtests.
 	first, rerun map[string]int
 	output       []byte
 	isRunning    bool
@@ -160,7 +160,7 @@ func (p *packageRun) checkPassed() error {
 	if err := p.checkRerunnable(); err != nil {
 		return err
 	}
-	for _, name := range slices.Backward(p.listTests()) { // a subtest says more than its parent
+	for _, name := range slices.Backward(p.listTests()) { // report a subtest in preference to its parent
 		if t := p.tests[name]; t.first[failed] > 0 && !t.hasPassedRerun() {
 			return fmt.Errorf("%s %s failed", p.path, name)
 		}
@@ -175,7 +175,7 @@ func (p *packageRun) listTests() []string { return slices.Sorted(maps.Keys(p.tes
 
 func (t *testRun) hasPassedRerun() bool { return t.rerun[passed] > 0 && t.rerun[failed] == 0 }
 
-// listReruns leaves out the tests that failed because a subtest did.
+// listReruns omits parents that failed only because a subtest did.
 func (p *packageRun) listReruns() []string {
 	var failures, lines []string
 	for _, name := range p.listTests() {

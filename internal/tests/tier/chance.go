@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// NoRerun makes the test's first failure final, although make test normally reruns a failed test once. Call it in a test
-// that kills processes or servers under load, because a promise that broke there will rarely break again on request.
+// NoRerun makes the test's first failure final, although make test normally reruns a failed test once. Call it in a
+// test that kills processes or servers under load, because a failure there is real but rarely reproduces.
 func NoRerun(tb testing.TB) {
 	tb.Helper()
 	tb.Attr("rerun", "never") // read by internal/tests/testgate

@@ -1,10 +1,10 @@
-// Package tier lets a test say in which runs it takes part, and how large it is in each.
+// Package tier lets a test choose which runs include it, and how large it is in each.
 //
 //	go test -short             the quick tier, for make test
 //	go test                    the ordinary tier, for .ci/run
 //	RHEO_TEST_LONG=1 go test   the long tier, for make test-all
 //
-// Each tier includes the ones above it, so a test that calls nothing here runs in all three.
+// Each tier includes the ones above it, so a test that doesn't use this package runs in all three.
 package tier
 
 import (
@@ -17,7 +17,7 @@ func IsLong() bool {
 	return os.Getenv("RHEO_TEST_LONG") != "" && !testing.Short()
 }
 
-// Ordinary skips the test with -short. Call it in a test that takes more than about a second.
+// Ordinary skips the test with -short. Call it in a test that takes more than about half a second.
 func Ordinary(tb testing.TB) {
 	tb.Helper()
 	if testing.Short() {
@@ -49,8 +49,8 @@ func Pick[T any](quick, ordinary, long T) T {
 	return Size(ordinary, long)
 }
 
-// NoRace skips the test under the race detector. Call it in a test that makes one call at a time, where the detector costs a lot and can
-// find nothing.
+// NoRace skips the test under the race detector. Call it in a test without concurrency, where the detector is expensive
+// and can find nothing.
 func NoRace(tb testing.TB) {
 	tb.Helper()
 	if Race {
@@ -58,7 +58,8 @@ func NoRace(tb testing.TB) {
 	}
 }
 
-// Topics returns the Groups of a store's conformance suite: all of them, or under the race detector those that make concurrent calls.
+// Topics returns the value for storetest.Config.Groups: nil for all groups or, under the race detector, only those that
+// make concurrent calls.
 func Topics() []string {
 	if !Race {
 		return nil

@@ -1,4 +1,3 @@
-// Package watermilltest runs Watermill's own test suite against rheowatermill on
-// every backend. It is a module of its own, so that the drivers it needs are not
-// the adapter's.
+// Package watermilltest runs Watermill's own test suite against rheowatermill on every store. It is a separate module,
+// so that the adapter doesn't depend on the database drivers.
 package watermilltest

@@ -1,3 +1,4 @@
-// Package comparison makes the same seeded random calls to PostgreSQL and to the memory store, and compares what the contract fixes. PostgreSQL
-// decides in SQL what the other stores decide in Go, so only a test can keep the two alike.
+// Package comparison makes the same seeded random calls on PostgreSQL and the memory store, and compares the results
+// that the contract specifies. PostgreSQL reimplements the delivery rules in SQL, so only a test keeps the two
+// consistent.
 package comparison
