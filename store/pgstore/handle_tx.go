@@ -17,8 +17,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// These handlers begin a transaction, run your function in it, and acknowledge the event in it. With pgx they also save
-// a round trip, by sending the acknowledgement together with COMMIT. The commit fails if another consumer has got the event.
+// These handlers run the user's function and acknowledge its event in the same transaction, whose commit fails if
+// another consumer has taken over the event. With pgx they save a round trip by sending the acknowledgement together
+// with COMMIT.
 
 // HandleSQLTx returns a handler that runs handle in a transaction and acknowledges the event in the same
 // transaction, so that its writes take effect exactly once even if the event is redelivered. Like
@@ -79,7 +80,7 @@ func (t pgxTransactor) Run(ctx context.Context, work func(pgx.Tx) error, deliver
 	})
 }
 
-// runForOne sends the acknowledgement together with the commit.
+// runForOne runs the transaction for a single delivery, sending the acknowledgement together with the commit.
 func (t pgxTransactor) runForOne(ctx context.Context, work func(pgx.Tx) error, d *rheo.Delivery) error {
 	own, err := storeOf(d)
 	if err != nil {
@@ -124,7 +125,6 @@ func (t pgxTransactor) runHandler(
 	})
 }
 
-// storeOf returns the store that a delivery has come from.
 func storeOf(d *rheo.Delivery) (*pgStore, error) {
 	s, err := storeparts.StoreOf(d)
 	if err != nil {
@@ -133,7 +133,8 @@ func storeOf(d *rheo.Delivery) (*pgStore, error) {
 	return ownStore(s)
 }
 
-// commitStatements returns the statements that acknowledge the event and commit. Pgx wants them at the beginning of a transaction, and without parameters.
+// commitStatements returns the SQL that acknowledges the event and commits. It can't have parameters, because pgx takes
+// it as a plain string when the transaction begins.
 func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (string, error) {
 	g, err := p.findGroup(ctx, d.Stream, d.Group)
 	if err != nil {
@@ -150,17 +151,19 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 	return g.rows.commitStatements(key, storeparts.CommitsAfter(d)), nil
 }
 
-// handlerEnd is the store for the last call in the transaction of runForOne. Its Settle acknowledges the event and commits, in one round trip.
+// handlerEnd is the store that runForOne passes to AckTx. Its Settle acknowledges the event and commits, in one round
+// trip.
 type handlerEnd struct {
-	*txStore   // only for txError; it has no querier
+	*txStore   // used only for txError, so its querier is nil
 	tx         pgx.Tx
-	unanswered error // the commit has got no answer
+	unanswered error // set if the server never answered the commit
 }
 
 // Bind implements [rheo.Tx].
 func (h *handlerEnd) Bind(rheo.Store) (rheo.Store, error) { return h, nil }
 
-// Settle implements [rheo.Store]. If nobody knows whether the commit has happened, it succeeds, as AckTx does before such a commit.
+// Settle implements [rheo.Store]. If the commit's outcome is unknown, it reports success and records the error in
+// unanswered. That matches an ordinary AckTx, which has already succeeded by the time such a commit fails.
 func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error, error) {
 	var server *pgconn.PgError
 	err := h.tx.Commit(ctx)

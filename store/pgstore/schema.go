@@ -174,7 +174,7 @@ func (p *pgStore) planMigrations(state schemaState) (migrations [][]schemaPlan) 
 	return migrations
 }
 
-// planInstallation is the [schemaPlan] for an empty database.
+// planInstallation is the [schemaPlan] that installs all migrations in an empty database.
 func (p *pgStore) planInstallation(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
 	state, err := p.querySchemaState(ctx, tx)
 	if err != nil {
