@@ -10,28 +10,29 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// An append must number its events without gaps, so it locks the row of its partition until it commits. This file
-// decides what happens around that write, and append_write.go has the write itself.
+// Sequence numbers must have no gaps, so an append locks its partitions' rows until it commits. append_write.go
+// contains that write, and this file decides what happens around it.
 //
-// The first attempt assumes the usual case: no ID is a duplicate, and no committed transaction has staged events that
-// must come first. If either is wrong, the attempt fails, and the append deals with it and begins again. The next 32
-// appends then check first.
+// The first attempt is optimistic: it assumes that no ID is a duplicate, and that no committed transaction has staged
+// events that must enter the log first. If either assumption is wrong, the attempt fails, and the append handles the
+// cause and retries. The next 32 appends then check before they write.
 
-// appendCall is one call of Append, or several that run together.
+// appendCall is one Append call, or several that were combined into one transaction.
 type appendCall struct {
 	request store.AppendRequest
-	events  []*rheo.Event // copies, because the append may go on after the context of the caller has ended
-	// steps run in the transaction of the append, after it has locked the partitions. They run even if all events are duplicates.
+	events  []*rheo.Event // copied, because the append may outlive the caller's context
+	// steps run in the append's transaction once the partitions are locked, even if every event is a duplicate.
 	steps  []step
-	yields bool       // if the stream has staged events, the append ends with errStagedFirst
-	stored eventsByID // the result; calls that run together share it
+	yields bool       // fail with errStagedFirst if the stream has staged events
+	stored eventsByID // the result, shared by combined calls
 }
 
-// Append implements [rheo.Store]. Calls that arrive together share a transaction.
+// Append implements [rheo.Store]. Concurrent calls share a transaction.
 func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	call := &appendCall{request: r, events: pointersTo(slices.Clone(events))}
 	size := storekit.Size{Events: len(events), Bytes: totalSize(call.events)}
-	isLarge := size.Bytes > maxScriptBytes // then it runs alone, and needs no copies of the payloads
+	// A large append isn't combined with other calls, so its payloads don't have to be copied.
+	isLarge := size.Bytes > maxScriptBytes
 	err = m.withStream(ctx, r.Stream, func(s *stream) (err error) {
 		switch {
 		case storekit.CheckPartitions(r.Partitions, s.partitions) != nil:
@@ -65,7 +66,8 @@ func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events [
 			duplicates++
 		}
 	}
-	if duplicates > 0 && duplicates == len(events) { // the append may have written nothing
+	// If nothing was written, no commit has waited for the replicas to receive the original events.
+	if duplicates > 0 && duplicates == len(events) {
 		if err := m.Confirm(ctx, r.Stream); err != nil {
 			return nil, 0, err
 		}
@@ -80,7 +82,7 @@ func (m *mysqlStore) newCombiner(s *stream) *storekit.Combiner[*appendCall] {
 	}
 }
 
-// combinerFor returns the combiner for these events. Large appends to different partitions run at the same time.
+// combinerFor gives large single-partition appends a combiner per partition, so that they can run in parallel.
 func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCall] {
 	const large = 32
 	if len(events) >= large {
@@ -91,7 +93,7 @@ func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCal
 	return s.appends
 }
 
-// appendCalls appends the events of all calls in one transaction. Only a call that runs alone can expect sequences.
+// appendCalls appends the events of all calls in one transaction. A call with expected sequences must run alone.
 func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*appendCall) error {
 	all := &appendCall{request: calls[0].request}
 	for _, c := range calls {
@@ -115,8 +117,9 @@ func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*append
 	return nil
 }
 
-// chooseForm returns how an append travels. A script costs the server a fifth more for each event, which outweighs the saved round trips in a
-// large append. So that goes one statement at a time if the stream seems to have no other writer who would wait.
+// chooseForm decides whether to send an append as a script. A script costs the server about 20% more per event, which
+// in a large append outweighs the saved round trips. Large appends therefore go one statement at a time, as long as the
+// stream appears to have no other writer that would wait for the lock.
 func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (scriptForm, error) {
 	const (
 		large      = 16 << 10
@@ -128,12 +131,14 @@ func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (
 	return m.findScriptForm(ctx)
 }
 
-// repeats is the number of appends that expect staged events or duplicates after one has met some. A program often goes on as it began.
+// repeats is how many appends check for staged events or duplicates up front after one append has run into some, since
+// the workload is likely to produce more.
 const repeats = 32
 
-// appendAfterStaged adds the events to the log, after those of all transactions that have committed before.
+// appendAfterStaged appends the events after any that committed transactions have staged.
 func (m *mysqlStore) appendAfterStaged(ctx context.Context, s *stream, c *appendCall) error {
-	c.yields = s.moveStagedFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes // large events are too expensive to send twice
+	// Large events skip the optimistic attempt, because they are too expensive to send twice.
+	c.yields = s.moveStagedFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes
 	if c.yields {
 		if err := m.appendMissing(ctx, s, c); !errors.Is(err, errStagedFirst) {
 			return err
@@ -147,9 +152,10 @@ func (m *mysqlStore) appendAfterStaged(ctx context.Context, s *stream, c *append
 	return m.appendMissing(ctx, s, c)
 }
 
-// appendMissing adds those of the events that the log lacks. Usually it lacks all, so the first attempt does not look, and the unique index
-// refuses it otherwise. A look takes no lock, so another writer can store some of the same events before we do. Therefore appendMissing begins
-// again after each refusal, for as long as it finds more of them.
+// appendMissing appends the events that aren't in the log yet. Duplicates are rare, so the first attempt normally
+// leaves them to the unique index, and only a retry looks them up. That lookup takes no lock, which means that another
+// writer can still store some of the events first. The loop therefore continues as long as each lookup finds more
+// duplicates than the previous one.
 func (m *mysqlStore) appendMissing(ctx context.Context, s *stream, c *appendCall) error {
 	form, err := m.chooseForm(ctx, s, c)
 	if err != nil {
@@ -158,7 +164,7 @@ func (m *mysqlStore) appendMissing(ctx context.Context, s *stream, c *appendCall
 	mayCommit := func() error { return nil }
 	if c.yields && form == oneByOne {
 		mayCommit = m.lookForStaged(ctx, s)
-		defer func() { _ = mayCommit() }() // waits for its goroutine
+		defer func() { _ = mayCommit() }() // wait for its goroutine
 	}
 	looks := s.checkDuplicatesFirst.Add(-1) >= 0
 	for known := -1; ; looks = true {
@@ -193,11 +199,11 @@ func (m *mysqlStore) appendMissing(ctx context.Context, s *stream, c *appendCall
 	}
 }
 
-// readStored returns the events of the log that have the IDs of the given ones.
 func (s *stream) readStored(ctx context.Context, q *session, events []*rheo.Event) (eventsByID, error) {
 	stored, err := s.readByID(ctx, q, "events-by-id", events)
 	if err == nil && len(stored) > 0 {
-		_, _, err = s.readPartitions(ctx, q) // the events of a deleted stream stay for a while
+		// Make sure that the stream still exists, because a deleted stream's events linger for a while.
+		_, _, err = s.readPartitions(ctx, q)
 	}
 	return stored, err
 }

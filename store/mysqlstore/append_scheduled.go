@@ -9,17 +9,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A due event must leave the table of scheduled events and enter the log in one transaction, or a crash would lose or
-// double it. So it is an ordinary append with two more steps: check that the events still wait, and remove them.
+// A due event must leave the scheduled table and enter the log in one transaction, or a crash would lose or duplicate
+// it. The move is an ordinary append with two extra steps, which check that the events are still scheduled and then
+// delete them.
 
 const skipLocked = "FOR UPDATE SKIP LOCKED"
 
-// AppendScheduled implements [rheo.Scheduler]. It is an append that also removes the events, and fails unless all of them still wait. Then it
-// begins again with the events that still wait. The locks of the partitions make two calls run one after the other.
+// AppendScheduled implements [rheo.Scheduler]. If some events are no longer scheduled, the transaction fails and is
+// retried with the rest. The partition locks serialize concurrent calls.
 func (m *mysqlStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (int, error) {
 	s, err := m.readStream(ctx, name)
 	if err == nil {
-		err = s.mover.MoveAll(ctx) // the events of committed transactions come first
+		err = s.mover.MoveAll(ctx) // events of committed transactions come first
 	}
 	if err != nil {
 		return 0, err
@@ -48,8 +49,9 @@ func (m *mysqlStore) AppendScheduled(ctx context.Context, name string, events []
 	return 0, nil
 }
 
-// findFree returns those of the events that still wait. If all do, an open transaction has changed some, and findFree leaves these out. To tell
-// such a transaction from another call of AppendScheduled, it needs the locks of the partitions.
+// findFree returns the events that are still scheduled, after an attempt to append them has failed. If all of them
+// still appear to be, some must be locked by an open transaction, and findFree leaves those out. It locks the
+// partitions first so as not to mistake a concurrent AppendScheduled for such a transaction.
 func (m *mysqlStore) findFree(ctx context.Context, s *stream, events []rheo.ScheduledEvent) ([]rheo.ScheduledEvent, error) {
 	find := func(option string) step {
 		among := m.newStatement("scheduled-among", s.id, tableOfNames(events), newClause(option))

@@ -14,16 +14,17 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file writes new events to the log, in one of two ways. writeAtOnce sends the whole transaction as a script, so
-// the lock of the partition is not held across the network. Then the server must do the counting: it notes that the
-// partition ends at 500, and inserts the events as "that + 1" and "that + 2". writeOneByOne is for servers and pools
-// that take no scripts, and for some large appends (chooseForm). Staged events take a third way, listMoves, which must
-// fill the same columns and tables.
+// New events are written to the log in one of two ways. writeAtOnce sends the whole transaction as a script, so that
+// the partition lock isn't held across the network. The server then has to assign the sequence numbers: it saves the
+// partition's last sequence in a variable, and inserts the events at that value + 1, + 2 and so on. writeOneByOne
+// serves pools that don't accept scripts, and some large appends (see chooseForm).
+//
+// Staged events take a third path, listMoves, which must fill the same tables and columns.
 
-// maxScriptBytes limits the events in the text of one script, which needs six times as much memory until it is sent.
+// maxScriptBytes limits the size of the events in one script, because sending them takes six times as much memory.
 const maxScriptBytes = 7 << 20
 
-// writeAtOnce adds new events of a call to the log. It locks their partitions and commits in one round trip.
+// writeAtOnce locks the partitions, inserts the added events and commits, all in one round trip.
 func (s *stream) writeAtOnce(ctx context.Context, q *session, form scriptForm, c *appendCall, added []*rheo.Event) error {
 	m := q.store
 	sc := script{level: c.level()}
@@ -66,7 +67,7 @@ func (s *stream) writeAtOnce(ctx context.Context, q *session, form scriptForm, c
 	return nil
 }
 
-// level returns the isolation level of the call's transaction. Its steps may search for rows that are gone.
+// level avoids gap locks if the call has extra steps, because those may search for rows that no longer exist.
 func (c *appendCall) level() isolation {
 	if len(c.steps) > 0 {
 		return readCommitted
@@ -74,13 +75,13 @@ func (c *appendCall) level() isolation {
 	return anyLevel
 }
 
-// newLock returns a step that keeps others from appending to the partitions. The option is empty, or SKIP LOCKED.
-// With that, ErrNoStream can also mean that another transaction has the lock.
+// newLock returns a step that locks the partitions against other appends. The option is empty or SKIP LOCKED, in which
+// case ErrNoStream can also mean that another transaction holds the lock.
 func (m *mysqlStore) newLock(s *stream, partitions []int, option string) step {
 	return newCheck(m.newStatement("locked-partitions", s.id, commaList(partitions), newClause(option)), len(partitions), storekit.ErrNoStream)
 }
 
-// listChecks returns what must happen between the lock and the insert: the steps of the call, and a check of each expected sequence.
+// listChecks returns the steps that run between the lock and the insert.
 func (m *mysqlStore) listChecks(s *stream, c *appendCall, added []*rheo.Event) []step {
 	steps := slices.Clone(c.steps)
 	if len(c.request.Expected) == 0 {
@@ -95,8 +96,8 @@ func (m *mysqlStore) listChecks(s *stream, c *appendCall, added []*rheo.Event) [
 	return steps
 }
 
-// listInserts returns steps that add events to locked partitions. The program does not know where these end, so variables of the connection
-// have that.
+// listInserts returns the steps that add events to locked partitions. The client doesn't know where the partitions end,
+// so the script keeps their last sequences in session variables.
 func (m *mysqlStore) listInserts(s *stream, events []*rheo.Event) []step {
 	partitions := partitionsOf(events)
 	lasts := make([]clause, len(partitions))
@@ -127,15 +128,15 @@ func (m *mysqlStore) listInserts(s *stream, events []*rheo.Event) []step {
 	return append(steps, m.newExtension(s, counts))
 }
 
-// newExtension returns a step that moves the end of each partition by its count.
+// newExtension returns a step that raises each partition's last sequence by its count.
 func (m *mysqlStore) newExtension(s *stream, counts map[int]int) step {
 	partitions := slices.Sorted(maps.Keys(counts))
 	count := byPartition(partitions, func(i int) any { return counts[partitions[i]] })
 	return step{statement: m.newStatement("add-to-last", s.id, commaList(partitions), count)}
 }
 
-// stageEvents sends events that are too large for a script to the table of staged events, which needs no lock. The same transaction moves
-// them to the log, so nobody else ever sees them there.
+// stageEvents uploads events that are too large for a script to the staging table, which needs no partition lock. The
+// same transaction moves them into the log, so no other process sees them there.
 func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]stagedRow, error) {
 	for _, e := range events {
 		e.Sequence = 0
@@ -147,8 +148,8 @@ func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]stag
 	return queryRows(ctx, q, scanStagedRow, "all-staged", unused.id)
 }
 
-// writeOneByOne is writeAtOnce for a server that takes one statement at a time. It needs fewer statements than a script, because it reads their
-// results. It commits only if mayCommit returns nil.
+// writeOneByOne does the work of writeAtOnce with a round trip per statement. It needs fewer statements than a script,
+// because it can read their results. It commits only if mayCommit returns nil.
 func (s *stream) writeOneByOne(ctx context.Context, q *session, c *appendCall, added []*rheo.Event, mayCommit func() error) error {
 	partitions := partitionsOf(c.events)
 	checks := q.store.listChecks(s, c, added)
@@ -173,7 +174,8 @@ func (s *stream) writeOneByOne(ctx context.Context, q *session, c *appendCall, a
 	})
 }
 
-// extendPartition gives sequences to events of one partition, and inserts them. It needs one round trip less than a lock and extendLocked.
+// extendPartition numbers and inserts events that all belong to one partition. It saves a round trip by locking the
+// partition and reserving the sequences in one statement.
 func (s *stream) extendPartition(ctx context.Context, q *session, events []*rheo.Event) error {
 	result, err := q.execStatement(ctx, q.store.newStatement("reserve-sequences", s.id, events[0].Partition, len(events)))
 	if err != nil {
@@ -192,7 +194,7 @@ func (s *stream) extendPartition(ctx context.Context, q *session, events []*rheo
 	return s.writeLog(ctx, q, events)
 }
 
-// extendLocked gives sequences to events, and inserts them. Last is the result of lockPartitions.
+// extendLocked numbers and inserts events, continuing from the last sequences that lockPartitions returned.
 func (s *stream) extendLocked(ctx context.Context, q *session, events []*rheo.Event, last map[int]int64) error {
 	if len(events) == 0 {
 		return nil
@@ -209,7 +211,6 @@ func (s *stream) extendLocked(ctx context.Context, q *session, events []*rheo.Ev
 	return err
 }
 
-// writeLog inserts events that have their sequences, and their keys if the stream has IndexKeys.
 func (s *stream) writeLog(ctx context.Context, q *session, events []*rheo.Event) error {
 	if err := s.insertEvents(ctx, q, "insert-events", events); err != nil || !s.indexKeys {
 		return err

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Leases and retries use the clock of the database, so that the clocks of the processes do not matter. Most fetches
-// return that time anyway. This file asks for it if none has done so lately.
+// Leases and retries use the database's clock, so that clock skew between processes doesn't matter. Most fetches return
+// that time anyway, so the store queries it separately only if the last sample is too old.
 
-// nowInSQL returns the argument of a statement that stands for the present time, in microseconds since 1970.
+// nowInSQL returns a statement argument for the current time, in Unix microseconds.
 func (m *mysqlStore) nowInSQL() any {
 	if now := m.clock.NowParameter(); now != nil {
 		return *now
@@ -16,7 +16,6 @@ func (m *mysqlStore) nowInSQL() any {
 	return m.newStatement("clock")
 }
 
-// databaseTime returns the time of the database. It asks the database only if the last answer is too old.
 func (m *mysqlStore) databaseTime(ctx context.Context) (time.Time, error) {
 	return m.clock.Now(ctx, m.askForTime)
 }

@@ -16,24 +16,25 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Except in readSettings, statements go through a session. It borrows a connection of your pool, adds the settings that
-// the statement needs, sorts its error, and repeats a transaction after a deadlock.
+// Every statement outside readSettings goes through a session, which borrows a connection from the user's pool, adds
+// the settings that the statement needs, classifies errors and retries after a deadlock.
 //
-// It also cleans up after a context that has ended. The driver then only closes the connection, while the server goes
-// on and keeps its locks. So a session can tag its statements with a random comment, by which killAbandoned ends them.
+// When a context is cancelled, the driver only closes the connection, while the server keeps running the statement and
+// holding its locks. A session can therefore tag its statements with a random comment, by which killAbandoned finds
+// them.
 
-// session runs statements: on any connection of the pool, on one connection, or in your transaction.
+// session runs statements on any connection of the pool, on one particular connection, or in the user's transaction.
 type session struct {
 	store          *mysqlStore
 	conn           SQLExecutor // nil for the pool
 	inTransaction  bool
 	usesParameters bool
-	spareBytes     int    // how much smaller than the limit of the server each statement must be
-	tag            string // a comment in each statement, by which killAbandoned finds it
+	spareBytes     int    // the margin that each statement must leave below the server's size limit
+	tag            string // see killAbandoned
 	isBroken       bool   // the connection must not return to the pool
 }
 
-// exec runs a named statement, and returns the number of rows that it has changed.
+// exec runs a named statement and returns the number of affected rows.
 func (q *session) exec(ctx context.Context, name string, args ...any) (int64, error) {
 	result, err := q.execStatement(ctx, q.store.newStatement(name, args...))
 	if err != nil {
@@ -54,13 +55,12 @@ func (q *session) execInRanges(ctx context.Context, name string, id int64, range
 	return changed, nil
 }
 
-// insertRows runs a statement whose argument is a list of rows, as often as their size requires.
+// insertRows runs a multi-row INSERT, split into as many statements as the rows' size requires.
 func (q *session) insertRows(ctx context.Context, name string, rows []clause, maxRowBytes int) error {
 	_, err := q.runSteps(ctx, q.store.listRowInserts(name, rows, maxRowBytes))
 	return err
 }
 
-// listRowInserts returns the statements of insertRows.
 func (m *mysqlStore) listRowInserts(name string, rows []clause, maxRowBytes int) (steps []step) {
 	for some := range splitBySize(rows, func(clause) int { return maxRowBytes }) {
 		steps = append(steps, step{statement: m.newStatement(name, commaList(some))})
@@ -71,7 +71,7 @@ func (m *mysqlStore) listRowInserts(name string, rows []clause, maxRowBytes int)
 func (q *session) execStatement(ctx context.Context, statement clause) (result sql.Result, err error) {
 	does := writing
 	if q.inTransaction {
-		does = reading // nothing changes before the commit
+		does = reading // nothing takes effect before the commit
 	}
 	err = q.sendStatement(ctx, statement, does, func(conn SQLExecutor, text string, parameters []any) (err error) {
 		result, err = conn.ExecContext(ctx, text, parameters...)
@@ -80,12 +80,10 @@ func (q *session) execStatement(ctx context.Context, statement clause) (result s
 	return result, err
 }
 
-// scanner reads the present row into a value.
 type scanner[T any] func(*sql.Rows, *T) error
 
 func scanNumber(rows *sql.Rows, n *int64) error { return rows.Scan(n) }
 
-// queryRows runs a named statement, and returns its rows.
 func queryRows[T any](ctx context.Context, q *session, scan scanner[T], name string, args ...any) ([]T, error) {
 	return queryStatement(ctx, q, scan, q.store.newStatement(name, args...))
 }
@@ -98,7 +96,6 @@ func queryStatement[T any](ctx context.Context, q *session, scan scanner[T], sta
 	return all, err
 }
 
-// queryInRanges is like execInRanges, for a statement that returns rows.
 func queryInRanges[T any](ctx context.Context, q *session, scan scanner[T], name string, id int64, ranges map[int][]store.Range) (all []T, err error) {
 	for _, condition := range matchRanges(ranges) {
 		rows, err := queryRows(ctx, q, scan, name, id, condition)
@@ -106,7 +103,7 @@ func queryInRanges[T any](ctx context.Context, q *session, scan scanner[T], name
 			return nil, err
 		}
 		if all == nil {
-			all = rows // usually there are no more
+			all = rows // avoid a copy in the usual case of one statement
 		} else {
 			all = append(all, rows...)
 		}
@@ -119,7 +116,7 @@ func scanRows[T any](ctx context.Context, conn SQLExecutor, scan scanner[T], tex
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = rows.Close() }() // Err returns its error
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	var empty T
 	for rows.Next() {
 		all = append(all, empty)
@@ -130,9 +127,9 @@ func scanRows[T any](ctx context.Context, conn SQLExecutor, scan scanner[T], tex
 	return all, rows.Err()
 }
 
-// explainBadRow returns the error that follows a row which cannot be scanned, or else scanErr. If the server aborts a
-// statement, as Galera does after a conflict, it may still send the present row, with NULL for each subquery. Only the
-// error after it tells the caller to try again.
+// explainBadRow drains the rows after a failed scan, and prefers any error that follows to scanErr. When the server
+// aborts a statement, as Galera does after a conflict, it may still send the current row with NULL for each subquery.
+// Only the error after that row tells the caller to retry.
 func explainBadRow(rows *sql.Rows, scanErr error) error {
 	for rows.Next() || rows.NextResultSet() {
 		continue
@@ -140,7 +137,7 @@ func explainBadRow(rows *sql.Rows, scanErr error) error {
 	return cmp.Or(rows.Err(), scanErr)
 }
 
-// sendStatement encodes a statement, calls send, and turns the error into one of package rheo.
+// sendStatement encodes a statement, calls send and translates the error to one of package rheo.
 func (q *session) sendStatement(ctx context.Context, statement clause, does intent, send func(SQLExecutor, string, []any) error) error {
 	if q.conn == nil {
 		return q.store.withRetries(ctx, func(q *session) error { return q.sendStatement(ctx, statement, does, send) })
@@ -154,12 +151,13 @@ func (q *session) sendStatement(ctx context.Context, statement clause, does inte
 
 var errTooLarge = errors.New("too large for the server")
 
-// sendText is like sendStatement, but changes no setting of the server.
+// sendText is sendStatement without the overrides of server settings.
 func (q *session) sendText(ctx context.Context, server *server, statement clause, does intent, send func(SQLExecutor, string, []any) error) error {
 	e := newEncoder(q.tag, q.usesParameters)
 	defer encoders.Put(e)
 	e.writeArgument(statement)
-	if size := len(e.text) + e.parameterBytes; size+q.spareBytes > server.maxStatement { // the server would close the connection
+	// The server would answer an oversized statement by closing the connection.
+	if size := len(e.text) + e.parameterBytes; size+q.spareBytes > server.maxStatement {
 		return fmt.Errorf("%w: a statement has %d bytes, which is %w; raise max_allowed_packet, and restart your program",
 			rheo.ErrRefused, size, errTooLarge)
 	}
@@ -174,19 +172,17 @@ func (q *session) sendText(ctx context.Context, server *server, statement clause
 	return storeError(ctx, err, does)
 }
 
-// newTag returns a comment that no other session has.
 func newTag() string { return "/* rheo " + strconv.FormatUint(rand.Uint64(), 36) + " */ " }
 
-// killAbandoned ends a statement for whose answer nobody waits. When a context is cancelled, the driver only closes the connection. A server
-// that waits for a row does not notice that, and keeps the other locks of the transaction for up to 50 seconds.
+// killAbandoned kills a statement whose caller has given up. A server that is waiting for a row lock doesn't notice
+// that the driver has closed the connection, and holds the transaction's other locks for up to 50 seconds.
 //
-// killAbandoned tries again until the server answers, for up to a minute, because a broken network may be why the statement
-// was abandoned. In that case the server never learns that the connection is closed. The statement would get the row in the
-// end, and its transaction would keep the lock until the server drops the idle connection, after wait_timeout. Then the next
-// abandoned statement that waits for the row would do the same.
+// It keeps trying for up to a minute, because the statement may have been abandoned over a broken network, in which
+// case the server never learns that the connection is closed. The statement would eventually get its row and keep it
+// locked until wait_timeout expires, and then the next abandoned statement in the queue would do the same.
 func (m *mysqlStore) killAbandoned(tag string) {
 	const delay = 500 * time.Millisecond
-	ctx, cancel := context.WithTimeout(m.life.Context(), time.Minute) // by default, no statement waits longer for a row
+	ctx, cancel := context.WithTimeout(m.life.Context(), time.Minute) // longer than the default lock wait timeout
 	defer cancel()
 	for {
 		err := m.killTagged(ctx, tag)
@@ -201,7 +197,8 @@ func (m *mysqlStore) killAbandoned(tag string) {
 	}
 }
 
-// killTagged closes the connections that run a statement with the tag. It gives up soon, because the pool may lend it a lost connection.
+// killTagged kills the connections that are running a statement with the tag. Its timeout is short because the pool may
+// hand out a dead connection.
 func (m *mysqlStore) killTagged(ctx context.Context, tag string) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -214,7 +211,6 @@ func (m *mysqlStore) killTagged(ctx context.Context, tag string) error {
 	})
 }
 
-// withConn calls run with one connection of the pool.
 func (m *mysqlStore) withConn(ctx context.Context, tag string, run func(*session) error) error {
 	conn, err := m.db.Conn(ctx)
 	if err != nil {
@@ -223,9 +219,9 @@ func (m *mysqlStore) withConn(ctx context.Context, tag string, run func(*session
 	return m.useConn(ctx, conn, tag, run)
 }
 
-// useConn calls run with a connection, and gives that back to the pool.
+// useConn calls run and then returns conn to the pool.
 func (m *mysqlStore) useConn(ctx context.Context, conn *sql.Conn, tag string, run func(*session) error) error {
-	defer func() { _ = conn.Close() }() // it fails only if the connection is closed already
+	defer func() { _ = conn.Close() }() // fails only if already closed
 	q := &session{store: m, conn: conn, tag: tag}
 	err := run(q)
 	if q.isBroken || needsOtherServer(err) {
@@ -237,7 +233,7 @@ func (m *mysqlStore) useConn(ctx context.Context, conn *sql.Conn, tag string, ru
 	return err
 }
 
-// withRetries is like withConn. It calls run again after a deadlock, a lock timeout, or a conflict with another node of a cluster.
+// withRetries is like withConn, but retries after a deadlock, a lock timeout or a conflict with another Galera node.
 func (m *mysqlStore) withRetries(ctx context.Context, run func(*session) error) error {
 	const maxTries = 100
 	for try := 1; ; try++ {
@@ -253,28 +249,28 @@ func (m *mysqlStore) withRetries(ctx context.Context, run func(*session) error) 
 	}
 }
 
-// isolation is the isolation level that a transaction needs.
 type isolation int
 
 const (
-	// anyLevel saves a round trip. The transaction must lock before it reads, because its first read may make a snapshot.
+	// anyLevel keeps the connection's isolation level, which saves a round trip. The transaction must take its locks
+	// before it reads, because its first read may create a snapshot.
 	anyLevel isolation = iota
-	// readCommitted does not lock the gaps between rows, into which others insert.
+	// readCommitted avoids gap locks, which would block other transactions' inserts.
 	readCommitted
 )
 
-// runTransaction calls run in a transaction, and commits if it returns no error. It may call run several times.
+// runTransaction calls run in a transaction and commits if it succeeds. It may call run several times.
 //
-// It does not use sql.Tx, for two reasons. A context cannot interrupt the commit of a sql.Tx. And on Galera, the statement
-// that begins the transaction must carry the store's own settings, such as wsrep_sync_wait, but database/sql lets nobody
-// change that statement; see server.addOverrides.
+// It avoids sql.Tx for two reasons: a context can't interrupt the commit of a sql.Tx, and on Galera the statement that
+// starts the transaction must carry settings such as wsrep_sync_wait (see server.addOverrides), for which database/sql
+// has no hook.
 func (m *mysqlStore) runTransaction(ctx context.Context, level isolation, run func(*session) error) error {
 	return m.withRetries(ctx, func(q *session) error {
 		return q.runTransaction(ctx, level, func() error { return run(q) })
 	})
 }
 
-// runTransaction is one attempt on this connection. Run may end the transaction with a script.
+// runTransaction makes a single attempt on this connection. The run function may commit by sending a script.
 func (q *session) runTransaction(ctx context.Context, level isolation, run func() error) error {
 	err := q.beginTransaction(ctx, level)
 	if err == nil {
@@ -283,7 +279,7 @@ func (q *session) runTransaction(ctx context.Context, level isolation, run func(
 	return q.endTransaction(ctx, err)
 }
 
-// endTransaction rolls back if the transaction has failed with err. Otherwise it commits, unless a script has done so.
+// endTransaction rolls back if err is not nil. Otherwise it commits, unless a script already has.
 func (q *session) endTransaction(ctx context.Context, err error) error {
 	if err == nil && q.inTransaction {
 		err = q.execPlain(ctx, "commit", writing)
@@ -314,9 +310,8 @@ func (q *session) beginTransaction(ctx context.Context, level isolation) error {
 	return err
 }
 
-// execPlain runs a statement such as COMMIT or SET as it is. Such a statement reads no rows, so it does not
-// need the settings of server.addOverrides. It waits for no row either, so it does not need the tag by which killAbandoned
-// would find it.
+// execPlain sends a statement such as COMMIT or SET unchanged. These statements neither read nor wait for rows, so they
+// need no setting overrides and no tag.
 func (q *session) execPlain(ctx context.Context, name string, does intent) error {
 	if err := ctx.Err(); err != nil {
 		return err

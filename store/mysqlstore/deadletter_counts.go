@@ -13,38 +13,39 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// To describe a group, the store should not count a year's dead letters. A trigger could keep their number, but many servers allow none. And
-// a counter would miss what processes of earlier releases add. So the store saves how many dead letters there are up to the frontier,
-// and counts only the later ones. For example: 100,000 up to sequence 5,000,000, and then 12 more.
+// Describing a group shouldn't require counting a year's worth of dead letters. Many servers forbid triggers, and a
+// counter maintained by the store would miss the dead letters that older releases add. Instead, the store saves the
+// number of dead letters up to the frontier (the committed offset), and counts only the later ones: for example,
+// 100,000 saved up to sequence 5,000,000, plus 12 since.
 //
-// Consumers change no dead letter up to the frontier. Only repairs, seeks and erasures do. They lock the stream, and remove the saved
-// count. If an earlier release or a person with SQL removes dead letters, the count is too high for at most an hour. If the first dead letter
-// of the partition is among them, the store notices at once.
+// Consumers never change dead letters at or below the frontier. Only repairs, seeks and erasures do, and they delete
+// the saved count while holding the stream lock. If an older release or hand-written SQL deletes dead letters, the
+// count stays too high for at most an hour. The store notices at once if the partition's first dead letter was among
+// them.
 
 const (
-	// manyLetters is the number of dead letters from which a partition gets a saved count, or a new one.
+	// manyLetters is how many uncounted dead letters make it worth saving a new count for a partition.
 	manyLetters = 200
 	maxCountAge = time.Hour
 )
 
-// letterCount describes some dead letters of a partition.
 type letterCount struct {
 	letters  int64
-	failedAt int64 // the latest
+	failedAt int64 // the time of the latest failure
 }
 
 func (c letterCount) plus(other letterCount) letterCount {
 	return letterCount{c.letters + other.letters, max(c.failedAt, other.failedAt)}
 }
 
-// savedCount describes the dead letters of a partition up to a sequence. It is zero if there is no such row.
+// savedCount covers a partition's dead letters up to the sequence through. It is zero if no count is saved.
 type savedCount struct {
 	letterCount
 	through, first int64
 	countedAt      int64
 }
 
-// letterState has the facts about the dead letters of a partition that a statement can read without counting.
+// letterState is what a query can learn about a partition's dead letters without counting them.
 type letterState struct {
 	frontier int64
 	first    int64 // the sequence of the first dead letter, or 0
@@ -55,7 +56,7 @@ func (s *letterState) scanTargets() []any {
 	return []any{&s.frontier, &s.first, &s.saved.through, &s.saved.first, &s.saved.letters, &s.saved.failedAt, &s.saved.countedAt}
 }
 
-// validCount returns the saved count, or zero if it may be wrong.
+// validCount returns the saved count, or zero if it may be stale.
 func (s *letterState) validCount(now int64) savedCount {
 	if s.saved.through > s.frontier || s.saved.first != s.first || now-s.saved.countedAt > maxCountAge.Microseconds() {
 		return savedCount{}
@@ -63,13 +64,11 @@ func (s *letterState) validCount(now int64) savedCount {
 	return s.saved
 }
 
-// groupPartition names a partition of a group.
 type groupPartition struct {
 	group     int64
 	partition int
 }
 
-// countLetters counts the dead letters that meet one of the conditions.
 func (q *session) countLetters(ctx context.Context, conditions []clause) (map[groupPartition]letterCount, error) {
 	type row struct {
 		groupPartition
@@ -90,7 +89,8 @@ func (q *session) countLetters(ctx context.Context, conditions []clause) (map[gr
 	return counts, nil
 }
 
-// addLetterCounts sets the field letters of the rows. It saves the counts of partitions in which it has had much to count.
+// addLetterCounts fills in the letters field of each row. If a partition's saved count is stale, or many dead letters
+// had to be counted, it also saves a new count.
 func (m *mysqlStore) addLetterCounts(ctx context.Context, rows []progressRow) error {
 	var conditions []clause
 	for i := range rows {
@@ -110,20 +110,23 @@ func (m *mysqlStore) addLetterCounts(ctx context.Context, rows []progressRow) er
 		r.letters = valid.plus(later)
 		canAdvance := r.dead.frontier >= max(valid.through+manyLetters, r.dead.first)
 		if valid != r.dead.saved || later.letters >= manyLetters && canAdvance {
-			_ = m.saveLetterCount(ctx, r) // a user may only be allowed to read, and then the next call counts again
+			// The database user may be read-only, in which case the next call simply counts again.
+			_ = m.saveLetterCount(ctx, r)
 		}
 	}
 	return nil
 }
 
-// saveLetterCount counts the dead letters of a partition up to its frontier. If there are none, it removes the saved count.
+// saveLetterCount saves the number of a partition's dead letters up to its frontier, or deletes the saved count if that
+// number is zero.
 func (m *mysqlStore) saveLetterCount(ctx context.Context, r *progressRow) error {
 	s, err := m.readStream(store.AllowPending(ctx), r.stream)
 	if err != nil {
 		return err
 	}
 	free, err := queryRows(ctx, m.pool, scanNumber, "free-stream", s.id)
-	if err != nil || len(free) == 0 { // a reader, such as a starting process, must not wait for a repair
+	// Give up if the stream is locked, because a reader such as a starting process must not wait for a repair.
+	if err != nil || len(free) == 0 {
 		return err
 	}
 	return m.changeStream(ctx, s, func(q *session) error {
@@ -153,7 +156,8 @@ func (m *mysqlStore) saveLetterCount(ctx context.Context, r *progressRow) error 
 	})
 }
 
-// removeDeadLetters removes the dead letters of events that are finished or open again, and the saved counts that no longer hold.
+// removeDeadLetters deletes the dead letters in each change's Revived ranges, along with the saved counts that this
+// makes stale.
 func (g *group) removeDeadLetters(ctx context.Context, q *session, changes []*delivery.Change) error {
 	revived := make(map[int][]store.Range)
 	for _, c := range changes {
@@ -180,7 +184,6 @@ func (g *group) removeDeadLetters(ctx context.Context, q *session, changes []*de
 	return err
 }
 
-// addTo adds the dead letters to the description of their group.
 func (c letterCount) addTo(info *rheo.GroupInfo) {
 	if c.letters > 0 {
 		info.DeadLetters += c.letters

@@ -11,10 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// A dead letter is a row with the group, the partition and sequence of the event, its attempts and its reason. Its
-// content is read separately: from the log, or from the kept copies if retention has removed it there.
+// A dead letter's row has only the group, the event's position, the attempts and the reason. The event itself is read
+// separately, from the log or, once it has been trimmed, from its retained copy.
 
-// listNewLetters returns the statements that add a dead letter for each event that the ledgers have rejected.
+// listNewLetters returns the statements that add a dead letter for each rejected event.
 func (g *group) listNewLetters(m *mysqlStore, changes []*delivery.Change) []step {
 	var rows []clause
 	for _, c := range changes {
@@ -68,7 +68,6 @@ func (m *mysqlStore) LastDeadLetters(ctx context.Context, stream, name string, l
 	return queryRows(ctx, m.pool, g.scanDeadLetter, "union-all", joinList(" UNION ALL ", selects))
 }
 
-// scanDeadLetter reads a dead letter without the content of its event.
 func (g *group) scanDeadLetter(rows *sql.Rows, d *rheo.DeadLetter) error {
 	var failedAt int64
 	err := rows.Scan(&d.Partition, &d.Sequence, &d.Attempts, &d.Reason, &failedAt)

@@ -8,12 +8,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// To delete a stream with a billion events in one transaction would take hours, and block others. So a deletion has two
-// parts. One short transaction removes the row of the stream, and records its ID as deleted. Then the rows with that ID
-// are removed, 2,000 at a time. If that is interrupted, any later deletion or Trim continues.
+// Deleting a stream with a billion events in one transaction would take hours and block other calls. Instead, one short
+// transaction deletes the rows that other calls rely on, and records the stream's ID as deleted. The remaining rows are
+// then removed 2,000 at a time. If that cleanup is interrupted, any later deletion or Trim resumes it.
 
-// DeleteStream implements [rheo.Store]. One transaction deletes the rows that other calls need. Then DeleteStream removes the events and
-// dead letters in small steps.
+// DeleteStream implements [rheo.Store].
 func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
 	s, err := m.readStream(ctx, name)
 	if errors.Is(err, storekit.ErrNoStream) {
@@ -44,7 +43,8 @@ func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
 		return err
 	}
 	m.streams.Delete(name)
-	earlier, _ := queryRows(ctx, m.pool, scanNumber, "scheduled-without-stream") // the next deletion looks again
+	// If this query fails, the next deletion will find the leftover scheduled events.
+	earlier, _ := queryRows(ctx, m.pool, scanNumber, "scheduled-without-stream")
 	return m.finishDeletion(ctx, append(ids, earlier...)...)
 }
 
@@ -78,7 +78,6 @@ func (q *session) deleteGroup(ctx context.Context, id int64) error {
 	return q.execEach(ctx, -id, "delete-lease-rows")
 }
 
-// execEach runs statements whose only argument is an ID.
 func (q *session) execEach(ctx context.Context, id int64, statements ...string) error {
 	for _, statement := range statements {
 		if _, err := q.exec(ctx, statement, id); err != nil {
@@ -88,7 +87,7 @@ func (q *session) execEach(ctx context.Context, id int64, statements ...string) 
 	return nil
 }
 
-// stepsForOthers limits how long a call works on deletions that others have begun.
+// stepsForOthers limits how many batches a call removes for deletions that other calls left unfinished.
 const stepsForOthers = 20
 
 func (m *mysqlStore) finishDeletion(ctx context.Context, ids ...int64) error {
@@ -99,17 +98,18 @@ func (m *mysqlStore) finishDeletion(ctx context.Context, ids ...int64) error {
 	if err != nil {
 		return partlyDone("it is deleted, but some of its data is left; the next deletion or Trim removes it", err)
 	}
-	_ = m.removeDeleted(ctx, stepsForOthers) // the next call continues
+	_ = m.removeDeleted(ctx, stepsForOthers) // best effort; a later call resumes
 	return nil
 }
 
-// resumeDeletions is for a deletion that finds nothing to delete: somebody may repeat one that was interrupted.
+// resumeDeletions runs when a deletion finds nothing to delete, because the caller may be repeating one that was
+// interrupted.
 func (m *mysqlStore) resumeDeletions(ctx context.Context) {
-	_ = m.removeDeleted(ctx, math.MaxInt) // after an error, the next deletion or Trim continues
+	_ = m.removeDeleted(ctx, math.MaxInt) // best effort; a later deletion or Trim resumes
 	_ = m.orphans.RemoveAll(ctx, waitingRows{m.pool})
 }
 
-// removeDeleted removes what any deleted stream or group has left, in at most so many steps.
+// removeDeleted cleans up after every deleted stream and group, in at most steps transactions.
 func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 	ids, err := queryRows(ctx, m.pool, scanNumber, "list-deleted")
 	if err != nil {
@@ -118,7 +118,7 @@ func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 	if err := m.removeRows(ctx, ids, steps); err != nil {
 		return err
 	}
-	// A transaction that has appended events can commit after their stream was deleted.
+	// A user's transaction can commit staged events after their stream has been deleted.
 	arrivals, err := queryRows(ctx, m.pool, scanNumber, "staged-without-stream", storekit.MaxMovedEvents)
 	if err != nil || len(arrivals) == 0 {
 		return err
@@ -126,7 +126,6 @@ func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 	return m.runTransaction(ctx, readCommitted, func(q *session) error { return q.removeStaged(ctx, arrivals) })
 }
 
-// removeRows removes the remaining rows of deleted streams and groups, in at most so many steps.
 func (m *mysqlStore) removeRows(ctx context.Context, ids []int64, steps int) error {
 	for ; len(ids) > 0 && steps > 0; steps-- {
 		var isDone bool

@@ -13,17 +13,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Package delivery decides what fetches, renewals and settlements do. This file connects the store with that package,
-// and reads ledgers without locks. delivery_lock.go locks them, delivery_write.go writes them, and delivery_events.go
-// reads the events.
+// Package delivery decides what fetches, renewals and settlements do, and this file connects it to the store and reads
+// ledgers without locks. delivery_lock.go locks ledgers, delivery_write.go writes them, and delivery_events.go reads
+// events.
 //
-// One statement, due-ledgers, returns the ledgers together with the time, the configuration and the bounds of the log. Idle consumers run it all the time,
-// so add to that statement rather than sending a second one. TestRoundTrips and TestRowsRead count its cost.
+// A single statement, due-ledgers, returns the ledgers along with the time, the group's configuration and the log's
+// bounds. Idle consumers run it constantly, so extend that statement instead of sending a second one. TestRoundTrips
+// and TestRowsRead count its cost.
 
-// These say up to which size in bytes the statement due-ledgers sends a ledger.
+// Limits on the size, in bytes, of the ledgers that due-ledgers returns.
 const (
 	sendAllLedgers   = math.MaxInt32
-	sendSmallLedgers = 4096 // for a poll: the process has probably cached a larger one
+	sendSmallLedgers = 4096 // for polls, which have probably cached any larger ledger
 	sendNoLedgers    = -1
 )
 
@@ -36,12 +37,12 @@ type groupStorage struct {
 // Fetch implements [rheo.Store].
 func (m *mysqlStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	deliveries, report, err := m.Engine.Fetch(ctx, r)
-	report.LeavesNothing = report.LeavesNothing && m.options.WatchInterval >= 0 // only a notification would end the wait
+	// With notifications disabled, nothing would wake a consumer that waits because no events are left.
+	report.LeavesNothing = report.LeavesNothing && m.options.WatchInterval >= 0
 	m.watcher.hubs.NoteFetch(&r, len(deliveries), &report, err)
 	return deliveries, report, err
 }
 
-// findDelivery is a [delivery.Finder].
 func (m *mysqlStore) findDelivery(ctx context.Context, stream, name string, fresh bool) (*delivery.Group, error) {
 	g, err := m.findGroup(ctx, stream, name, fresh, m.readGroup)
 	if err != nil {
@@ -70,7 +71,7 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 	return s, err
 }
 
-// loadLedgers is Load without the notes.
+// loadLedgers is Load without the acknowledgements in lease rows.
 func (g *groupStorage) loadLedgers(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	m := g.session.store
 	condition := newClause("TRUE")
@@ -85,7 +86,7 @@ func (g *groupStorage) loadLedgers(ctx context.Context, q *delivery.Query) (deli
 	if err != nil || !hasStaged {
 		return s, err
 	}
-	// Users' transactions have committed events that have no sequence yet (tx_sequence.go). Move them into the log, so that the fetch finds them.
+	// Committed transactions have staged events (tx_sequence.go). Move them into the log so that this fetch finds them.
 	needsNewRead, err := g.stream.mover.MoveForRead(store.AllowPending(ctx))
 	if err != nil || !needsNewRead {
 		return s, err
@@ -94,7 +95,8 @@ func (g *groupStorage) loadLedgers(ctx context.Context, q *delivery.Query) (deli
 	return s, err
 }
 
-// readSnapshot reads the rows of the query that meet a condition, without a lock. It omits ledgers of more than maxBytes.
+// readSnapshot reads the query's ledgers that meet the condition, without locking them. A ledger larger than maxBytes
+// is returned without its encoded value.
 func (g *group) readSnapshot(
 	ctx context.Context, from *session, q *delivery.Query, condition clause, maxBytes int,
 ) (s delivery.Snapshot, hasStaged bool, err error) {
@@ -102,10 +104,11 @@ func (g *group) readSnapshot(
 	return g.querySnapshot(from.store, q, condition, maxBytes, query)
 }
 
-// snapshotRow is a row of the statement due-ledgers. Partition 0 is always among them, because it carries what concerns the whole group.
+// snapshotRow is a result row of due-ledgers. The row for partition 0 is always returned, because it carries the
+// group-wide values.
 type snapshotRow struct {
 	delivery.Row
-	isSelected bool // it meets the condition
+	isSelected bool // the ledger meets the condition
 
 	now          int64
 	config       string
@@ -117,11 +120,12 @@ func scanSnapshotRow(rows *sql.Rows, r *snapshotRow) error {
 	return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &r.hasStaged, &r.sumOfCursors)
 }
 
-// querySnapshot is readSnapshot with a function that runs the statement.
+// querySnapshot is like readSnapshot, but lets the caller send the statement.
 func (g *group) querySnapshot(
 	m *mysqlStore, q *delivery.Query, condition clause, maxBytes int, query func(clause) ([]snapshotRow, error),
 ) (s delivery.Snapshot, hasStaged bool, err error) {
-	// If the sum of the cursors rises without this process, others fetch, and it need not answer each notification.
+	// If the cursors advance without this process's help, other processes are fetching, and this one needn't react to
+	// every notification.
 	fetchesWholeGroup := q.Due != nil && len(q.Partitions) == g.stream.partitions
 	sumOfCursors := newClause("l.cursor_seq")
 	if fetchesWholeGroup && g.stream.partitions > 1 {
@@ -154,8 +158,8 @@ func (g *group) querySnapshot(
 	return s, hasStaged, nil
 }
 
-// Settle implements [rheo.Store]. After this process has added many dead letters, it describes the group, which saves their count.
-// Otherwise the next reader would have to count them all.
+// Settle implements [rheo.Store]. Once this process has added many dead letters, it calls Groups to save their count,
+// so that the next reader doesn't have to count them all.
 func (m *mysqlStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	results, err := m.settleUnlocked(ctx, r)
 	if err != nil {
@@ -168,7 +172,7 @@ func (m *mysqlStore) Settle(ctx context.Context, r store.SettleRequest) ([]error
 	g.forecast.noteSettlements(r.Settlements)
 	if g.addedLetters.Load() >= manyLetters {
 		g.addedLetters.Store(0)
-		_, _ = m.Groups(store.AllowPending(ctx), r.Stream, r.Group) // the settlements are stored
+		_, _ = m.Groups(store.AllowPending(ctx), r.Stream, r.Group) // the settlements have already succeeded
 	}
 	return results, nil
 }

@@ -13,10 +13,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reads events for package delivery: those that a fetch has leased, and those that match a group's filter.
+// This file reads the events that a fetch has leased, and finds those that match a group's filter.
 //
-// An event is in one of two tables. It begins in the log. If retention trims the log while a group has not finished the event, Trim moves it to the kept
-// events. Read must look in this order, or it would miss an event that moves in between, and package delivery would finish it without a handler.
+// Trim moves an event from the log to the kept table if a group still needs it. Read must query the two tables in that
+// order. Otherwise it could miss an event that moves between the queries, and package delivery would finish the event
+// without delivering it.
 
 // Select implements [delivery.Storage].
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
@@ -25,7 +26,9 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 		statement = "query"
 	}
 	request := store.QueryRequest{Where: where, Limit: limit}
-	if len(ranges) > 1 { // a fetch adds partitions until it has enough, so all but one usually have fewer than limit matches together
+	// A fetch adds partitions until it has enough events, so apart from one partition, the ranges usually have fewer
+	// than limit matches in total.
+	if len(ranges) > 1 {
 		request.Limit = 2 * limit
 	}
 	byPartition := make(map[int]store.Range, len(ranges))
@@ -44,8 +47,9 @@ type eventSource struct {
 	session *session
 }
 
-// Read implements [delivery.Reader]. MySQL has no cheap running total. So of an event that exceeds its share of MaxBytes,
-// the server sends only the size, and a second read gets those that fit.
+// Read implements [delivery.Reader]. MySQL has no cheap running total with which to enforce MaxBytes. Instead, the
+// server returns only the size of any event that exceeds an equal share of the limit, and a second read fetches as many
+// of those events as fit.
 func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	statements := []string{"read-small-events", "read-small-kept"}
 	if r.KeysOnly {
@@ -94,8 +98,8 @@ func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	return s.readLarge(ctx, r, large)
 }
 
-// readLarge reads the events of a request that Read has left out. If all of them are gone meanwhile, it begins again,
-// because an empty read would mean that the later events are gone, too.
+// readLarge reads the large events that Read skipped. If they have all been removed in the meantime, it repeats the
+// whole request, because the caller would take an empty result to mean that the later events are gone too.
 func (s eventSource) readLarge(ctx context.Context, r delivery.ReadRequest, large []delivery.Range) error {
 	hasFound := false
 	err := s.Read(ctx, delivery.ReadRequest{Ranges: large, Receive: func(e *rheo.Event) bool {
@@ -108,7 +112,6 @@ func (s eventSource) readLarge(ctx context.Context, r delivery.ReadRequest, larg
 	return s.Read(ctx, r)
 }
 
-// groupRanges returns the ranges by partition.
 func groupRanges(ranges []delivery.Range) map[int][]store.Range {
 	all := make(map[int][]store.Range)
 	for _, r := range ranges {

@@ -11,18 +11,19 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file locks ledgers for package delivery, lets it plan a change, and writes that. These lock before they read:
+// This file locks ledgers, lets package delivery plan a change, and writes the result. Four paths lock ledgers:
 //
-//	Lock            fetches, renewals and settlements; it begins and commits its own transaction
-//	changeLocked    repairs and Erase, in a transaction that has locked the stream
-//	txStorage.Lock  acknowledgements in your transaction, of leases without rows (tx_ack.go)
-//	switchGroup     a change of the layout, in a transaction that has locked the stream (switch.go)
+//	Lock            fetches, renewals and settlements, in a transaction of their own
+//	changeLocked    repairs and Erase, under the stream lock
+//	txStorage.Lock  AckTx in the user's transaction, for leases without lease rows (tx_ack.go)
+//	switchGroup     a change of layout, under the stream lock (switch.go)
 //
-// All other processes wait from the lock to the commit. So if the server takes scripts, the first message begins the
-// transaction, locks and reads, and the last one writes and commits. A change must add no round trip in between:
-// TestLedgerIsLockedForAtMostOneTrip.
+// Other processes wait from the lock until the commit. If the server accepts scripts, the first message therefore
+// begins the transaction, locks and reads, and the last one writes and commits. Don't add a round trip in between;
+// TestLedgerIsLockedForAtMostOneTrip checks this.
 
-// Lock implements [delivery.Locker]. If events become open again, it locks the stream, so that Trim does not remove them.
+// Lock implements [delivery.Locker]. A change that reopens events also locks the stream, so that Trim can't remove
+// them.
 func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
 	m := g.session.store
 	if q.Reopens {
@@ -33,17 +34,18 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		return err
 	}
 	w, err := g.lockAndWrite(ctx, form, q, plan, g.group.planLocked)
-	if errors.Is(err, errAcknowledged) { // that is rare, so the first try saves a round trip
+	// It is rare for a user's transaction to have acknowledged a lease that the plan ends, so the first attempt saves a
+	// round trip by not checking in advance.
+	if errors.Is(err, errAcknowledged) {
 		w, err = g.lockAndWrite(ctx, form, q, plan, g.group.planWithoutWaiting)
 	}
 	g.wakeAfter(w, err)
 	return err
 }
 
-// planner runs a plan on locked ledgers.
 type planner func(context.Context, *session, *delivery.Query, delivery.Snapshot, delivery.Plan) (*delivery.Write, error)
 
-// lockAndWrite changes ledgers in a transaction of its own, and returns what it has written.
+// lockAndWrite changes ledgers in a transaction of its own, and returns what it wrote.
 func (g *groupStorage) lockAndWrite(
 	ctx context.Context, form scriptForm, q *delivery.Query, plan delivery.Plan, run planner,
 ) (w *delivery.Write, err error) {
@@ -69,7 +71,7 @@ func (g *groupStorage) lockAndWrite(
 	return w, err
 }
 
-// changeLocked locks the rows of the ledgers in a transaction, changes the ledgers, and writes them.
+// changeLocked locks, changes and writes ledgers in the caller's transaction.
 func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) error {
 	s, err := g.lockLedgers(ctx, tx, noQueue, q)
 	if err == nil && q.Resets && storedOf(&s.Rows[0]).inRows {
@@ -85,7 +87,6 @@ func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query
 	return g.writeLocked(ctx, tx, oneByOne, w)
 }
 
-// beginAndLock begins a transaction, locks the ledgers, and returns them.
 func (g *group) beginAndLock(ctx context.Context, tx *session, form scriptForm, q *delivery.Query) (delivery.Snapshot, error) {
 	if form == oneByOne {
 		if err := tx.beginTransaction(ctx, anyLevel); err != nil {
@@ -94,7 +95,7 @@ func (g *group) beginAndLock(ctx context.Context, tx *session, form scriptForm, 
 		return g.lockLedgers(ctx, tx, storeQueue, q)
 	}
 	m := tx.store
-	// The first statement locks the rows and counts them. The second returns ledgers only if all were locked.
+	// The first statement locks the ledgers and counts them. The second returns ledgers only if that count is complete.
 	lock := m.newStatement("count-for-check", newClause(tx.tag), 0, g.lockedLedgers(m, storeQueue, q.Partitions))
 	isLocked := m.newStatement("and-all-counted", inPartitions(q), len(q.Partitions))
 	query := func(read clause) ([]snapshotRow, error) {
@@ -111,8 +112,8 @@ func inPartitions(q *delivery.Query) clause {
 	return newClause("l.part IN ($1)", commaList(q.Partitions))
 }
 
-// lockLedgers locks the ledgers in a transaction that has begun, and returns them. It reads them with the lock, because the transaction may
-// have an old snapshot.
+// lockLedgers locks and returns ledgers in an open transaction. It uses a locking read, because the transaction's
+// snapshot may be old.
 func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue, q *delivery.Query) (s delivery.Snapshot, err error) {
 	var isInTx bool
 	rows, err := queryRows(ctx, tx, func(rows *sql.Rows, r *delivery.Row) error {
@@ -126,7 +127,9 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 	if len(rows) > 0 && !isInTx {
 		return s, errTxEnded
 	}
-	if q.WithConfig || q.WithBounds { // in another statement, because the first read without a lock may make the snapshot of the transaction
+	// This is a separate statement because the first non-locking read may create the transaction's snapshot, which must
+	// happen after the locks are granted.
+	if q.WithConfig || q.WithBounds {
 		query := func(read clause) ([]snapshotRow, error) { return queryStatement(ctx, tx, scanSnapshotRow, read) }
 		s, err = g.queryLocked(tx.store, q, inPartitions(q), sendNoLedgers, query)
 		if err != nil {
@@ -141,7 +144,8 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 	return s, nil
 }
 
-// copyBounds gives each row the first and last sequence and the notes that the source has for its partition. It reports whether the source has all.
+// copyBounds copies each partition's bounds and notes from source to rows, and reports whether source had every
+// partition.
 func copyBounds(rows, source []delivery.Row) (hasAll bool) {
 	hasAll = true
 	for i := range rows {
@@ -157,7 +161,8 @@ func copyBounds(rows, source []delivery.Row) (hasAll bool) {
 	return hasAll
 }
 
-// planLocked adds the dead letters that the query asks for to locked ledgers, and returns what the plan wants to write. That may be nil.
+// planLocked loads the dead letters that the query asks for, and runs the plan on the locked ledgers. The result is nil
+// if there is nothing to write.
 func (g *group) planLocked(ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan) (*delivery.Write, error) {
 	places, err := queryInRanges(ctx, tx, scanPlace, "dead-letters-in", g.id, groupRanges(q.Dead))
 	if err != nil {

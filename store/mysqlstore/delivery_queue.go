@@ -2,26 +2,28 @@ package mysqlstore
 
 import "context"
 
-// Calls should not wait on the row of a ledger, for two reasons.
+// Calls shouldn't queue on a ledger's own row, for two reasons:
 //
-// A ledger changes its size with most writes. InnoDB then moves the row, and with it the locks of all who wait. On MariaDB, the cost of that
-// grows with the cube of their number: with 200, nearly nothing commits. A row that never changes has no such cost.
+//   - Most writes change the ledger's size, which makes InnoDB move the row along with the locks of all its waiters. On
+//     MariaDB, that cost grows with the cube of the number of waiters, and with 200 almost nothing commits.
+//   - Users' transactions can far outnumber the store's own calls, and a renewal that queued behind 200 of them would
+//     come too late.
 //
-// And your transactions can be many more than the calls of the store. A renewal that waited behind 200 of them would come too late.
-//
-// So each ledger has two rows in the table rheo_ledger_queues. A call locks one of them first, and the ledger then. Only the first of each
-// queue waits for the ledger, so the two take turns. No promise depends on these rows: swaps, replays and earlier releases pass them by.
+// Each ledger therefore has two rows in the ledger_queues table, which never change: one for the store's calls and one
+// for users' transactions. A call locks its queue's row before the ledger, so only the head of each queue waits for the
+// ledger, and the two queues take turns. Correctness doesn't depend on these rows, and swaps, replays and older
+// releases bypass them.
 
-// ledgerQueue says where a call waits for a ledger. The numbers are stored.
+// ledgerQueue identifies the queue in which a call waits for a ledger. The values are stored in the database.
 type ledgerQueue int
 
 const (
 	noQueue    ledgerQueue = iota
 	storeQueue             // fetches, renewals and settlements
-	txQueue                // your transactions
+	txQueue                // users' transactions
 )
 
-// lockedLedgers returns what follows FROM in a statement that locks ledgers. Their table has the alias l.
+// lockedLedgers returns the FROM clause of a statement that locks ledgers, whose table has the alias l.
 func (g *group) lockedLedgers(m *mysqlStore, queue ledgerQueue, partitions []int) clause {
 	if queue == noQueue || !g.hasQueues.Load() {
 		return m.newStatement("locked-ledgers", g.id, newTable("part", partitions), newClause("TRUE"))
@@ -29,8 +31,8 @@ func (g *group) lockedLedgers(m *mysqlStore, queue ledgerQueue, partitions []int
 	return m.newStatement("ledgers-behind-queue", g.id, newTable("part", partitions), int(queue))
 }
 
-// ensureQueues gives queues to a group that an earlier release has created. Each fetch calls it before it writes, so a group has its queues before
-// a transaction gets one of its events.
+// ensureQueues adds the queue rows to a group that an older release created. Every fetch calls it before writing, so
+// the queues exist by the time a user's transaction acknowledges an event.
 func (g *group) ensureQueues(ctx context.Context, m *mysqlStore) error {
 	if g.hasQueues.Load() {
 		return nil

@@ -11,17 +11,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file writes changed ledgers, with or without locks. A swap is an UPDATE with "WHERE version = 4711"
-// (ledger_update.go). If that changes no row, another process was faster. Other processes wait for the row until the
-// commit, so each write takes the way with the fewest round trips.
+// This file writes changed ledgers, with or without locks. A swap is a compare-and-swap: an UPDATE with "WHERE version
+// = 4711" (ledger_update.go), which changes no row if another process got there first. Other writers wait for the row
+// until the commit, so each write uses as few round trips as it can:
 //
-//	the write has                                 it is sent as                          after a conflict, it has written
-//	one ledger                                    one UPDATE                             nothing
-//	several ledgers, and the server has scripts   one script (swapEach)                  the other ledgers
-//	anything else, such as dead letters           a transaction (swapInTransaction)      nothing
-//	ledgers that are locked                       the end of their transaction           there is no conflict
+//	write                               sent as                             written after a conflict
+//	one ledger                          one UPDATE                          nothing
+//	several ledgers, if scripts work    one script (swapEach)               the other ledgers
+//	anything else, e.g. dead letters    a transaction (swapInTransaction)   nothing
+//	locked ledgers                      the end of their transaction        (can't conflict)
 //
-// A change must keep this: a ledger is stored together with its dead letters, lease rows and waiting rows, or not at all. TestRoundTrips counts the messages.
+// A ledger must always be stored atomically with its dead letters, lease rows and waiting rows. TestRoundTrips counts
+// the messages.
 
 var errOutdated = fmt.Errorf("%w: another process has changed the ledger; try again", rheo.ErrUnavailable)
 
@@ -41,21 +42,23 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	} else {
 		err = g.swapAll(ctx, form, w, updates, others)
 	}
-	if errors.Is(err, errOutdated) { // no change is marked as Written, so package delivery tries again
+	// No change is marked as Written, which makes package delivery retry.
+	if errors.Is(err, errOutdated) {
 		return nil
 	}
 	g.wakeAfter(w, err)
 	return err
 }
 
-// wakeAfter wakes the consumers of this process if a write has made events available.
+// wakeAfter wakes this process's consumers if the write made events available.
 func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 	if err == nil && w != nil && w.Wakes {
 		g.session.store.watcher.wakeStream(g.stream.name)
 	}
 }
 
-// prepareWrite returns the form in which a write travels. It needs round trips only the first time.
+// prepareWrite creates the group's queues if necessary and returns the script form. Only the first call needs round
+// trips.
 func (g *groupStorage) prepareWrite(ctx context.Context) (scriptForm, error) {
 	m := g.session.store
 	if err := g.group.ensureQueues(ctx, m); err != nil {
@@ -64,7 +67,7 @@ func (g *groupStorage) prepareWrite(ctx context.Context) (scriptForm, error) {
 	return m.findScriptForm(ctx)
 }
 
-// swapAll writes all changes, or none and returns errOutdated.
+// swapAll writes either all changes or none, in which case a conflict is reported as errOutdated.
 func (g *groupStorage) swapAll(ctx context.Context, form scriptForm, w *delivery.Write, updates []ledgerUpdate, others []step) (err error) {
 	if len(w.Changes) == 1 && len(others) == 0 {
 		err = g.session.updateLedgers(ctx, updates)
@@ -77,7 +80,8 @@ func (g *groupStorage) swapAll(ctx context.Context, form scriptForm, w *delivery
 	return err
 }
 
-// swapInTransaction is swapAll for a write that needs several statements. It removes no dead letters: only repairs do that, and they lock.
+// swapInTransaction handles a swap that needs several statements. It never has to remove dead letters, because only
+// repairs do that, and they lock their ledgers.
 func (g *groupStorage) swapInTransaction(ctx context.Context, form scriptForm, updates []ledgerUpdate, others []step) error {
 	m := g.session.store
 	if form != oneByOne {
@@ -93,7 +97,7 @@ func (g *groupStorage) swapInTransaction(ctx context.Context, form scriptForm, u
 	return m.runTransaction(ctx, anyLevel, func(tx *session) error { return tx.writeOneByOne(ctx, updates, others) })
 }
 
-// listCheckedUpdate returns steps that end a script with errOutdated if the update leaves out a ledger.
+// listCheckedUpdate returns script steps that fail with errOutdated unless the update writes all of its ledgers.
 func (g *group) listCheckedUpdate(m *mysqlStore, u ledgerUpdate) []step {
 	versions := make([]int64, len(u.changes))
 	for i, c := range u.changes {
@@ -101,13 +105,15 @@ func (g *group) listCheckedUpdate(m *mysqlStore, u ledgerUpdate) []step {
 	}
 	written := m.newStatement("locked-ledgers", g.id, newTable("part", u.partitions), newClause("ABS(l.version) IN ($1)", commaList(versions)))
 	return []step{
-		newCheck(g.lockedLedgers(m, noQueue, u.partitions), len(versions), errOutdated), // it waits for the locks, because killAbandoned can find only a check
+		// Wait for the locks in a check, because only a script's checks carry the tag that killAbandoned searches for.
+		newCheck(g.lockedLedgers(m, noQueue, u.partitions), len(versions), errOutdated),
 		{statement: u.statement},
 		newCheck(written, len(versions), errOutdated),
 	}
 }
 
-// swapEach writes the ledgers that nobody else has changed, in one round trip. It returns errOutdated if there are none.
+// swapEach writes, in one round trip, each ledger that no other process has changed. It returns errOutdated if it wrote
+// no ledger at all.
 func (g *groupStorage) swapEach(ctx context.Context, u ledgerUpdate) error {
 	m := g.session.store
 	locked := g.group.lockedLedgers(m, noQueue, u.partitions)
@@ -128,7 +134,7 @@ func (g *groupStorage) swapEach(ctx context.Context, u ledgerUpdate) error {
 	return nil
 }
 
-// writeLocked writes changes whose ledgers the transaction has locked, if there are any. Unless the form is oneByOne, it may also commit.
+// writeLocked writes w, which may be nil, to ledgers that tx has locked. Unless form is oneByOne, it may also commit.
 func (g *group) writeLocked(ctx context.Context, tx *session, form scriptForm, w *delivery.Write) error {
 	if w == nil {
 		return nil
@@ -152,12 +158,10 @@ func (g *group) writeLocked(ctx context.Context, tx *session, form scriptForm, w
 	return tx.writeOneByOne(ctx, updates, others)
 }
 
-// listBesideLedgers returns the statements that write the lease rows, the waiting rows and the new dead letters of changes.
 func (g *group) listBesideLedgers(m *mysqlStore, changes []*delivery.Change) []step {
 	return slices.Concat(g.listLeaseChanges(m, changes), g.listWaitingChanges(m, changes), g.listNewLetters(m, changes))
 }
 
-// writeOneByOne writes ledgers, and then runs the other steps.
 func (q *session) writeOneByOne(ctx context.Context, updates []ledgerUpdate, others []step) error {
 	if err := q.updateLedgers(ctx, updates); err != nil {
 		return err

@@ -12,11 +12,11 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// An erasure removes the content of events, and finishes them for every group, so that no handler gets them and no
-// error text of them is left. That touches the log, the index of keys, the kept copies, the dead letters and the
-// ledgers, in one transaction.
+// An erasure removes the content of events and finishes them in every group, so that no handler receives them and no
+// error message about them remains. One transaction updates the log, the key index, the retained copies, the dead
+// letters and the ledgers.
 
-// Erase implements [rheo.Store]. changeLocked removes the dead letters of the ranges in Change.Revived.
+// Erase implements [rheo.Store].
 func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
 	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
@@ -49,8 +49,9 @@ func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	return erased, nil
 }
 
-// finishEvents ends the events in the ranges, and removes their dead letters. It writes each ledger: on Galera, only that keeps other nodes from leasing
-// the events meanwhile.
+// finishEvents finishes the events in the ranges, and has their dead letters removed by listing the ranges in
+// Change.Revived. It writes even unchanged ledgers, because on Galera only a write stops other nodes from leasing the
+// events concurrently.
 func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ranges map[int][]store.Range) error {
 	if len(ranges) == 0 {
 		return nil

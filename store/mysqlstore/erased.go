@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// An erased event keeps its row without a payload, and ordinary reads leave it out. Copies and exports need these rows,
-// so that the target also refuses their IDs.
+// An erased event keeps its row, without a payload, and ordinary reads skip it. Copies and exports need these rows so
+// that the target also refuses their IDs.
 
 // ReadErased implements [rheo.ErasedReader].
 func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {

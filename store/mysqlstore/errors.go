@@ -14,19 +14,17 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file sorts the errors of the driver and the server into the kinds of package rheo. The same error can mean
-// different things: a lost connection is ErrUnavailable for a read, but ErrAmbiguous for a write, whose commit may have
-// happened. So each call says with an intent which of the two it is.
+// This file maps driver and server errors to those of package rheo. A lost connection is ErrUnavailable for a read, but
+// ErrAmbiguous for a write, which may have committed. Each call therefore passes an intent that says which it is.
 
-// intent says what it means if a connection is lost before the answer arrives.
 type intent int
 
 const (
-	reading intent = iota // nothing has changed
-	writing               // the change may have happened
+	reading intent = iota // a lost connection has changed nothing
+	writing               // the change may have happened despite a lost connection
 )
 
-// The error codes of MySQL and MariaDB that matter here.
+// Error codes of MySQL and MariaDB.
 const (
 	codeRowChanged         = 1020
 	codeDiskFull           = 1021
@@ -50,7 +48,7 @@ const (
 	codeBinlogCacheFull    = 1197
 	codeUserConnections    = 1203
 	codeLockTimeout        = 1205
-	codeDeadlock           = 1213 // also a conflict between nodes of Galera
+	codeDeadlock           = 1213 // also a conflict between Galera nodes
 	codeUserLimit          = 1226
 	codeManyRows           = 1242
 	codeReadOnlyOption     = 1290
@@ -72,7 +70,7 @@ const (
 	codeUserLocked         = 4151 // MariaDB
 )
 
-// errorCode returns the code of an error that the server has sent, or 0.
+// errorCode returns the server's error code, or 0 if err didn't come from the server.
 func errorCode(err error) uint16 {
 	if err == nil {
 		return 0
@@ -84,35 +82,35 @@ func errorCode(err error) uint16 {
 	return 0
 }
 
-// storeError turns an error of the driver into one of package rheo.
 func storeError(ctx context.Context, err error, does intent) error {
 	code := errorCode(err)
 	switch {
-	case err == nil, errors.Is(err, rheo.ErrRefused): // Rheo could not read a value of the database
+	case err == nil, errors.Is(err, rheo.ErrRefused): // a scanner has already classified a corrupt value
 		return err
 	case errors.Is(err, sql.ErrTxDone):
 		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
 	case errors.Is(err, mysql.ErrCleartextPassword), errors.Is(err, mysql.ErrNativePassword), errors.Is(err, mysql.ErrUnknownPlugin),
 		errors.Is(err, mysql.ErrNoTLS):
 		return fmt.Errorf("%w: the driver cannot log in; check the connection string: %w", rheo.ErrRefused, err)
-	case err.Error() == "sql: database is closed": // database/sql does not export it
+	case err.Error() == "sql: database is closed": // database/sql doesn't export this error
 		return fmt.Errorf("%w: your pool is closed: %w", rheo.ErrClosed, err)
 	case errors.Is(err, mysql.ErrPktTooLarge):
 		return fmt.Errorf("%w: raise maxAllowedPacket in the connection string: %w", rheo.ErrRefused, err)
 	case code != 0:
 		return serverError(err, does)
-	case does == writing && !errors.Is(err, driver.ErrBadConn): // with ErrBadConn, the driver has sent nothing
+	case does == writing && !errors.Is(err, driver.ErrBadConn): // ErrBadConn means that nothing was sent
 		return storekit.UnknownError("MySQL", true, err)
 	case ctx.Err() != nil:
 		return fmt.Errorf("the context ended before MySQL answered: %w", ctx.Err())
-	case errors.Is(err, mysql.ErrInvalidConn): // the driver does not say which of the two it was
+	case errors.Is(err, mysql.ErrInvalidConn): // the driver doesn't distinguish a timeout from a lost connection
 		return fmt.Errorf("%w: MySQL did not answer: readTimeout has expired, for example during a wait for a lock, or the connection was lost: %w",
 			rheo.ErrUnavailable, err)
 	}
 	return fmt.Errorf("%w: cannot reach MySQL: %w", rheo.ErrUnavailable, err)
 }
 
-// serverError sorts an error that the server has sent. An unknown code is ErrUnavailable after a read, and ErrAmbiguous after a write.
+// serverError classifies an error from the server. An unknown code is ErrUnavailable after a read, and ErrAmbiguous
+// after a write.
 func serverError(err error, does intent) error {
 	var server *mysql.MySQLError
 	errors.As(err, &server)
@@ -130,7 +128,7 @@ func serverError(err error, does intent) error {
 		codeOffline:
 		return storekit.BusyError("MySQL", err)
 	case codePacketTooLarge, codeUnsafeUpdate, codeUnknownVariable, codeBinlogCacheFull, codeNoDefault, codeWrongValue, codeStatementLog,
-		codeCheckFailed: // their SQLSTATE says nothing
+		codeCheckFailed: // their SQLSTATE is too generic for BlamesCall
 		return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
 	}
 	switch {
@@ -144,24 +142,24 @@ func serverError(err error, does intent) error {
 	return storekit.UnknownError("MySQL", does == writing, err)
 }
 
-// canRetry reports whether the same transaction can succeed if it begins again.
 func canRetry(err error) bool {
 	code := errorCode(err)
 	return code == codeDeadlock || code == codeLockTimeout || code == codeRowChanged || code == codeTableChanged
 }
 
-// needsOtherServer reports whether a new connection may help, because it reaches another server after a failover.
+// needsOtherServer reports whether reconnecting may help, because after a failover a new connection reaches the new
+// primary.
 func needsOtherServer(err error) bool {
 	code := errorCode(err)
 	return code == codeReadOnlyOption || code == codeReadOnlyTx || code == codeReadOnlyMode || code == codeNodeNotReady
 }
 
-// partlyDone returns the error of a call that has failed after it had changed something.
+// partlyDone returns the error for a call that failed after it had already changed something.
 func partlyDone(what string, err error) error {
 	return fmt.Errorf("%w: %s: %w", rheo.ErrAmbiguous, what, err)
 }
 
-// explainTimeout adds [store.ErrStatementTimeout] to an error if the server has ended the statement because of its time.
+// explainTimeout adds [store.ErrStatementTimeout] to err if the statement hit the server's time limit.
 func explainTimeout(err error) error {
 	const codeStatementTimeout = 1969 // MariaDB
 	if code := errorCode(err); code == codeQueryTimeout || code == codeStatementTimeout {

@@ -14,10 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file converts events to and from rows, and finds them by their place or their ID. Appends, staged events and
-// scheduled events all use it.
+// This file converts events to and from rows, and looks them up by position or ID. It serves the log as well as staged
+// and scheduled events.
 
-// place is the position of an event in a stream.
 type place struct {
 	partition int
 	sequence  int64
@@ -25,7 +24,7 @@ type place struct {
 
 func scanPlace(rows *sql.Rows, p *place) error { return rows.Scan(&p.partition, &p.sequence) }
 
-// rangesOf returns the ranges of places, which are ascending in each partition.
+// rangesOf merges positions into ranges. The positions must be ascending within each partition.
 func rangesOf(places []place) map[int][]store.Range {
 	ranges := make(map[int][]store.Range)
 	for _, p := range places {
@@ -37,9 +36,8 @@ func rangesOf(places []place) map[int][]store.Range {
 // scanEvent reads the columns part, seq, ts, id, event_key, type, metadata and payload.
 func (s *stream) scanEvent(rows *sql.Rows, e *rheo.Event) error { return s.scanEventAnd(rows, e) }
 
-// scanEventAnd is like scanEvent, and reads further columns into more.
 func (s *stream) scanEventAnd(rows *sql.Rows, e *rheo.Event, more ...any) error {
-	var r struct { // one allocation for all three
+	var r struct { // one allocation for all three fields
 		partition, micros int64
 		metadata          []byte
 	}
@@ -59,7 +57,7 @@ func (s *stream) scanEventAnd(rows *sql.Rows, e *rheo.Event, more ...any) error 
 	return nil
 }
 
-// insertEvents runs a statement that inserts events. If an event has no sequence, it inserts NULL.
+// insertEvents runs the named INSERT statement, passing NULL for events that have no sequence.
 func (s *stream) insertEvents(ctx context.Context, q *session, statement string, events []*rheo.Event) error {
 	for some := range splitBySize(events, eventSize) {
 		rows := make([]clause, len(some))
@@ -77,7 +75,7 @@ func (s *stream) insertEvents(ctx context.Context, q *session, statement string,
 	return nil
 }
 
-// newEventRow returns the values of an event for insert-events and insert-staged. The sequence is an argument of a clause.
+// newEventRow returns an event's values for insert-events and insert-staged. The sequence can be any clause argument.
 func (s *stream) newEventRow(e *rheo.Event, sequence any) clause {
 	var metadata any
 	if len(e.Metadata) > 0 {
@@ -94,11 +92,13 @@ func eventSize(e *rheo.Event) int {
 	return size
 }
 
-// readPlaces returns the events at the places, also old events that were kept for a group. The places are ascending in each partition.
+// readPlaces reads events from the log or from their retained copies. The positions must be ascending within each
+// partition.
 func (s *stream) readPlaces(ctx context.Context, q *session, places []place) (map[place]*rheo.Event, error) {
 	found := make(map[place]*rheo.Event, len(places))
 	missing := slices.Clone(places)
-	for _, statement := range []string{"read-events", "read-kept"} { // Trim moves events in this direction
+	// Read the log first, so as not to miss an event that Trim is moving to the kept table.
+	for _, statement := range []string{"read-events", "read-kept"} {
 		events, err := queryInRanges(ctx, q, s.scanEvent, statement, s.id, rangesOf(missing))
 		if err != nil {
 			return nil, err
@@ -111,7 +111,7 @@ func (s *stream) readPlaces(ctx context.Context, q *session, places []place) (ma
 	return found, nil
 }
 
-// eventsByID has the first event with each ID in each partition.
+// eventsByID holds the first event with each ID in each partition.
 type eventsByID map[uniqueID]*rheo.Event
 
 type uniqueID struct {
@@ -121,7 +121,7 @@ type uniqueID struct {
 
 func uniqueIDOf(e *rheo.Event) uniqueID { return uniqueID{e.Partition, e.ID} }
 
-// readByID runs a statement that finds events with the same IDs as the given ones.
+// readByID runs the named statement to find stored events that share an ID with the given ones.
 func (s *stream) readByID(ctx context.Context, q *session, statement string, events []*rheo.Event) (eventsByID, error) {
 	known := make(eventsByID, len(events))
 	for some := range slices.Chunk(events, maxListed) {
@@ -142,8 +142,8 @@ func (s *stream) readByID(ctx context.Context, q *session, statement string, eve
 	return known, nil
 }
 
-// addNew adds the events whose IDs are new, and returns them. It also returns the events that differ from the first one with their ID. If
-// there are any, the error is [rheo.ErrConflict].
+// addNew records and returns the events whose IDs are new. It also returns those that reuse an ID with different
+// content, together with [rheo.ErrConflict].
 func (known eventsByID) addNew(events []*rheo.Event) (added, conflicting []*rheo.Event, err error) {
 	for _, e := range events {
 		if first := known[uniqueIDOf(e)]; first == nil {
@@ -165,7 +165,7 @@ func pointersTo(events []rheo.Event) []*rheo.Event {
 	return pointers
 }
 
-// partitionsOf returns the partitions of the events, ascending.
+// partitionsOf returns the events' distinct partitions in ascending order.
 func partitionsOf(events []*rheo.Event) []int {
 	partitions := make([]int, len(events))
 	for i, e := range events {
@@ -178,7 +178,7 @@ func partitionsOf(events []*rheo.Event) []int {
 func encodeJSON(value any) []byte {
 	encoded, err := json.Marshal(value)
 	if err != nil {
-		panic(err) // Rheo has checked the values
+		panic(err) // the client has already validated the values
 	}
 	return encoded
 }

@@ -17,28 +17,27 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
-// package settings edits while the stream is locked. Groups computes the figures from the ledgers.
+// This file creates, configures and describes groups. A group's settings are one JSON document in its row, which
+// package settings edits under the stream lock.
 
-// group has what the calls of this process share of a group.
+// group is the state of a group that this process's calls share.
 type group struct {
 	id       int64
 	identity string
 	stream   *stream
 	name     string
 	delivery *delivery.Group
-	// addedLetters is the number of dead letters that this process has added since it has last had them counted.
+	// addedLetters counts the dead letters that this process has added since Settle last had their count saved.
 	addedLetters atomic.Int64
 	hasQueues    atomic.Bool // see delivery_queue.go
 	forecast     txForecast
 }
 
-// groupRow is a group as the database has it.
 type groupRow struct {
 	id        int64
 	createdAt int64
 	config    settings.Group
-	encoded   []byte // the configuration
+	encoded   []byte // config as it is stored
 	hasQueues bool
 }
 
@@ -64,7 +63,7 @@ func (s *stream) readGroupRow(ctx context.Context, q *session, name string) (*gr
 	return &rows[0], nil
 }
 
-// editGroupRow changes the configuration or the pause. The transaction has locked the stream.
+// editGroupRow applies an edit to the group's configuration. The caller must hold the stream lock.
 func (q *session) editGroupRow(ctx context.Context, row *groupRow, edit settings.GroupEdit) error {
 	edited, err := edit(row.config)
 	if err != nil || edited.Document() == row.config.Document() {
@@ -84,7 +83,7 @@ func (m *mysqlStore) newGroup(s *stream, name string, row *groupRow) *group {
 	return g
 }
 
-// readGroup asks the database for a group and its stream.
+// readGroup reads a group and its stream from the database, and refreshes the cache.
 func (m *mysqlStore) readGroup(ctx context.Context, streamName, name string) (*group, error) {
 	s, err := m.readStream(ctx, streamName)
 	if err != nil {
@@ -98,7 +97,7 @@ func (m *mysqlStore) readGroup(ctx context.Context, streamName, name string) (*g
 		return nil, err
 	}
 	if cached, ok := s.groups.Load(name); ok && cached.(*group).id == row.id {
-		cached.(*group).hasQueues.Store(row.hasQueues) // a failover may have lost them
+		cached.(*group).hasQueues.Store(row.hasQueues) // a failover may have lost the queue rows
 		return cached.(*group), nil
 	}
 	g := m.newGroup(s, name, row)
@@ -106,7 +105,6 @@ func (m *mysqlStore) readGroup(ctx context.Context, streamName, name string) (*g
 	return g, nil
 }
 
-// findGroup returns the cached group. If there is none, or if fresh is true, it calls read.
 func (m *mysqlStore) findGroup(
 	ctx context.Context, streamName, name string, fresh bool, read func(ctx context.Context, stream, name string) (*group, error),
 ) (*group, error) {
@@ -119,7 +117,6 @@ func (m *mysqlStore) findGroup(
 	return read(ctx, streamName, name)
 }
 
-// cachedGroup returns the group that had this name when the database was last asked, or nil.
 func (m *mysqlStore) cachedGroup(streamName, name string) *group {
 	s := m.cachedStream(streamName)
 	if s == nil {
@@ -141,7 +138,8 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 	if err != nil && !errors.Is(err, storekit.ErrNoGroup) {
 		return err
 	}
-	if existing != nil { // look first, because a repair of any group keeps the stream locked
+	// Avoid the stream lock if nothing changes, because a repair of any group can hold that lock for a long time.
+	if existing != nil {
 		edited, err := edit(existing.config)
 		if err != nil {
 			return err
@@ -200,10 +198,12 @@ func (q *session) createLedgers(ctx context.Context, group int64, cursors []int6
 	return err
 }
 
-// findCursors returns the cursors of a group that continues after these sequences, or with the first events that the log still has.
+// findCursors returns a new group's cursors: the requested sequences, moved up to the start of the log where they have
+// been trimmed.
 func (s *stream) findCursors(ctx context.Context, q *session, after []int64) ([]int64, error) {
 	first, _, err := s.readPartitions(ctx, q)
-	if err != nil || len(after) != len(first) { // the sequences are for a deleted stream with the same name
+	// If the lengths differ, the sequences were meant for a deleted stream with the same name.
+	if err != nil || len(after) != len(first) {
 		return nil, cmp.Or(err, storekit.ErrNoStream)
 	}
 	cursors := make([]int64, len(first))
@@ -227,7 +227,7 @@ func (m *mysqlStore) SetOrdering(ctx context.Context, stream, name string, order
 	return m.RewriteLedgers(ctx, stream, name)
 }
 
-// editGroup changes the configuration or the pause of a group, and wakes its consumers.
+// editGroup applies an edit under the stream lock, and wakes the group's consumers.
 func (m *mysqlStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	s, err := m.readStream(ctx, stream)
 	if err != nil {
@@ -248,7 +248,8 @@ func (m *mysqlStore) KeepAlive(ctx context.Context, groups []store.GroupName) er
 		return err
 	}
 	streams, pairs := listNames(groups)
-	ids, err := queryRows(ctx, m.pool, scanNumber, "find-groups", streams, pairs) // an UPDATE with a join would lock the streams
+	// Look up the IDs separately, because an UPDATE with a join would lock the streams' rows.
+	ids, err := queryRows(ctx, m.pool, scanNumber, "find-groups", streams, pairs)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
@@ -272,7 +273,7 @@ func (m *mysqlStore) FindDue(ctx context.Context, groups []store.GroupName) ([]s
 	return storeparts.WithoutGroups(groups, idle), nil
 }
 
-// listNames returns the names of the streams, and the pairs of stream and group.
+// listNames returns SQL lists of the distinct stream names and of the (stream, group) pairs.
 func listNames(groups []store.GroupName) (streams, pairs list) {
 	names := make([]string, len(groups))
 	rows := make([]clause, len(groups))
@@ -293,7 +294,7 @@ type progressRow struct {
 	seenAt, now      int64
 	oldestUnfinished sql.NullInt64
 	dead             letterState
-	letters          letterCount // addLetterCounts sets it
+	letters          letterCount // set by addLetterCounts
 }
 
 func scanProgress(rows *sql.Rows, r *progressRow) error {
@@ -313,7 +314,7 @@ func (m *mysqlStore) Groups(ctx context.Context, streamName string, names ...str
 	return m.describeGroups(ctx, newClause("s.id = $1", s.id), names)
 }
 
-// describeGroups describes the named groups, or all, of the streams that meet a condition.
+// describeGroups describes the groups of the streams that meet a condition. Empty names selects every group.
 func (m *mysqlStore) describeGroups(ctx context.Context, streams clause, names []string) (infos []rheo.GroupInfo, err error) {
 	var rows []progressRow
 	err = m.pool.readWithNotes(ctx, func() (ledgers []groupLedger, err error) {
@@ -334,7 +335,7 @@ func (m *mysqlStore) describeGroups(ctx context.Context, streams clause, names [
 	if err := m.addLetterCounts(ctx, rows); err != nil {
 		return nil, err
 	}
-	// The server would sort the ledgers in a table on disk.
+	// Sort here, because the server would sort rows that contain ledgers in a temporary table on disk.
 	slices.SortFunc(rows, func(a, b progressRow) int {
 		return cmp.Or(cmp.Compare(a.stream, b.stream), cmp.Compare(a.name, b.name), a.Partition-b.Partition)
 	})
@@ -377,8 +378,8 @@ func describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	return info, nil
 }
 
-// applyNotes decodes the ledgers of the rows, and finishes the events of their notes. If that moves a frontier, it reads
-// the time of the oldest unfinished event again.
+// applyNotes decodes each row's ledger and applies the acknowledgements from its lease rows. Where that advances the
+// frontier, it rereads the timestamp of the oldest unfinished event.
 func (m *mysqlStore) applyNotes(ctx context.Context, rows []progressRow) error {
 	var reads []clause
 	for i := range rows {

@@ -40,15 +40,17 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 	})
 }
 
-// lastWrite is the change of a locked ledger that ends a transaction. If it travels with the commit, others wait for one round trip in place of two.
-// It is sent only after AckTx has succeeded, because a refused acknowledgement must commit nothing.
+// lastWrite holds back the write of a locked ledger so that it can be sent together with the commit, which makes other
+// writers wait for one round trip instead of two. It is sent only once AckTx has succeeded, because a refused
+// acknowledgement must not commit anything.
 type lastWrite struct {
 	group *group
 	tx    *session
 	write *delivery.Write
 }
 
-// writeLedger writes the ledger, and commits if the connection takes scripts. The store knows that only of its own pool.
+// writeLedger writes the ledger, and also commits if the connection accepts scripts. The store knows whether that is
+// the case only for its own pool.
 func (l *lastWrite) writeLedger(ctx context.Context, db *sql.DB) error {
 	if l.write == nil {
 		return nil

@@ -12,39 +12,39 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// If your transactions locked the ledger, they would commit one after the other. So in the layout Rows, a lease can
-// have a lease row, which exists as long as the lease does:
+// If users' transactions had to lock the ledger to acknowledge an event, they could only commit one at a time. In the
+// Rows layout, a lease can therefore have a lease row, which lives as long as the lease. An acknowledgement that is in
+// its row but not yet in the ledger is called a note.
 //
-//	a fetch      inserts the rows of its leases, together with the ledger (lease_rows_write.go)
-//	AckTx        updates the row if it has the lease's claim, and does not touch the ledger (tx_ack.go)
-//	FinishTx     passes the acknowledged rows to package delivery as notes, which finishes their events in the ledger
-//	any write    deletes the rows of the leases that it ends. If one is acknowledged, it plans again with that note
+//	a fetch    inserts the rows atomically with the ledger (lease_rows_write.go)
+//	AckTx      updates the row if its claim (fencing token) matches, without touching the ledger (tx_ack.go)
+//	FinishTx   hands the notes to package delivery, which finishes their events in the ledger
+//	any write  deletes the rows of the leases that it ends, and plans again if one of them has a note
 //
-// So a transaction and a call that takes its lease away write the same row. That conflicts at each isolation level, and
-// between the nodes of Galera, which do not see each other's locks.
+// A transaction and a call that revokes its lease thus write the same row. Such writes conflict at every isolation
+// level, and even between Galera nodes, which don't see each other's locks.
 //
-// Only transactions gain from these rows, so not every fetch writes them; see txForecast. A bit of the claim says
-// whether it has. AckTx locks the ledger for a lease without that mark.
+// Only transactions benefit from the rows, so not every fetch writes them (see txForecast). A bit in the claim marks
+// the leases that have rows, and AckTx locks the ledger for all others.
 //
-// The rows are records in the table rheo_limits. MySQL cannot pass grants on to a new table, so one would lock out each
-// reader of the view rheo_lag who has rights for single tables. The columns:
+// The rows live in the limits table because MySQL can't copy grants to a new table, so adding one would lock out
+// readers of the lag view who have per-table privileges. The columns are used as follows:
 //
-//	group_id  the ID of the group, negated
-//	id        the partition, and the sequence in the lower 48 bits
+//	group_id  the group's ID, negated
+//	id        the partition, followed by the sequence in the lower 48 bits
 //	version   the claim
 //	expires   the state
 
-// The states of a lease row. They are stored. Each positive number means acknowledged, and names the call of AckTx.
-// queries/lease_rows.sql compares them with 0.
+// The stored states of a lease row. Any positive number means acknowledged, and identifies the AckTx call.
+// queries/lease_rows.sql relies on this by comparing states with 0.
 const (
 	rowOpen         int64 = 0
 	rowGivenUp      int64 = -1
-	rowSwitchedBack int64 = -2 // the group has the layout Ledgers now, so only the ledger knows about the lease
+	rowSwitchedBack int64 = -2 // the layout was switched, so only the ledger tracks the lease
 )
 
 const sequenceBits = 48
 
-// leaseRow is a lease row as the database has it.
 type leaseRow struct{ id, claim, state int64 }
 
 func scanLeaseRow(rows *sql.Rows, r *leaseRow) error { return rows.Scan(&r.id, &r.claim, &r.state) }
@@ -53,9 +53,9 @@ func leaseRowID(partition int, sequence int64) int64 {
 	return int64(partition)<<sequenceBits | sequence
 }
 
-// newEndMarker returns a row that follows all lease rows of a partition, and belongs to no lease. MariaDB ends a range
-// scan only at a row that it can see. Without the marker, each scan would run through all the deleted rows that a dump
-// keeps in the next partitions and groups. A seek or a switch removes the marker, and the next fetch adds it again.
+// newEndMarker returns a dummy row that sorts after all of a partition's lease rows. MariaDB ends a range scan only at
+// a visible row, so without the marker, each scan would run on through the deleted rows of later partitions and groups,
+// which pile up during a dump. A seek or a layout switch removes the marker, and the next fetch restores it.
 func newEndMarker(partition int) leaseRow {
 	return leaseRow{id: leaseRowID(partition, 1<<sequenceBits-1)}
 }
@@ -76,15 +76,16 @@ func listRowIDs(rows []leaseRow) []int64 {
 	return ids
 }
 
-// isMarked reports whether the leases of a claim have rows. In the claims of earlier releases the bit is random, so
-// a call that reads a ledger must accept that a row is missing.
+// isMarked reports whether a claim's leases have rows. Older releases set this bit at random, so code that reads a
+// ledger must tolerate missing rows.
 func isMarked(claim uint64) bool { return claim&storeparts.ClaimMark != 0 }
 
-// maxUnusedRows is about how many lease rows a process writes for a group before it has seen an acknowledgement.
+// maxUnusedRows is roughly how many lease rows a process writes for a group before it knows whether it needs them.
 const maxUnusedRows = 1000
 
-// txForecast says whether this process will acknowledge the next events of a group in transactions. It assumes so until
-// the first acknowledgement without one, and for good after the first AckTx. A wrong forecast costs only time.
+// txForecast predicts whether this process will acknowledge a group's next events in transactions. It guesses yes until
+// the first ordinary acknowledgement, and says yes permanently after the first AckTx. A wrong prediction costs only
+// time.
 type txForecast struct {
 	hasAckedInTx    atomic.Bool
 	hasAckedOutside atomic.Bool
@@ -102,25 +103,25 @@ func (f *txForecast) noteAckInTx() { f.hasAckedInTx.Store(true) }
 
 func (f *txForecast) noteRows(written int) { f.writtenRows.Add(int64(written)) }
 
-// noteSettlements takes the settlements of a call outside a transaction.
+// noteSettlements records settlements that were made outside a transaction.
 func (f *txForecast) noteSettlements(settlements []store.Settlement) {
 	if slices.ContainsFunc(settlements, func(s store.Settlement) bool { return s.Outcome == store.Acknowledge }) {
 		f.hasAckedOutside.Store(true)
 	}
 }
 
-// MarksClaim tells package delivery whether the leases of a fetch get rows. It is found by a type assertion.
+// MarksClaim tells package delivery, which finds this method by type assertion, whether a fetch's leases get rows.
 func (g *groupStorage) MarksClaim(ledgers []*delivery.Change, events int) bool {
 	usesLedgers := slices.ContainsFunc(ledgers, func(c *delivery.Change) bool { return !storedOf(&c.Row).inRows })
 	return !usesLedgers && g.group.forecast.expectsTx(events)
 }
 
-// givenLeaseRows returns what follows FROM in a statement on these rows. Their table has the alias r.
+// givenLeaseRows returns a FROM clause that selects these rows under the alias r.
 func (g *group) givenLeaseRows(m *mysqlStore, rows []leaseRow) clause {
 	return m.newStatement("given-lease-rows", -g.id, newTable("id", listRowIDs(rows)))
 }
 
-// lockLeaseRows runs a statement that locks the rows with the IDs of wanted, and returns them as they are now.
+// lockLeaseRows runs the named locking statement on the IDs in wanted, and returns the current rows.
 func (g *group) lockLeaseRows(ctx context.Context, tx *session, statement string, wanted []leaseRow) (all []leaseRow, err error) {
 	for some := range slices.Chunk(wanted, maxListed) {
 		found, err := queryRows(ctx, tx, scanLeaseRow, statement, g.givenLeaseRows(tx.store, some))
@@ -132,7 +133,7 @@ func (g *group) lockLeaseRows(ctx context.Context, tx *session, statement string
 	return all, nil
 }
 
-// readLeaseRows reads the rows with the IDs of wanted, without locks. Both maps are by the ID of the group.
+// readLeaseRows reads the rows with the IDs in wanted, without locking them. Both maps are keyed by group ID.
 func (q *session) readLeaseRows(ctx context.Context, wanted map[int64][]leaseRow) (map[int64][]leaseRow, error) {
 	var conditions []clause
 	for group, rows := range wanted {
@@ -162,13 +163,11 @@ func (q *session) readLeaseRows(ctx context.Context, wanted map[int64][]leaseRow
 	return found, nil
 }
 
-// readLeaseRows is the method of session for one group.
 func (g *group) readLeaseRows(ctx context.Context, q *session, wanted []leaseRow) ([]leaseRow, error) {
 	found, err := q.readLeaseRows(ctx, map[int64][]leaseRow{g.id: wanted})
 	return found[g.id], err
 }
 
-// notesOf returns the acknowledgements among the rows of a partition.
 func notesOf(rows []leaseRow, partition int) (notes []delivery.Note) {
 	for _, r := range rows {
 		if r.isAcknowledged() && r.partition() == partition {
@@ -178,7 +177,7 @@ func notesOf(rows []leaseRow, partition int) (notes []delivery.Note) {
 	return notes
 }
 
-// addNotes gives each ledger its acknowledgements among the rows. A note whose lease has ended does nothing.
+// addNotes attaches each acknowledged row to its partition's ledger. A note for a lease that has ended is harmless.
 func addNotes(ledgers []delivery.Row, rows []leaseRow) {
 	for i := range ledgers {
 		ledgers[i].Notes = append(ledgers[i].Notes, notesOf(rows, ledgers[i].Partition)...)

@@ -16,7 +16,7 @@ import (
 // that waited for the row while holding the ledger would stall the whole partition, so a settlement leaves such a lease
 // out. The lease then expires, and fetches extend it until the transaction ends (prepareExpired).
 
-// rowLocker locks the lease rows with the IDs of wanted, and returns them as they are now.
+// rowLocker locks the lease rows with the IDs in wanted, and returns their current values.
 type rowLocker func(ctx context.Context, tx *session, wanted []leaseRow) ([]leaseRow, error)
 
 // lockedRowsError lists the lease rows that other transactions have locked.
@@ -31,7 +31,7 @@ func (e *lockedRowsError) hasLease(lease *store.Lease) bool {
 	return found
 }
 
-// waitForRows is the rowLocker of repairs and of your transactions.
+// waitForRows is the blocking rowLocker, for repairs and users' transactions.
 func (g *group) waitForRows(ctx context.Context, tx *session, wanted []leaseRow) ([]leaseRow, error) {
 	return g.lockLeaseRows(ctx, tx, "lock-lease-rows", wanted)
 }
@@ -45,7 +45,8 @@ func (g *group) tryLockRows(ctx context.Context, tx *session, wanted []leaseRow)
 	return free, err
 }
 
-// lockFreeRows locks the wanted rows that no other transaction has locked. Both results are ascending.
+// lockFreeRows locks the wanted rows, skipping those that another transaction has locked. Both results are sorted by
+// ID.
 func (g *group) lockFreeRows(ctx context.Context, tx *session, wanted []leaseRow) (free, locked []leaseRow, err error) {
 	existing, err := g.readLeaseRows(ctx, tx, wanted)
 	if err != nil {
@@ -65,8 +66,8 @@ func (g *group) planWithoutWaiting(ctx context.Context, tx *session, q *delivery
 	return g.planWithNotes(ctx, tx, q, s, plan, g.tryLockRows)
 }
 
-// settleUnlocked settles all leases except those that stay locked. It tries a few times, because a handler's rollback
-// may reach the server just after its retry. It holds no lock between the tries.
+// settleUnlocked settles every lease whose row isn't locked by an open transaction. It retries a few times, holding no
+// locks in between, because a failed handler's rollback may reach the server just after the settlement.
 func (m *mysqlStore) settleUnlocked(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	const longestDelay = 160 * time.Millisecond
 	for delay := 10 * time.Millisecond; ; delay *= 4 {
@@ -86,7 +87,7 @@ func (m *mysqlStore) settleUnlocked(ctx context.Context, r store.SettleRequest) 
 	}
 }
 
-// settleOthers refuses the locked leases of a request, and settles the rest.
+// settleOthers reports ErrLeaseLocked for the locked leases, and settles the rest.
 func (m *mysqlStore) settleOthers(ctx context.Context, r store.SettleRequest, locked *lockedRowsError) ([]error, error) {
 	all := r.Settlements
 	r.Settlements = slices.DeleteFunc(slices.Clone(all), func(s store.Settlement) bool { return locked.hasLease(&s.Lease) })

@@ -13,11 +13,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A ledger does not know yet what transactions have acknowledged in lease rows (lease_rows.go). This file finds these
-// notes for those who change or describe a ledger. It asks for single leases wherever it can: a lock on other rows
-// would wait for their transactions, and a scan would pass all deleted rows that an old snapshot keeps.
+// A note is an acknowledgement that is in a lease row but not yet in the ledger (lease_rows.go). This file finds the
+// notes for calls that change or describe a ledger. Wherever possible it asks for specific leases, because locking
+// other rows would wait for their transactions, and a scan would visit all the deleted rows that an old snapshot keeps
+// alive.
 
-// FinishTx implements [store.TxFinisher]. If a lease has no row, its transaction has changed the ledger already.
+// FinishTx implements [store.TxFinisher]. It skips leases without rows, whose transactions have already updated the
+// ledger.
 func (m *mysqlStore) FinishTx(ctx context.Context, stream, group string, leases []store.Lease) error {
 	withRows := slices.DeleteFunc(slices.Clone(leases), func(lease store.Lease) bool {
 		_, ref, err := storekit.ParseLease(&lease, store.MaxPartitions)
@@ -33,11 +35,12 @@ func (m *mysqlStore) FinishTx(ctx context.Context, stream, group string, leases 
 	return err
 }
 
-// errNoNotes ends FinishTx before it locks a ledger.
+// errNoNotes makes FinishTx return before it locks a ledger.
 var errNoNotes = errors.New("no acknowledgement is left to move into a ledger")
 
-// queryLocked is querySnapshot for locked ledgers. If transactions use lease rows, the same statement reads the recent
-// notes of all processes. To finish these events frees their keys sooner, and spares most calls of FinishTx the lock.
+// queryLocked is querySnapshot for locked ledgers. If lease rows are in use, the same statement also reads the recent
+// notes of all processes. Finishing those events early unblocks their keys sooner, and saves most FinishTx calls from
+// locking the ledger.
 func (g *group) queryLocked(
 	m *mysqlStore, q *delivery.Query, condition clause, maxBytes int, query func(clause) ([]snapshotRow, error),
 ) (delivery.Snapshot, error) {
@@ -64,10 +67,12 @@ func (g *group) queryLocked(
 	return s, err
 }
 
-// readAskedRows returns the rows that FinishTx asks for. An acknowledgement is final, so that needs no lock. But it must
-// use the connection of the write, or a failover in between could lose the transaction.
+// readAskedRows reads the lease rows that FinishTx asks about. It needs no lock, because an acknowledgement is final.
+// It must use the same connection as the write, though, or a failover between the two could lose the user's transaction
+// after its acknowledgement was read.
 func (g *group) readAskedRows(ctx context.Context, conn *session, q *delivery.Query) ([]leaseRow, error) {
-	if q.TakesLeases || len(q.Notes) == 0 { // the write checks the leases that it takes
+	// A write that takes leases away checks their rows itself (listLeaseChanges).
+	if q.TakesLeases || len(q.Notes) == 0 {
 		return nil, nil
 	}
 	var wanted []leaseRow
@@ -83,8 +88,8 @@ func (g *group) readAskedRows(ctx context.Context, conn *session, q *delivery.Qu
 	return rows, err
 }
 
-// planWithNotes is like planLocked, but its write cannot fail with errAcknowledged. It locks the rows of the leases that
-// the plan takes away, and plans again if some are acknowledged.
+// planWithNotes is like planLocked, but its write can't fail with errAcknowledged. It locks the rows of the leases that
+// the plan takes away, and plans again if any of them turn out to be acknowledged.
 func (g *group) planWithNotes(
 	ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan, lock rowLocker,
 ) (*delivery.Write, error) {
@@ -109,8 +114,8 @@ func (g *group) planWithNotes(
 	}
 }
 
-// lockAllLeaseRows locks and returns the rows of a group, and adds their notes to all its locked ledgers. The next write
-// then compares its leases with these rows, and not with the stored ledgers, which may be damaged.
+// lockAllLeaseRows locks and returns all of a group's lease rows, and attaches their notes to the locked ledgers. The
+// next write then compares its leases with these rows rather than with the stored ledgers, which may be corrupt.
 func (g *group) lockAllLeaseRows(ctx context.Context, tx *session, ledgers []delivery.Row) ([]leaseRow, error) {
 	rows, err := queryRows(ctx, tx, scanLeaseRow, "lock-all-lease-rows", -g.id)
 	slices.SortFunc(rows, compareIDs)
@@ -127,11 +132,12 @@ func (g *group) lockAllLeaseRows(ctx context.Context, tx *session, ledgers []del
 
 func compareIDs(a, b leaseRow) int { return cmp.Compare(a.id, b.id) }
 
-// openTxExtension is how much longer an expired lease lasts if a fetch finds its transaction still open.
+// openTxExtension is how long a fetch extends an expired lease whose transaction is still open.
 const openTxExtension = time.Second
 
-// prepareExpired adds the notes of the expired leases to a locked ledger, for a fetch. If a process hangs between AckTx
-// and its commit, the fetch would wait for the row, and the whole partition for the fetch. So such a lease is extended.
+// prepareExpired attaches the notes of expired leases to a ledger that a fetch has locked. If an expired lease's row is
+// locked, because a process is stuck between AckTx and its commit, the lease is extended instead. Waiting for that row
+// would stall the whole partition.
 func (g *group) prepareExpired(ctx context.Context, tx *session, r *delivery.Row, now time.Time) error {
 	if len(listStoredLeases(r)) == 0 {
 		return nil
@@ -160,14 +166,13 @@ func (g *group) prepareExpired(ctx context.Context, tx *session, r *delivery.Row
 	return err
 }
 
-// groupLedger is a ledger together with the ID of its group.
 type groupLedger struct {
 	group int64
 	*delivery.Row
 }
 
-// readWithNotes calls read, and adds the notes to the ledgers that it returns. It locks nothing. If a row has gone
-// meanwhile, its note may have moved into the ledger, so it calls read a second time.
+// readWithNotes calls read and attaches the notes to the ledgers that it returns, without taking locks. If a lease row
+// has disappeared in the meantime, its note may have moved into the ledger, so read is called a second time.
 func (q *session) readWithNotes(ctx context.Context, read func() ([]groupLedger, error)) error {
 	ledgers, err := read()
 	if err != nil {

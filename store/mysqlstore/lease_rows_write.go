@@ -9,22 +9,23 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file makes the lease rows (lease_rows.go) follow their ledger. It compares the leases before and after a change,
-// so it need not know whether that is a fetch, a settlement, a seek or an erasure.
+// This file keeps the lease rows (lease_rows.go) in step with their ledger. It compares the leases before and after a
+// change, so it works the same for a fetch, a settlement, a seek or an erasure.
 
-// errAcknowledged ends a write that would take away a lease whose transaction has committed or is still open.
+// errAcknowledged aborts a write that would take away a lease that a committed or open transaction has acknowledged.
 var errAcknowledged = fmt.Errorf("a transaction has acknowledged an event meanwhile: %w", errOutdated)
 
-// storedLedger describes a ledger as the database has it. It is the field Own of a [delivery.Row].
+// storedLedger describes a ledger as it is in the database. It is kept in the Own field of a [delivery.Row].
 type storedLedger struct {
 	inRows  bool
-	encoded []byte     // until leases is needed
-	leases  []leaseRow // the leases that may have a row, ascending
+	encoded []byte     // decoded into leases on first use
+	leases  []leaseRow // the leases that may have a row, sorted by ID
 }
 
-// describeStored completes a row that was read. It takes the layout from the sign of the version; see switch.go.
+// describeStored completes a row that was just read. The sign of the stored version gives the layout; see switch.go.
 func describeStored(r *delivery.Row) {
-	if r.Encoded != nil { // otherwise package delivery takes the description from its cache
+	// If the ledger was omitted, package delivery fills in Own from its cache.
+	if r.Encoded != nil {
 		r.Own = &storedLedger{inRows: r.Version < 0, encoded: r.Encoded}
 	}
 	r.Version = max(r.Version, -r.Version)
@@ -32,7 +33,7 @@ func describeStored(r *delivery.Row) {
 
 func storedOf(r *delivery.Row) *storedLedger { return r.Own.(*storedLedger) }
 
-// listStoredLeases returns the leases of the stored ledger that may have rows. A damaged ledger has none.
+// listStoredLeases returns the stored ledger's leases that may have rows, or nothing if the ledger is corrupt.
 func listStoredLeases(r *delivery.Row) []leaseRow {
 	stored := storedOf(r)
 	if stored.inRows && stored.encoded != nil {
@@ -44,7 +45,7 @@ func listStoredLeases(r *delivery.Row) []leaseRow {
 	return stored.leases
 }
 
-// listLeases returns the leases of a ledger that may have rows, ascending.
+// listLeases returns the ledger's leases that may have rows, sorted by ID.
 func listLeases(l *ledger.Ledger, partition int) (leases []leaseRow) {
 	for run := range l.All() {
 		leases = appendLeases(leases, &run, partition)
@@ -57,7 +58,7 @@ func appendLeases(leases []leaseRow, run *ledger.Run, partition int) []leaseRow 
 	switch {
 	case run.State != ledger.Leased:
 		return leases
-	case run.IsGivenUp(): // it has another claim now, so the mark says nothing
+	case run.IsGivenUp(): // giving up replaced the claim, so its mark is meaningless
 		state = rowGivenUp
 	case !isMarked(run.Claim):
 		return leases
@@ -68,7 +69,7 @@ func appendLeases(leases []leaseRow, run *ledger.Run, partition int) []leaseRow 
 	return leases
 }
 
-// subtractLeases returns the leases of a that b does not have with the same claim. Both are ascending.
+// subtractLeases returns the leases in a that aren't in b with the same claim. Both slices must be sorted by ID.
 func subtractLeases(a, b []leaseRow) (rest []leaseRow) {
 	for _, r := range a {
 		for len(b) > 0 && b[0].id < r.id {
@@ -81,10 +82,10 @@ func subtractLeases(a, b []leaseRow) (rest []leaseRow) {
 	return rest
 }
 
-// leaseChanges says what a write does to lease rows.
 type leaseChanges struct {
 	added, removed, givenUp []leaseRow
-	// taken has the leases that end without a note. The write relies on their not being acknowledged.
+	// taken lists the leases that the write ends without a note. The write must fail if a transaction has acknowledged
+	// any of them.
 	taken []leaseRow
 }
 
@@ -121,7 +122,7 @@ func (lc *leaseChanges) add(c *delivery.Change) {
 	}
 }
 
-// listLeaseChanges returns the statements that change the lease rows. They fail with errAcknowledged.
+// listLeaseChanges returns the steps that update the lease rows. They can fail with errAcknowledged.
 func (g *group) listLeaseChanges(m *mysqlStore, changes []*delivery.Change) (steps []step) {
 	const rowBytes = 80
 	leases := compareLeases(changes)
@@ -151,8 +152,8 @@ func (g *group) listStateChanges(m *mysqlStore, rows []leaseRow, state int64) (s
 	return steps
 }
 
-// describeWritten describes the ledgers as a write stores them. Package delivery caches that if the write succeeds.
-// Call it after listLeaseChanges, which needs the old description.
+// describeWritten updates each change's Own field to describe the new ledger, which package delivery caches if the
+// write succeeds. Call it after listLeaseChanges, which needs the old description.
 func describeWritten(changes []*delivery.Change) {
 	for _, c := range changes {
 		if storedOf(&c.Row).inRows {

@@ -7,21 +7,19 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file builds and runs the UPDATE that writes ledgers, for delivery_write.go. One statement writes several, with a
-// CASE on the partition for each column. Beside the encoded ledger, it writes the few numbers that polls compare.
+// This file builds the UPDATE that writes ledgers (swap-ledgers). One statement writes several, using a CASE on the
+// partition for each column. Besides the encoded ledger, it writes the few numbers that polls compare.
 //
-// The statement leaves out each ledger that has another version by now. A writer without locks may have relied on its cache, so its statement also checks
-// what it has assumed (addChecks). A change must keep these conditions: TestFetchAfterLostEvents. The order of the arguments is that of the statement
-// swap-ledgers.
+// The statement skips any ledger whose version has changed. A writer that holds no locks may have relied on its cache,
+// so its statement also rechecks those assumptions (addChecks). TestFetchAfterLostEvents covers these conditions.
 
-// ledgerUpdate is one statement that writes the ledgers of some changes.
 type ledgerUpdate struct {
 	statement  clause
 	changes    []*delivery.Change
 	partitions []int
 }
 
-// updateLedgers returns errOutdated if a statement has left out a ledger.
+// updateLedgers runs the updates, and returns errOutdated if one of them skipped a ledger.
 func (q *session) updateLedgers(ctx context.Context, updates []ledgerUpdate) error {
 	for _, u := range updates {
 		result, err := q.execStatement(ctx, u.statement)
@@ -36,7 +34,7 @@ func (q *session) updateLedgers(ctx context.Context, updates []ledgerUpdate) err
 	return nil
 }
 
-// rowLock says whether the writer has locked the ledgers since it read them.
+// rowLock says whether the writer has held the ledgers' locks since reading them.
 type rowLock int
 
 const (
@@ -44,10 +42,10 @@ const (
 	unlockedRows
 )
 
-// listUpdates returns the statements that write ledgers. That is one, unless they are very large.
+// listUpdates encodes the ledgers and returns the statements that write them: only one, unless they are very large.
 func (g *group) listUpdates(m *mysqlStore, w *delivery.Write, lock rowLock) (updates []ledgerUpdate) {
 	for _, c := range w.Changes {
-		c.Encoded, _ = c.Ledger.MarshalBinary() // it never fails
+		c.Encoded, _ = c.Ledger.MarshalBinary() // never fails
 	}
 	for changes := range splitBySize(w.Changes, func(c *delivery.Change) int { return len(c.Encoded) }) {
 		updates = append(updates, g.newUpdate(m, w, changes, lock))
@@ -55,13 +53,11 @@ func (g *group) listUpdates(m *mysqlStore, w *delivery.Write, lock rowLock) (upd
 	return updates
 }
 
-// newUpdate returns the statement for some changes of a write.
 func (g *group) newUpdate(m *mysqlStore, w *delivery.Write, changes []*delivery.Change, lock rowLock) ledgerUpdate {
 	partitions := make([]int, len(changes))
 	for i, c := range changes {
 		partitions[i] = c.Partition
 	}
-	// column returns an expression that has the value of each change in the row of its partition.
 	column := func(value func(*delivery.Change) any) any {
 		return byPartition(partitions, func(i int) any { return value(changes[i]) })
 	}
@@ -83,8 +79,9 @@ func (g *group) newUpdate(m *mysqlStore, w *delivery.Write, changes []*delivery.
 	return ledgerUpdate{statement: statement, changes: changes, partitions: partitions}
 }
 
-// addChecks adds to a condition that the group still has the configuration, and that the log has not become shorter. It looks for the last event that
-// a change counts on, because to read the row of the partition would wait for appends.
+// addChecks extends the condition to require that the group's configuration is unchanged, and that the log hasn't lost
+// events that a change relies on. It tests for the last such event itself, because reading the partition's row would
+// wait for appends.
 func (g *group) addChecks(m *mysqlStore, condition clause, config string, changes []*delivery.Change) clause {
 	if config != "" {
 		condition = m.newStatement("and-has-config", condition, g.id, []byte(config))

@@ -46,33 +46,35 @@ package mysqlstore
 
 // # Terms in the source
 //
-//   - A ledger is the row with a group's cursor and open (unfinished) events in one partition. Package delivery
-//     changes it. If many events wait, they overflow into waiting rows (package waiting).
-//   - A script is several statements in one message. Not every server or pool takes scripts.
-//   - A claim is the fencing token of a lease. In the layout [Rows], a lease can have a lease row, in which your
-//     transaction acknowledges it (lease_rows.go). That is a note until the ledger has it.
-//   - A repair is a change of ledgers by an operator, such as a replay, a seek or a give-up. A give-up makes an
-//     unfinished event a dead letter.
-//   - A staged event waits in the table pending, under its number of arrival, until a mover gives it a sequence.
-//   - A kept event is the copy of a trimmed event that a group still needs. The table rejected has the dead letters.
-//   - A document is the column config of a stream or a group, which package settings edits.
-//   - A place is a partition and a sequence: the columns part and seq. Times are microseconds since 1970.
+//   - A ledger is the row that holds a group's cursor and open (unfinished) events for one partition. Package delivery
+//     changes it. If many events are waiting, they overflow into waiting rows (package waiting).
+//   - A script is several statements sent in one round trip. Not every server or pool accepts scripts.
+//   - A claim is a lease's fencing token. In the [Rows] layout, a user's transaction acknowledges an event in its lease
+//     row (lease_rows.go). Until the ledger is updated, that acknowledgement is called a note.
+//   - A repair is an operator's change to ledgers, such as a replay, a seek or giving up on an event, which makes it a
+//     dead letter. Dead letters are in the rejected table.
+//   - A staged event was appended in a user's transaction. It waits in the pending table, under an arrival number,
+//     until a mover assigns its sequence.
+//   - The kept table has retained copies of trimmed events that a group still needs.
+//   - A document is the config column of a stream or group, which package settings edits.
+//   - The part and seq columns give an event's partition and sequence. Times are Unix microseconds.
 //
 // # Changing the source
 //
-// Each subject has its files, such as trim.go. The files delivery*.go only read and write, and package delivery
-// has the rules of fetching and settling. Processes of the last release use the same tables, so the meaning of a column
-// must stay. TestConformance checks the promises, TestCutOff interrupted calls, and TestPairs concurrent ones.
+// The delivery*.go files only read and write; the rules for fetching and settling are in package delivery. Processes of
+// the previous release share these tables, so a column's meaning must not change. TestConformance checks the
+// guarantees, TestCutOff interrupted calls, and TestPairs concurrent calls.
 //
-// Rare changes, such as a trim, a replay or an erasure, first lock the row of their stream (changeStream). Appends,
-// fetches and settlements do not. Ledgers are locked before their lease rows, and a trim locks the partitions last. A
-// transaction runs again after a deadlock. Galera's nodes do not see each other's locks, so two calls exclude each
-// other there only if both write the same row.
+// Rare changes, such as a trim, a replay or an erasure, first lock their stream's row (changeStream), which appends,
+// fetches and settlements don't need. Ledgers are locked before their lease rows, and a trim locks the partitions last.
+// A transaction is retried after a deadlock. Galera nodes don't see each other's locks, so two calls exclude each other
+// there only if both write the same row.
 //
-// The folder queries has the SQL. To find the caller of "-- name: read", search for "read" with its quotes. Go passes
-// $1 to $9 and scans the columns by position. An argument can be a list, a condition or another named text, so some
-// texts are only parts of statements (statements.go). Comments at the start of a line are not sent. Each statement must
-// work on MySQL and MariaDB. FORCE INDEX and STRAIGHT_JOIN fix its plan, and with that the rows that it locks.
+// The SQL is in the queries directory. To find the caller of "-- name: read", search for "read" with its quotes. Go
+// passes $1 to $9 and scans the columns by position. An argument can be a list, a condition or another named text, so
+// some texts are only fragments (statements.go). Unindented comments aren't sent to the server. Every statement must
+// work on both MySQL and MariaDB. FORCE INDEX and STRAIGHT_JOIN pin a statement's plan, and with it the rows that it
+// locks.
 
 import (
 	"cmp"
@@ -91,8 +93,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has the Store and its options. A good order to read the package is statements.go, conn.go, append.go,
-// delivery.go, and then tx.go for your transactions.
+// A good order in which to read this package is statements.go, conn.go, append.go, delivery.go and tx.go.
 
 // Options configures a [Store].
 type Options struct {
@@ -127,7 +128,8 @@ type Store struct {
 	mysql *mysqlStore
 }
 
-// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+// backend lists the methods that only Rheo calls. Embedding them as an interface keeps them out of Store's
+// documentation.
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
@@ -180,10 +182,10 @@ type mysqlStore struct {
 	storeparts.Documents
 	*delivery.Engine
 	db         *sql.DB
-	pool       *session // runs each statement as a transaction of its own
+	pool       *session // autocommits each statement
 	options    Options
 	statements map[string]string
-	err        error // what is wrong with the arguments of New; each call returns it
+	err        error // set if New got invalid arguments; every call returns it
 	clock      storekit.DatabaseClock
 	life       storekit.Lifetime
 	settings   storekit.SettingsCheck
@@ -197,7 +199,7 @@ type mysqlStore struct {
 	reportDropped atomic.Pointer[func(context.Context, store.DroppedEvent)]
 }
 
-// beginCall returns why no call can begin, if so.
+// beginCall fails if the store is misconfigured or closed, or if ctx is done.
 func (m *mysqlStore) beginCall(ctx context.Context) error {
 	return cmp.Or(m.err, m.life.Begin(ctx))
 }

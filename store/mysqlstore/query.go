@@ -13,9 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A query reads events in chunks, and checks each in Go, because the server checks only some conditions
-// (query_where.go). It always names the index that the server must use: by ID, by key, by time, or else the primary
-// key.
+// A query reads events in chunks and filters them in Go, because the server evaluates only some of the conditions
+// (query_where.go).
 
 // Read implements [rheo.Store].
 func (m *mysqlStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
@@ -72,10 +71,11 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	return events, more, nil
 }
 
-// queryPage is like queryRows for events. It drops further rows once it has the bytes of a page, and reports whether it may have done so.
+// queryPage is like queryRows for events, but discards further rows once it has a page's worth of bytes. If isFull is
+// true, it may have discarded some.
 func (s *stream) queryPage(ctx context.Context, q *session, name string, args ...any) (events []rheo.Event, isFull bool, err error) {
 	var size storekit.PageSize
-	var current *sql.Rows // the statement may run again
+	var current *sql.Rows // detects a retry of the statement, which restarts the page
 	events, err = queryRows(ctx, q, func(rows *sql.Rows, e *rheo.Event) error {
 		if rows != current {
 			current = rows
@@ -92,8 +92,8 @@ func (s *stream) queryPage(ctx context.Context, q *session, name string, args ..
 	return events, len(events) > 0 && size.IsFull(), err
 }
 
-// chooseSource returns the table and the indexes that a query reads. All indexes begin with the stream, so the estimates of the server often
-// make a wrong one look as good as the right one.
+// chooseSource picks the table and indexes for a query. The choice can't be left to the server: every index starts with
+// the stream ID, so its estimates often make the wrong index look as good as the right one.
 func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit.QueryPlan) (clause, error) {
 	switch {
 	case slices.ContainsFunc(plan.Where, func(p store.Predicate) bool { return p.Field == "id" && (p.Op == "=" || p.Op == "in") }):
@@ -106,7 +106,8 @@ func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit
 	return m.throughIndex("PRIMARY"), nil
 }
 
-// chooseSourceForTime uses the index by_time if you have created it. The schema leaves it out, because it slows down each append.
+// chooseSourceForTime uses the by_time index if the user has created it. The schema omits that index because it slows
+// down every append.
 func (m *mysqlStore) chooseSourceForTime(ctx context.Context, s *stream, plan *storekit.QueryPlan) (clause, error) {
 	hasIndex, err := m.hasTimeIndex(ctx)
 	if err != nil || !hasIndex {
@@ -115,7 +116,7 @@ func (m *mysqlStore) chooseSourceForTime(ctx context.Context, s *stream, plan *s
 	if plan.Request.ByTime {
 		return m.throughIndex("by_time"), nil
 	}
-	const few = 10_000 // the server sorts them for each page
+	const few = 10_000 // the server has to sort this many rows for every page
 	count, err := queryRows(ctx, m.pool, scanNumber, "count-by-time", s.id, matchTime(plan), few+1)
 	if err != nil || count[0] <= few {
 		return m.throughIndex("by_time"), err
@@ -132,7 +133,7 @@ func (m *mysqlStore) throughIndex(names string) clause {
 	return m.newStatement("through-index", newClause(names))
 }
 
-// walkEvents yields the events that may be in the result of a query, in its order. The caller compares them with the conditions.
+// walkEvents yields a query's candidate events in order. The caller must still check each against the conditions.
 func (s *stream) walkEvents(ctx context.Context, q *session, statement string, plan storekit.QueryPlan, source clause) iter.Seq2[*rheo.Event, error] {
 	const maxChunk = 4096
 	return func(yield func(*rheo.Event, error) bool) {

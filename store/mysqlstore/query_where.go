@@ -9,14 +9,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file translates the conditions of a query to SQL. The translation may select too much, because Go checks each
-// event again, but never too little. For example, payload.country = "DE" becomes "the payload contains DE or a
-// backslash". That rules out most rows, and needs no JSON function.
+// This file translates a query's conditions to SQL. The SQL may select too much, since Go rechecks every event, but
+// never too little. For example, payload.country = "DE" becomes "the payload contains DE or a backslash", which rules
+// out most rows without a JSON function.
 //
-// The filters of groups use it, too (groupStorage.Select). If it selects too little, a group skips events for good.
+// Group filters use the same translation (groupStorage.Select), so selecting too little would make a group skip events
+// permanently.
 
-// translateOrder returns the order of a query, and the condition for events that follow the page before. It does not compare rows, as in
-// (part, seq) > (1, 2), because the server would use no index for that.
+// translateOrder returns a query's ORDER BY list and the condition for events after the previous page. It avoids row
+// comparisons such as (part, seq) > (1, 2), for which the server wouldn't use an index.
 func translateOrder(r *store.QueryRequest) (order, following clause) {
 	columns := "part ASC, seq ASC"
 	condition := "part > $1 OR part = $1 AND seq > $2"
@@ -34,7 +35,7 @@ func translateOrder(r *store.QueryRequest) (order, following clause) {
 	return newClause(columns), newClause(condition, r.AfterPartition, r.AfterSequence, r.AfterTime.UnixMicro())
 }
 
-// translateQuery returns the part of a query that the server checks.
+// translateQuery returns the conditions that the server can evaluate.
 func translateQuery(plan *storekit.QueryPlan) list {
 	where := []clause{matchSequences(plan), matchTime(plan)}
 	for _, p := range plan.Where {
@@ -53,7 +54,6 @@ func translateQuery(plan *storekit.QueryPlan) list {
 	return joinList(" AND ", where)
 }
 
-// matchSequences selects the partitions and sequences that a query reads.
 func matchSequences(plan *storekit.QueryPlan) clause {
 	if plan.Within == nil {
 		return newClause("part IN ($1) AND seq > $2 AND seq <= $3", commaList(plan.Partitions), plan.After, plan.Until)
@@ -66,16 +66,16 @@ func matchSequences(plan *storekit.QueryPlan) clause {
 	return newClause("($1)", joinList(" OR ", ranges))
 }
 
-// matchTime selects the events with the timestamps that a query asks for.
 func matchTime(plan *storekit.QueryPlan) clause {
 	before := int64(math.MaxInt64)
 	if !plan.Before.IsZero() {
 		before = plan.Before.UnixMicro()
 	}
-	return newClause("ts >= $1 AND ts < $2", plan.Since.UnixMicro(), before) // no event is older than the zero time
+	// A zero Since needs no special case, because no event is older than the zero time.
+	return newClause("ts >= $1 AND ts < $2", plan.Since.UnixMicro(), before)
 }
 
-// matchText selects rows whose column has one of the values. A text equals no value of another type.
+// matchText selects rows whose column equals one of the values. It ignores non-strings, which can never match.
 func matchText(column string, values []any) clause {
 	var texts []string
 	for _, value := range values {
@@ -89,8 +89,9 @@ func matchText(column string, values []any) clause {
 	return newClause(column+" IN ($1)", commaList(texts))
 }
 
-// matchContained selects rows whose JSON contains one of the values anywhere. If the JSON has a backslash, it may write the value in another
-// way. The JSON functions of the server would lose events: they round large numbers, and give up on deep documents.
+// matchContained selects rows whose JSON text contains one of the values, or a backslash, since an escape may spell a
+// value differently. The server's JSON functions would miss events, because they round large numbers and give up on
+// deeply nested documents.
 func matchContained(column string, values []any) clause {
 	const maxValues = 10
 	if len(values) > maxValues {

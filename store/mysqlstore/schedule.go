@@ -12,10 +12,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Scheduled events are rows of a table beside the log, unique by stream, key and name. So to schedule a name again
-// replaces its row. The methods of txStore run in your transaction. append_scheduled.go moves due events into the log.
+// Scheduled events have their own table, which is unique by stream, key and name, so scheduling a name again replaces
+// its row. The txStore methods run in the user's transaction. append_scheduled.go moves due events into the log.
 
-// readScheduleStream reads a stream from the database, because its scheduled events do not show that it was deleted.
+// readScheduleStream bypasses the stream cache, because a statement on the scheduled table wouldn't reveal that the
+// stream has been deleted.
 func (q *session) readScheduleStream(ctx context.Context, r store.ScheduleRequest) (*stream, error) {
 	row, err := q.readStreamRow(ctx, r.Stream)
 	if err != nil {
@@ -60,7 +61,7 @@ func (q *session) insertScheduled(ctx context.Context, r store.ScheduleRequest, 
 	return nil
 }
 
-// tableOfNames returns a table with the index, the key, the name and the version of each event.
+// tableOfNames returns a derived table with each event's index, key, name and version.
 func tableOfNames(events []rheo.ScheduledEvent) list {
 	rows := make([]clause, len(events))
 	for i := range events {
@@ -69,8 +70,8 @@ func tableOfNames(events []rheo.ScheduledEvent) list {
 	return uniteRows(rows)
 }
 
-// takeScheduled removes those of the events that still wait, and returns them with their IDs. If an open transaction has changed one, it
-// waits for that.
+// takeScheduled deletes the events that are still scheduled, and returns them with their IDs. It waits for any open
+// transaction that has changed one of them.
 func (s *stream) takeScheduled(ctx context.Context, q *session, events []rheo.ScheduledEvent) (taken []rheo.ScheduledEvent, err error) {
 	type row struct {
 		index       int
@@ -117,7 +118,7 @@ func (m *mysqlStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 	return idsOf(taken), nil
 }
 
-// Unschedule implements [rheo.Scheduler]. Rheo passes no versions in a transaction.
+// Unschedule implements [rheo.Scheduler]. The client never passes versions in a transaction.
 func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
 	s, err := t.tx.readScheduleStream(ctx, r)
 	for i := 0; i < len(events) && err == nil; i++ {
@@ -130,7 +131,7 @@ func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, event
 	return idsOf(taken), err
 }
 
-// idsOf leaves out names that were only reserved.
+// idsOf skips the placeholder rows of reserve-name, which have no ID.
 func idsOf(events []rheo.ScheduledEvent) (ids []string) {
 	for i := range events {
 		if events[i].ID != "" {
@@ -140,7 +141,8 @@ func idsOf(events []rheo.ScheduledEvent) (ids []string) {
 	return ids
 }
 
-// Scheduled implements [rheo.Scheduler]. It first reads from the index how many events fit into the page.
+// Scheduled implements [rheo.Scheduler]. It first reads the events' sizes from the index to learn how many fit on the
+// page.
 func (m *mysqlStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
 	s, err := m.pool.readScheduleStream(ctx, store.ScheduleRequest{Stream: r.Stream})
 	if err != nil {
@@ -178,7 +180,8 @@ func (m *mysqlStore) NextScheduled(ctx context.Context, streams []string) (next 
 			next[*name] = time.UnixMicro(due.Int64).UTC()
 		}
 		return err
-	}, "next-scheduled", commaList(append([]string{""}, streams...)), m.nowInSQL()) // a list must not be empty
+		// The empty name keeps the IN list from being empty, which SQL doesn't allow.
+	}, "next-scheduled", commaList(append([]string{""}, streams...)), m.nowInSQL())
 	now = next[""]
 	delete(next, "")
 	return next, now, err
@@ -221,7 +224,7 @@ func (q *session) findIDs(ctx context.Context, name string, ids map[int][]string
 	known, err := s.readByID(ctx, q, "events-and-staged-by-id", wanted)
 	for _, e := range wanted {
 		if first := known[uniqueIDOf(e)]; first != nil {
-			first.Sequence = cmp.Or(first.Sequence, -1) // a staged event has none yet
+			first.Sequence = cmp.Or(first.Sequence, -1) // a staged event has no sequence yet
 			found = append(found, *first)
 		}
 	}

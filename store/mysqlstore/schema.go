@@ -16,9 +16,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates and migrates the tables. MySQL commits each statement that changes the schema, so a migration can
-// be cut off in the middle. Therefore each of its statements can run twice, and only the last one records it as
-// applied. A lease in a table lets one process at a time do this.
+// MySQL commits each schema change separately, so a migration can be interrupted halfway. Every statement of a
+// migration is therefore idempotent, and only the last one records the migration as applied. A lease in the
+// schema_lease table lets one process migrate at a time.
 
 // Migrations yields the name and SQL of each migration in order, for use with your own migration tool. A migration
 // consists of several statements, each of which is safe to rerun after an interruption; the last one records that
@@ -33,7 +33,8 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 		return func(func(name, sql string) bool) {}
 	}
 	return func(yield func(name, sql string) bool) {
-		// Only a new database runs the first migration, and gets the guard this way; see switch.go.
+		// Only a new database runs the first migration, so prepending the guarded table gives new databases the guard
+		// without altering older ones; see switch.go.
 		prelude := "-- A new database gets this table with a constraint, so the later statement for it does nothing.\n" +
 			loadStatements(prefix)["create-guarded-ledgers"] + ";\n\n"
 		for name, script := range readSQLFiles("migrations", prefix) {
@@ -62,17 +63,18 @@ func (s *Store) EnsureSchema(ctx context.Context) error {
 	return m.repairViews(ctx)
 }
 
-// schemaPlan returns the scripts that the database still needs. Each has one or more statements.
+// schemaPlan returns the SQL scripts that the database still needs.
 type schemaPlan func(ctx context.Context) (scripts []string, err error)
 
-// changeSchema runs the scripts of a plan, unless another process does so first.
+// changeSchema runs a plan's scripts, or waits until another process has run them.
 func (m *mysqlStore) changeSchema(ctx context.Context, plan schemaPlan) error {
 	for {
 		scripts, err := plan(ctx)
 		if len(scripts) > 0 {
 			err = m.runWithLease(ctx, plan)
 		}
-		if !errors.Is(err, errOtherMigrates) && errorCode(err) != codeInterrupted { // on Galera, a CREATE interrupts others
+		// Also retry an interrupted statement, because on Galera one node's CREATE interrupts other statements.
+		if !errors.Is(err, errOtherMigrates) && errorCode(err) != codeInterrupted {
 			return err
 		}
 		select {
@@ -85,8 +87,8 @@ func (m *mysqlStore) changeSchema(ctx context.Context, plan schemaPlan) error {
 
 var errOtherMigrates = errors.New("another process is changing the schema")
 
-// runWithLease runs the scripts of a plan while it has the lease on the schema. If two nodes of a Galera cluster create the same view at
-// once, the whole cluster can hang. The lease is a row, because GET_LOCK does not reach other nodes.
+// runWithLease runs a plan's scripts while holding the schema lease, because a whole Galera cluster can hang if two
+// nodes create the same view at once. The lease is a row since GET_LOCK doesn't extend to other nodes.
 func (m *mysqlStore) runWithLease(ctx context.Context, plan schemaPlan) error {
 	holder := storekit.RandomVersion()
 	if err := m.createSchemaLease(ctx); err != nil {
@@ -95,8 +97,9 @@ func (m *mysqlStore) runWithLease(ctx context.Context, plan schemaPlan) error {
 	if err := m.takeSchemaLease(ctx, holder); err != nil {
 		return err
 	}
-	defer func() { _, _ = m.pool.exec(ctx, "end-schema-lease", holder) }() // otherwise it expires
-	scripts, err := plan(ctx)                                              // the last holder may have run them
+	// If releasing the lease fails, it simply expires.
+	defer func() { _, _ = m.pool.exec(ctx, "end-schema-lease", holder) }()
+	scripts, err := plan(ctx) // the last holder may have run the scripts
 	for _, script := range scripts {
 		for _, statement := range splitScript(script) {
 			if err := m.runSchemaStatement(ctx, holder, statement); err != nil {
@@ -116,10 +119,10 @@ var errTableBusy = errors.New("the schema was not changed, because another trans
 // quotedName matches the name of a table or view in a migration.
 var quotedName = regexp.MustCompile("`(\\w+)`")
 
-// runSchemaStatement tries a statement until it gets its locks. While it waits for the lock of a table or view, all later statements on that
-// wait, too. So it waits for one second, and lets time pass between the attempts.
+// runSchemaStatement retries a statement until it gets its locks. While a schema change waits for a table or view, all
+// later queries on that table queue behind it, so each attempt waits only one second and then backs off.
 func (m *mysqlStore) runSchemaStatement(ctx context.Context, holder int64, statement string) error {
-	const maxDelay = 16 * time.Second // less than the lease
+	const maxDelay = 16 * time.Second // shorter than the schema lease
 	for delay := time.Second; ; delay = min(2*delay, maxDelay) {
 		if err := m.takeSchemaLease(ctx, holder); err != nil {
 			return err
@@ -153,7 +156,6 @@ func (q *session) execWithShortWait(ctx context.Context, statement string) error
 	return err
 }
 
-// logger returns the logger of the options, or the default.
 func (m *mysqlStore) logger() *slog.Logger { return cmp.Or(m.options.Logger, slog.Default()) }
 
 func (m *mysqlStore) createSchemaLease(ctx context.Context) error {
@@ -167,7 +169,7 @@ func (m *mysqlStore) createSchemaLease(ctx context.Context) error {
 	return err
 }
 
-// takeSchemaLease takes or renews the lease.
+// takeSchemaLease acquires or renews the lease.
 func (m *mysqlStore) takeSchemaLease(ctx context.Context, holder int64) error {
 	const duration = 30 * time.Second
 	n, err := m.pool.exec(ctx, "take-schema-lease", holder, m.newStatement("clock"), duration.Microseconds())
@@ -187,7 +189,6 @@ func (s *Store) Ping(ctx context.Context) error {
 	return err
 }
 
-// findMissingMigrations returns the SQL of the migrations that the database does not have.
 func (m *mysqlStore) findMissingMigrations(ctx context.Context) ([]string, error) {
 	if err := m.beginCall(ctx); err != nil {
 		return nil, err

@@ -10,8 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// MySQL cannot rename a database, so people move its tables with RENAME TABLE, or load a dump into another one. Views cannot move that way,
-// and their text names the database. So a view can be missing, or show the events of another store.
+// MySQL can't rename a database, so people move the tables with RENAME TABLE or load a dump into another database.
+// Views can't be moved that way, and their definitions name the database, so a view can end up missing or showing
+// another store's events.
 
 // Inspect compares the database with the schema that Rheo created, and returns each difference along with its
 // remedy. It also reports whether you should run [Store.Switch]. Inspect is read-only; [Store.EnsureSchema] repairs
@@ -52,7 +53,7 @@ func describeBadView(view string) store.Defect {
 	}
 }
 
-// listViews returns the statement that gives each view its present text, by the name of the view.
+// listViews maps each view's name to the latest migration statement that defines it.
 func (m *mysqlStore) listViews() map[string]string {
 	statements := make(map[string]string)
 	for _, script := range Migrations(&m.options) {
@@ -65,7 +66,8 @@ func (m *mysqlStore) listViews() map[string]string {
 	return statements
 }
 
-// findBadViews returns the views that are missing or read other tables. It leaves out those that the user may not see.
+// findBadViews returns the views that are missing or read another store's tables. It skips views that the database user
+// isn't allowed to see.
 func (m *mysqlStore) findBadViews(ctx context.Context) (bad []string, err error) {
 	type view struct{ name, definition, database string }
 	scan := func(rows *sql.Rows, v *view) error { return rows.Scan(&v.name, &v.definition, &v.database) }
@@ -92,13 +94,14 @@ func (m *mysqlStore) findBadViews(ctx context.Context) (bad []string, err error)
 	return bad, nil
 }
 
-// repairViews creates the bad views again, and logs the views that stay bad.
+// repairViews recreates the bad views and logs the outcome for each.
 func (m *mysqlStore) repairViews(ctx context.Context) error {
 	found, err := m.findBadViews(ctx)
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	if err := m.changeSchema(ctx, m.planViewRepairs); err != nil && errorCode(err) == 0 { // with a code, the user may not create views
+	// Ignore errors from the server, because the database user may lack the privilege to create views.
+	if err := m.changeSchema(ctx, m.planViewRepairs); err != nil && errorCode(err) == 0 {
 		return err
 	}
 	left, err := m.findBadViews(ctx)
@@ -116,7 +119,8 @@ func (m *mysqlStore) repairViews(ctx context.Context) error {
 	return nil
 }
 
-// planViewRepairs is a [schemaPlan]. It leaves a schema with newer migrations alone, because it would put back older texts.
+// planViewRepairs is a [schemaPlan]. It leaves a schema with newer migrations alone, because it would restore outdated
+// view definitions.
 func (m *mysqlStore) planViewRepairs(ctx context.Context) (scripts []string, err error) {
 	version, err := queryRows(ctx, m.pool, scanVersion, "schema-version")
 	if err != nil || version[0].Latest > len(maps.Collect(Migrations(&m.options))) {

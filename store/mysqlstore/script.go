@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// script is a transaction whose statements are all known before it begins. If the server gets them in one round trip, it holds their locks only
-// while it works. Otherwise all other writers of a partition wait while each message crosses the network.
+// script is a transaction whose statements are all known in advance. If it is sent in one round trip, the server holds
+// its locks only while executing it, rather than while messages cross the network.
 //
-// A script cannot ask the program what to do next. In place of that it has checks, which end it with a rollback and an error:
+// A script can't ask the client what to do next. Instead it contains checks, which roll it back with an error:
 //
 //	script{steps: []step{
 //		newCheck(partitionsForUpdate, 2, storekit.ErrNoStream), // locks two rows, if both exist
@@ -22,12 +22,11 @@ type script struct {
 	steps  []step
 }
 
-// step is a statement of a script.
 type step struct {
 	statement clause
-	isQuery   bool // the statement selects one column of numbers, which are added to the result of the script
-	// If failure is set, the step is a check: it runs "SELECT COUNT(*) FROM <statement>". If the count differs from rows, the script
-	// rolls back and returns failure.
+	isQuery   bool // the statement selects one column of numbers, which are added to the script's result
+	// If failure is set, the step is a check: it runs "SELECT COUNT(*) FROM <statement>". If the count differs from
+	// rows, the script rolls back and returns failure.
 	rows    int
 	failure error
 }
@@ -36,17 +35,17 @@ func newCheck(from clause, rows int, failure error) step {
 	return step{statement: from, rows: rows, failure: failure}
 }
 
-// scriptForm is how a script travels to the server.
+// scriptForm is the way in which a script is sent to the server.
 type scriptForm int32
 
 const (
 	unknownForm    scriptForm = iota
 	oneByOne                  // a round trip for each statement
-	asBlock                   // a compound statement, which only MariaDB takes outside of a stored procedure
+	asBlock                   // a compound statement, which only MariaDB accepts outside stored procedures
 	withSemicolons            // needs multiStatements in the connection string
 )
 
-// findScriptForm returns the best form that the server and the pool allow. It asks only the first time.
+// findScriptForm returns the best form that the server and the pool allow, and caches it.
 func (m *mysqlStore) findScriptForm(ctx context.Context) (form scriptForm, err error) {
 	if server := m.server.Load(); server != nil && server.scriptForm() != unknownForm {
 		return server.scriptForm(), nil
@@ -57,8 +56,8 @@ func (m *mysqlStore) findScriptForm(ctx context.Context) (form scriptForm, err e
 			return err
 		}
 		if server.scriptForm() == unknownForm {
-			// findServer has chosen asBlock already if the server allows it. Here, two statements in one text show whether multiStatements is
-			// on: without it, they are a syntax error.
+			// findServer would already have chosen asBlock if the server allowed it. Probe for multiStatements, without
+			// which two statements in one text are a syntax error.
 			switch err := q.execPlain(ctx, "two-statements", reading); {
 			case err == nil:
 				server.form.Store(int32(withSemicolons))
@@ -76,7 +75,7 @@ func (m *mysqlStore) findScriptForm(ctx context.Context) (form scriptForm, err e
 
 func (s *server) scriptForm() scriptForm { return scriptForm(s.form.Load()) }
 
-// runScript runs a script on a connection of the pool. It begins again after a deadlock.
+// runScript runs a script on a pooled connection, and retries after a deadlock.
 func (m *mysqlStore) runScript(ctx context.Context, sc script) (result []int64, err error) {
 	form, err := m.findScriptForm(ctx)
 	if err != nil {
@@ -89,7 +88,7 @@ func (m *mysqlStore) runScript(ctx context.Context, sc script) (result []int64, 
 	return result, err
 }
 
-// runScript runs a script, and commits. If the session is in a transaction, the script continues that.
+// runScript runs a script and commits. If the session has an open transaction, the script continues it.
 func (q *session) runScript(ctx context.Context, form scriptForm, sc script) (result []int64, err error) {
 	if form != oneByOne {
 		return q.sendScript(ctx, form, sc)
@@ -104,7 +103,7 @@ func (q *session) runScript(ctx context.Context, form scriptForm, sc script) (re
 	return result, err
 }
 
-// runSteps makes a round trip for each step.
+// runSteps makes one round trip per step.
 func (q *session) runSteps(ctx context.Context, steps []step) (result []int64, err error) {
 	for _, s := range steps {
 		var numbers []int64
@@ -129,8 +128,9 @@ func (q *session) runSteps(ctx context.Context, steps []step) (result []int64, e
 
 // sendScript runs a script in one round trip.
 //
-// MySQL has IF and SIGNAL only in stored procedures. So a failing check stops the script with a subquery that returns two rows, which is the
-// error codeManyRows. Each check saves its index and its count in session variables, from which findFailure learns which one has failed.
+// MySQL allows IF and SIGNAL only in stored procedures, so a failing check aborts the script with a scalar subquery
+// that returns two rows (codeManyRows). Each check saves its index and count in session variables, from which
+// findFailure works out which check failed.
 func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (result []int64, err error) {
 	m := q.store
 	server := q.store.server.Load()
@@ -172,7 +172,6 @@ func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (r
 	return nil, err
 }
 
-// joinStatements returns one text with all statements.
 func (m *mysqlStore) joinStatements(form scriptForm, statements []clause) clause {
 	whole := newClause("$1", joinList(";\n", statements))
 	if form == asBlock {
@@ -181,8 +180,9 @@ func (m *mysqlStore) joinStatements(form scriptForm, statements []clause) clause
 	return whole
 }
 
-// beginAndQuery begins a transaction, runs a statement that locks, and then one that reads, all in one round trip. The transaction stays open. It
-// makes its snapshot only when it has the locks, so it reads what the last holder of these has written.
+// beginAndQuery begins a transaction and runs a locking statement and a read, all in one round trip. It leaves the
+// transaction open. The snapshot is created only after the locks are granted, so the read sees what their previous
+// holder wrote.
 func beginAndQuery[T any](ctx context.Context, q *session, form scriptForm, lock clause, scan scanner[T], read clause) (all []T, err error) {
 	m := q.store
 	server := m.server.Load()
@@ -199,7 +199,7 @@ func beginAndQuery[T any](ctx context.Context, q *session, form scriptForm, lock
 	return all, err
 }
 
-// findFailure returns the error of the check that has ended a script, or nil if its last check has passed.
+// findFailure returns the error of the check that aborted a script, or nil if the last check that ran succeeded.
 func (q *session) findFailure(ctx context.Context, steps []step) error {
 	type check struct{ step, rows int }
 	last, err := queryRows(ctx, q, func(rows *sql.Rows, c *check) error { return rows.Scan(&c.step, &c.rows) }, "last-check")
@@ -212,13 +212,13 @@ func (q *session) findFailure(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// readAllNumbers returns the rows of all results. It reads to the end, because the last result is that of the commit.
+// readAllNumbers returns the rows of all result sets. It must read to the end, because the last result is the commit's.
 func readAllNumbers(ctx context.Context, conn SQLExecutor, text string) (numbers []int64, err error) {
 	rows, err := conn.QueryContext(ctx, text)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = rows.Close() }() // Err returns its error
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for hasResult := true; hasResult; hasResult = rows.NextResultSet() {
 		for rows.Next() {
 			var n int64

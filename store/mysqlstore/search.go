@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file lets Rheo search a long log by time; see store.TimeMarks. To measure a block, it reads only the timestamps
-// of its events.
+// This file lets Rheo search a long log by time; see store.TimeMarks. Measuring a block of events reads only their
+// timestamps.
 
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
@@ -23,7 +23,6 @@ func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, err
 	return searchLog{s.mysql, found}, nil
 }
 
-// searchLog implements [rheo.SearchLog].
 type searchLog struct {
 	db     *mysqlStore
 	stream *stream
@@ -82,7 +81,6 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]st
 	return measurement.Marks(), nil
 }
 
-// readEnds returns the first and the last sequence of each partition.
 func (l searchLog) readEnds(ctx context.Context) ([]store.Block, error) {
 	ends, err := queryRows(ctx, l.db.pool, func(rows *sql.Rows, b *store.Block) error {
 		return rows.Scan(&b.Partition, &b.First, &b.Last)

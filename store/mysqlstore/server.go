@@ -13,32 +13,31 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// MySQL, MariaDB and Galera need different statements, and the settings of your connections are yours to choose. So the
-// store reads the version and the settings once. It refuses what it cannot work with, such as READ UNCOMMITTED, and
-// prepares a prefix or a comment that overrides the rest for each of its own statements.
+// MySQL, MariaDB and Galera need different statements, and the user controls the connections' settings. The store
+// therefore reads the version and settings once. It refuses settings that it can't work with, such as READ UNCOMMITTED,
+// and overrides the others for its own statements with a prefix or an optimizer hint.
 
-// server has what statements must know about the server.
 type server struct {
 	version      string
 	maxStatement int    // in bytes
-	prefix       string // changes settings for the statement that follows it
-	hints        string // do the same on MySQL, which has no such prefix
-	// isSerializable is true if a transaction locks all that it reads, unless it has asked for another isolation level.
+	prefix       string // MariaDB's SET STATEMENT prefix, if any setting needs an override
+	hints        string // the same overrides as optimizer hints, for MySQL
+	// isSerializable means that the default isolation level locks every row that a transaction reads.
 	isSerializable bool
 	form           atomic.Int32 // a scriptForm
 }
 
-// needsLevel reports whether a transaction must ask for READ COMMITTED.
+// needsLevel reports whether a transaction must explicitly ask for READ COMMITTED.
 func (s *server) needsLevel(level isolation) bool { return level == readCommitted || s.isSerializable }
 
-// addOverrides returns the statement with what changes the settings for it.
+// addOverrides makes the statement run with the settings that the store needs.
 func (s *server) addOverrides(statement clause) clause {
 	statement = s.addHints(statement)
 	statement.text = s.prefix + statement.text
 	return statement
 }
 
-// findServer describes the server. It asks only the first time.
+// findServer reads the server's settings on first use, and caches the result.
 func (m *mysqlStore) findServer(ctx context.Context, conn SQLExecutor) (*server, error) {
 	if known := m.server.Load(); known != nil {
 		return known, nil
@@ -55,10 +54,11 @@ func (m *mysqlStore) findServer(ctx context.Context, conn SQLExecutor) (*server,
 	return s, nil
 }
 
-// newServer returns [rheo.ErrRefused] if the store cannot keep its promises on a server with these settings.
-// The map has only the names that the statement settings lists (queries/server.sql).
+// newServer returns [rheo.ErrRefused] if the settings would break the store's guarantees. The map contains only the
+// variables that the settings statement lists (queries/server.sql).
 func newServer(settings map[string]string) (*server, error) {
-	if settings["version"] == "" { // it is among the last names
+	// The version sorts near the end of the list, so it is missing if sql_select_limit has truncated the result.
+	if settings["version"] == "" {
 		return nil, fmt.Errorf("%w: the server shows only %d of its settings; add sql_select_limit=DEFAULT to the connection string",
 			rheo.ErrRefused, len(settings))
 	}
@@ -81,10 +81,11 @@ func newServer(settings map[string]string) (*server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: cannot read the setting max_allowed_packet: %w", rheo.ErrRefused, err)
 	}
-	const reserve = 1024 // for the protocol
+	const reserve = 1024 // for protocol overhead
 	s := &server{version: settings["version"], maxStatement: packet - reserve, isSerializable: level == "SERIALIZABLE"}
 	isMariaDB := strings.Contains(settings["version"], "MariaDB")
-	// In the mode ORACLE, blocks have another syntax. Galera has its own ways to repeat the statements of a block after a conflict.
+	// Compound statements have a different syntax in ORACLE mode, and Galera may rerun their statements by itself after
+	// a conflict.
 	if isMariaDB && settings["wsrep_on"] != "ON" && !strings.Contains(settings["sql_mode"], "ORACLE") {
 		s.form.Store(int32(asBlock))
 	}
@@ -98,18 +99,20 @@ func newServer(settings map[string]string) (*server, error) {
 	return s, nil
 }
 
-// chooseOverrides returns the assignments that change settings for one statement, if the server needs any.
+// chooseOverrides returns the per-statement settings that this server needs.
 func chooseOverrides(settings map[string]string) ([]string, error) {
-	// A node of a Galera cluster may lack what another node has confirmed. With this value, reads and updates wait for it.
+	// A Galera node may not yet have applied a write that another node has confirmed. These bits of wsrep_sync_wait
+	// make reads and updates wait until it has.
 	const readsAndUpdates = 3
 	wait, _ := strconv.Atoi(settings["wsrep_sync_wait"])
 	changed := listOverrides(settings)
 	switch {
 	case settings["wsrep_on"] != "ON":
 	case strings.Contains(settings["version"], "MariaDB"): // only MariaDB has SET STATEMENT
-		// Even if this connection waits already, the others of the pool may not.
+		// Override the setting even if this connection has it, because others in the pool may not.
 		changed = append(changed, "wsrep_sync_wait=3")
-		// If MariaDB repeats a statement after a conflict, it leaves the changed settings on your connection. So the store repeats it.
+		// When MariaDB retries a statement after a conflict, it leaves the overrides set on the user's connection.
+		// Disable that retry, since the store has its own.
 		changed = append(changed, "wsrep_retry_autocommit=0")
 	case wait&readsAndUpdates != readsAndUpdates:
 		return nil, fmt.Errorf("%w: this node of a Galera cluster may return stale data; add wsrep_sync_wait=3 to the connection string",
@@ -123,14 +126,14 @@ func checkVersion(version string) error {
 	if strings.Contains(version, "MariaDB") {
 		oldest = []int{10, 6, 0}
 	}
-	// TiDB and Vitess speak the protocol of MySQL, but have their own transactions and AUTO_INCREMENT.
+	// TiDB and Vitess speak MySQL's protocol, but their transactions and AUTO_INCREMENT behave differently.
 	if isOlder(version, oldest...) || strings.Contains(version, "TiDB") || strings.Contains(version, "Vitess") {
 		return fmt.Errorf("%w: the server has the version %q; use MySQL 8.0.16 or MariaDB 10.6, or later", rheo.ErrRefused, version)
 	}
 	return nil
 }
 
-// isOlder reports whether a version such as "8.0.19-log" is below the given one, or cannot be read.
+// isOlder reports whether a version such as "8.0.19-log" is below the given one, or can't be parsed.
 func isOlder(version string, than ...int) bool {
 	found := make([]int, 3)
 	_, err := fmt.Sscanf(version, "%d.%d.%d", &found[0], &found[1], &found[2])
@@ -139,7 +142,7 @@ func isOlder(version string, than ...int) bool {
 
 var firstKeyword = regexp.MustCompile(`^\(*(SELECT|INSERT|UPDATE|DELETE)\b`)
 
-// addHints returns the statement with the comment in which MySQL takes the overrides. It must follow the first keyword.
+// addHints inserts the optimizer hints directly after the first keyword, where MySQL requires them.
 func (s *server) addHints(statement clause) clause {
 	if s.hints != "" {
 		statement.text = firstKeyword.ReplaceAllString(statement.text, "$0 "+s.hints)

@@ -9,11 +9,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Some settings of a connection silently change what a statement does. With sql_select_limit = 100, a read of 500
-// events would return 100, and the rest would seem to be missing. This file lists the values that the store needs, and
-// the settings that it cannot override and must warn of.
+// Some connection settings silently change what a statement does. With sql_select_limit = 100, a read of 500 events
+// would return 100, and the rest would appear to be missing. This file lists the values that the store needs, and warns
+// about the settings that it can't override.
 
-// readSettings returns the settings of a connection by their names: only those that the statement settings lists.
+// readSettings returns the connection's values for the variables that the settings statement lists.
 func (m *mysqlStore) readSettings(ctx context.Context, conn SQLExecutor) (map[string]string, error) {
 	read := func(statement string) (map[string]string, error) {
 		rows, err := scanRows(ctx, conn, func(rows *sql.Rows, r *[2]string) error { return rows.Scan(&r[0], &r[1]) }, statement, nil)
@@ -30,7 +30,7 @@ func (m *mysqlStore) readSettings(ctx context.Context, conn SQLExecutor) (map[st
 	return settings, err
 }
 
-// neededValues has settings that would cut results short, stop statements, or let duplicates in, and the values that Rheo needs.
+// neededValues gives the required values of settings that could truncate results, abort statements or admit duplicates.
 var neededValues = [][2]string{
 	{"sql_select_limit", "18446744073709551615"},
 	{"max_join_size", "18446744073709551615"},
@@ -38,10 +38,13 @@ var neededValues = [][2]string{
 	{"sql_auto_is_null", "OFF"},
 	{"unique_checks", "ON"},
 	{"max_sort_length", "1024"},
-	{"innodb_snapshot_isolation", "OFF"}, // or AckTx would fail whenever another consumer has changed the ledger since your transaction began
+	// With snapshot isolation, AckTx would fail whenever another consumer had changed the ledger since the user's
+	// transaction began.
+	{"innodb_snapshot_isolation", "OFF"},
 }
 
-// listOverrides returns the assignments that each statement needs. They do not change your connection.
+// listOverrides returns an assignment for each setting that differs from neededValues. The assignments apply per
+// statement, and leave the user's connection unchanged.
 func listOverrides(settings map[string]string) (assignments []string) {
 	for _, needed := range neededValues {
 		if value, exists := settings[needed[0]]; exists && value != needed[1] {

@@ -17,13 +17,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Statements are not prepared, because each size of a batch would need another one. Their values are written into the
-// text instead, in forms that need no escaping:
+// This file loads the named statements and builds SQL text. Statements aren't prepared, because every batch size would
+// need its own. Instead, values are written into the text in forms that need no escaping:
 //
 //	newClause("part = $1 AND id IN ($2)", 3, commaList([]string{"a", "b"}))
 //	part = 3 AND id IN (x'61',x'62')
-//
-// This file loads the named statements, and has the types that build such texts.
 
 //go:embed queries migrations
 var sqlFiles embed.FS
@@ -40,11 +38,12 @@ func checkPrefix(prefix string) error {
 	return nil
 }
 
-// readSQLFiles yields the name and the text of each file in a folder. It replaces each {name} by the quoted name of a table or view.
+// readSQLFiles yields the name and text of each file in a folder, with every {name} replaced by the quoted, prefixed
+// name of that table or view.
 func readSQLFiles(folder, prefix string) iter.Seq2[string, string] {
 	return func(yield func(name, text string) bool) {
 		names := strings.NewReplacer("{guard}", nameGuard(prefix), "{", "`"+prefix, "}", "`")
-		files, _ := sqlFiles.ReadDir(folder) // embedded files cannot fail
+		files, _ := sqlFiles.ReadDir(folder) // reading embedded files can't fail
 		for _, file := range files {
 			text, _ := sqlFiles.ReadFile(folder + "/" + file.Name())
 			if !yield(strings.TrimSuffix(file.Name(), ".sql"), names.Replace(string(text))) {
@@ -54,7 +53,7 @@ func readSQLFiles(folder, prefix string) iter.Seq2[string, string] {
 	}
 }
 
-// loadStatements returns the SQL of queries/ by the name above each statement.
+// loadStatements maps each "-- name:" in the queries directory to its SQL, without the unindented comments.
 func loadStatements(prefix string) map[string]string {
 	statements := make(map[string]string)
 	for _, file := range readSQLFiles("queries", prefix) {
@@ -66,9 +65,9 @@ func loadStatements(prefix string) map[string]string {
 	return statements
 }
 
-// clause is a statement, or a part of one. In its text, $1 to $9 stand for the arguments. An argument is nil, an int, an int64, a string,
-// a []byte, a list or another clause. A pointer to a string or a []byte saves an allocation. The text never comes from a user.
-// Without arguments, $ stands for itself, as in a JSON path.
+// clause is a statement or a fragment of one, in whose text $1 to $9 stand for the arguments. An argument can be nil,
+// an int, an int64, a string, a []byte, a list or another clause. Passing a pointer to a string or []byte saves an
+// allocation. The text must never come from user input. In a clause without arguments, $ is literal, as in a JSON path.
 type clause struct {
 	text string
 	args []any
@@ -80,12 +79,11 @@ func (m *mysqlStore) newStatement(name string, args ...any) clause {
 	return clause{m.statements[name], args}
 }
 
-// followedBy returns the clause with more text at its end. It still begins with its own text, which addHints needs.
+// followedBy appends more to the clause. Nesting the clause instead would hide its first keyword from addHints.
 func (c clause) followedBy(more list) clause {
 	return clause{c.text + " $" + strconv.Itoa(len(c.args)+1), append(slices.Clip(c.args), more)}
 }
 
-// list has arguments with a separator between them.
 type list struct {
 	separator string
 	items     []any
@@ -101,10 +99,9 @@ func joinList[T any](separator string, items []T) list {
 
 func commaList[T any](items []T) list { return joinList(",", items) }
 
-// newRow returns the values in parentheses.
 func newRow(values ...any) clause { return newClause("($1)", list{",", values}) }
 
-// newTable returns a query whose one column has the numbers, in their order.
+// newTable returns a one-column query that yields the numbers in order.
 func newTable[Number int | int64](column string, numbers []Number) list {
 	rows := make([]clause, len(numbers))
 	text := "SELECT $1 AS " + column
@@ -114,8 +111,8 @@ func newTable[Number int | int64](column string, numbers []Number) list {
 	return uniteRows(rows)
 }
 
-// uniteRows returns the union of queries that each select one row of constants. It nests a long union, because
-// MySQL 8.4 runs out of stack on one with thousands of parts.
+// uniteRows joins single-row queries with UNION ALL. It nests a long union, because MySQL 8.4 runs out of stack on one
+// with thousands of parts.
 func uniteRows(rows []clause) list {
 	const maxParts = 1024
 	if len(rows) <= maxParts {
@@ -128,7 +125,7 @@ func uniteRows(rows []clause) list {
 	return uniteRows(nested)
 }
 
-// byPartition returns an expression that has the value with index i in the row of partitions[i].
+// byPartition returns an SQL expression that evaluates to value(i) in the row of partitions[i].
 func byPartition(partitions []int, value func(i int) any) any {
 	if len(partitions) == 1 {
 		return value(0)
@@ -140,10 +137,11 @@ func byPartition(partitions []int, value func(i int) any) any {
 	return newClause("CASE part $1 END", joinList(" ", cases))
 }
 
-// maxListed limits the values or ranges in a condition. With many more, the server no longer looks them up in an index one by one.
+// maxListed limits the number of values or ranges in a condition. With many more, the server stops looking them up
+// individually in the index.
 const maxListed = 500
 
-// matchRanges returns conditions that together select the ranges of each partition, in order. Run a statement for each.
+// matchRanges returns conditions that together select the ranges, in order. Each condition needs its own statement.
 func matchRanges(ranges map[int][]store.Range) (conditions []list) {
 	var all []clause
 	for _, partition := range slices.Sorted(maps.Keys(ranges)) {
@@ -157,7 +155,7 @@ func matchRanges(ranges map[int][]store.Range) (conditions []list) {
 	return conditions
 }
 
-// splitBySize yields parts of items that are small enough for one statement each. An item that is too large has a part of its own.
+// splitBySize splits items into chunks that each fit in one statement. An oversized item gets a chunk of its own.
 func splitBySize[T any](items []T, size func(T) int) iter.Seq[[]T] {
 	const (
 		maxItems = 1000
@@ -181,17 +179,17 @@ func splitBySize[T any](items []T, size func(T) int) iter.Seq[[]T] {
 	}
 }
 
-// encoder writes the arguments of a statement into its text. So the statement takes one round trip and need not be prepared. Texts become
-// hexadecimal or Base64, which need no escapes and mean the same in every character set and SQL mode.
+// encoder inlines a statement's arguments, so that it needs no preparation and takes one round trip. Strings are
+// written as hexadecimal or Base64, which mean the same in every character set and SQL mode.
 type encoder struct {
 	text []byte
-	// If usesParameters is true, the text gets question marks, and parameters gets the values.
+	// usesParameters makes the encoder write placeholders instead, and collect the values in parameters.
 	usesParameters bool
 	parameters     []any
 	parameterBytes int
 }
 
-// encoders keeps the memory of texts, which are large for each append.
+// encoders reuses the text buffers, which are large for appends.
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
 func newEncoder(prefix string, usesParameters bool) *encoder {
@@ -231,7 +229,7 @@ func (e *encoder) writeArgument(argument any) {
 		e.writeBytes(*a)
 	case nil:
 		if e.usesParameters {
-			e.writeParameter("FROM_BASE64(?)", nil) // the same text as with a value
+			e.writeParameter("FROM_BASE64(?)", nil) // keep the text the same as for a non-nil value
 		} else {
 			e.text = append(e.text, "NULL"...)
 		}
@@ -249,7 +247,8 @@ func (e *encoder) writeNumber(n int64) {
 }
 
 func (e *encoder) writeBytes(b []byte) {
-	const maxHex = 64 << 10 // the server decodes hexadecimal faster, but Base64 lets larger values fit into a statement
+	// The server decodes hexadecimal faster, but Base64 lets larger values fit in a statement.
+	const maxHex = 64 << 10
 	switch {
 	case e.usesParameters:
 		e.writeParameter("FROM_BASE64(?)", base64.StdEncoding.EncodeToString(b))
@@ -266,7 +265,7 @@ func (e *encoder) writeParameter(placeholder string, value any) {
 	e.parameters = append(e.parameters, value)
 }
 
-// matchNames selects the rows whose column has one of the names, or all rows if there are no names.
+// matchNames selects the rows whose column is among the names, or all rows if names is empty.
 func matchNames(column string, names []string) clause {
 	if len(names) == 0 {
 		return newClause("TRUE")

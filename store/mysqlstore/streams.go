@@ -15,11 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates, finds and describes streams. Statements name a stream by the random ID of its row, and the process
-// caches that ID by name. Another process may delete the stream and create it again. A statement then finds no row with
-// the old ID, and withStream looks the name up once more.
+// Statements identify a stream by the random ID of its row, which the process caches by name. If another process
+// deletes and recreates the stream, a statement finds no row with the old ID, and withStream looks up the name again.
 
-// stream has what never changes of a stream, and what the calls of this process share.
+// stream holds a stream's immutable properties and the state that this process's calls share.
 type stream struct {
 	id         int64
 	name       string
@@ -32,14 +31,13 @@ type stream struct {
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
 	appended     []atomic.Int64                    // see [delivery.Options]
-	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
+	// checkDuplicatesFirst is how many more appends will look up duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
-	moveStagedFirst      atomic.Int64          // the number of appends that move staged events before they write
-	appendsAlone         atomic.Int64          // how many appends in a row have found no events of others before their own
-	lastKept             atomic.Pointer[place] // after which removeKept continues
+	moveStagedFirst      atomic.Int64          // how many more appends will move staged events before writing
+	appendsAlone         atomic.Int64          // consecutive appends with no other writer's events in between
+	lastKept             atomic.Pointer[place] // where the next removeKept resumes
 }
 
-// streamRow is a stream as the database has it.
 type streamRow struct {
 	id        int64
 	createdAt int64
@@ -66,8 +64,8 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 	return rows[0], err
 }
 
-// readStream asks the database for a stream. Afterwards, its log has the events of all transactions that had committed, unless
-// ctx allows staged events.
+// readStream reads a stream from the database and caches it. Unless ctx comes from store.AllowPending, it also moves
+// the staged events of committed transactions into the log.
 func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, error) {
 	row, err := m.pool.readStreamRow(ctx, name)
 	if errors.Is(err, storekit.ErrNoStream) {
@@ -83,7 +81,7 @@ func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, erro
 	return s, err
 }
 
-// readSameStream returns an error if the stream has another ID than the request relies on.
+// readSameStream is like readStream, but fails if the stream's ID isn't the one that the request expects.
 func (m *mysqlStore) readSameStream(ctx context.Context, name, id string) (*stream, error) {
 	s, err := m.readStream(ctx, name)
 	if err != nil {
@@ -108,14 +106,14 @@ func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
 	return s
 }
 
-// cachedStream returns the stream that had this name when the database was last asked, or nil.
 func (m *mysqlStore) cachedStream(name string) *stream {
 	cached, _ := m.streams.Load(name)
 	s, _ := cached.(*stream)
 	return s
 }
 
-// withStream calls use with the cached stream. If there is none, or if use finds that it was deleted, it asks the database first.
+// withStream calls use with the cached stream. If the stream isn't cached, or use reports that it was deleted,
+// withStream reads it from the database and calls use with the result.
 func (m *mysqlStore) withStream(ctx context.Context, name string, use func(*stream) error) error {
 	if err := m.beginCall(ctx); err != nil {
 		return err
@@ -132,8 +130,8 @@ func (m *mysqlStore) withStream(ctx context.Context, name string, use func(*stre
 	return use(s)
 }
 
-// changeStream calls change in a transaction that has locked the stream, and then wakes the consumers of all processes.
-// It is for rare changes, which run one at a time. Appends, fetches and settles do not need this lock.
+// changeStream calls change in a transaction that holds the stream lock, and then wakes the consumers in all processes.
+// The lock serializes rare changes; appends, fetches and settlements don't take it.
 func (m *mysqlStore) changeStream(ctx context.Context, s *stream, change func(*session) error) error {
 	err := m.runTransaction(ctx, readCommitted, func(q *session) error {
 		if n, err := q.exec(ctx, "lock-stream", s.id); err != nil || n == 0 {
@@ -147,9 +145,9 @@ func (m *mysqlStore) changeStream(ctx context.Context, s *stream, change func(*s
 	return err
 }
 
-// Confirm implements [store.Confirmer]. With semi-synchronous replication, a commit can be visible while it waits for a replica. Only a
-// transaction that has changed a row waits, too. Confirm changes one of a few rows that serve no other purpose, so that
-// it never waits for a repair or a trim.
+// Confirm implements [store.Confirmer]. With semi-synchronous replication, a commit can be visible while it is still
+// waiting for a replica, and only a transaction that changes a row waits as well. Confirm updates one of a few
+// dedicated rows, so that it never queues behind a repair or a trim.
 func (m *mysqlStore) Confirm(ctx context.Context, _ string) error {
 	const rows = 64
 	if err := m.beginCall(ctx); err != nil {
@@ -170,7 +168,7 @@ func (m *mysqlStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 			if err := m.createStream(ctx, name, wanted); errorCode(err) != codeDuplicate {
 				return err
 			}
-			continue // another process was faster
+			continue // another process created the stream first
 		}
 		if err != nil {
 			return err
@@ -261,7 +259,6 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 	return infos, staged, nil
 }
 
-// partitionRow has the sequences of the first and the last event of a partition.
 type partitionRow struct {
 	partition   int
 	first, last int64
@@ -271,7 +268,6 @@ func scanPartition(rows *sql.Rows, r *partitionRow) error {
 	return rows.Scan(&r.partition, &r.first, &r.last)
 }
 
-// readPartitions returns the first and the last sequence of each partition.
 func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []int64, err error) {
 	rows, err := queryRows(ctx, q, scanPartition, "partitions", s.id)
 	if err != nil || len(rows) < s.partitions {
@@ -284,7 +280,7 @@ func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []
 	return first, last, nil
 }
 
-// lockPartitions returns the last sequence of each partition, and keeps others from appending to them.
+// lockPartitions locks the partitions against other appends, and returns their last sequences.
 func (s *stream) lockPartitions(ctx context.Context, q *session, partitions []int) (last map[int]int64, err error) {
 	rows, err := queryRows(ctx, q, scanPartition, "lock-partitions", s.id, commaList(partitions))
 	if err != nil || len(rows) < len(partitions) {

@@ -7,12 +7,12 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The dashboard and the metrics describe all groups of all streams. This file does that with the same few round trips
-// for five streams and for five thousand.
+// The dashboard and the metrics describe every group of every stream. The calls in this file take the same few round
+// trips for five streams as for five thousand.
 
 // GroupsOf implements [rheo.Surveyor].
 func (m *mysqlStore) GroupsOf(ctx context.Context, streams ...string) ([]rheo.GroupInfo, error) {
-	if _, err := m.Streams(ctx, streams...); err != nil { // it gives staged events their sequences
+	if _, err := m.Streams(ctx, streams...); err != nil { // moves staged events into the log
 		return nil, err
 	}
 	return m.describeGroups(ctx, matchNames("s.name", streams), nil)

@@ -13,14 +13,15 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// Earlier releases know nothing of lease rows (lease_rows.go), and would deliver an acknowledged event again. So they
-// must not write the ledgers of a group in the layout Rows. They must still read them, or their retention and their
-// metrics would fail for all groups.
+// Older releases don't know about lease rows (lease_rows.go), and would redeliver events that are acknowledged there.
+// They must therefore be kept from writing the ledgers of a group in the Rows layout. They still have to read those
+// ledgers, or their retention and metrics would fail for every group.
 //
-// Such ledgers have negative versions, so a call that reads or swaps one knows its layout. Earlier releases write positive
-// versions. The guard refuses that: a CHECK constraint with the column uses_rows, which only the creation and the switch
-// of a group write. A new database is created with the guard. An older one gets it with its first switch, so that no
-// migration needs the privilege ALTER, or waits for a backup.
+// Ledgers in the Rows layout have negative versions, which also tells any call that reads or swaps a ledger which
+// layout it has. Older releases write positive versions, and a CHECK constraint called the guard refuses those if the
+// uses_rows column is set. Only creating or switching a group writes that column. A new database is created with the
+// guard, but an older one gets it on its first switch, so that no migration needs the ALTER privilege or waits for a
+// backup.
 
 // Layout determines where your transactions record their acknowledgements for a group.
 type Layout string
@@ -33,7 +34,7 @@ const (
 	Ledgers Layout = "ledgers"
 )
 
-// sign returns that of the versions of ledgers.
+// sign returns the sign of ledger versions in this layout.
 func (l Layout) sign() int {
 	if l == Rows {
 		return -1
@@ -41,8 +42,8 @@ func (l Layout) sign() int {
 	return 1
 }
 
-// nameGuard returns the quoted name of the constraint. It has the remedy, because it is all that an earlier release
-// shows. MySQL wants it to be unique in the database, and allows 64 characters.
+// nameGuard returns the constraint's quoted name. The name spells out the remedy, because it is all that an older
+// release's error shows. MySQL requires it to be unique in the database, and at most 64 characters long.
 func nameGuard(prefix string) string {
 	return fmt.Sprintf("`upgrade this program, or run: rheo switch ledgers (%08x)`", crc32.ChecksumIEEE([]byte(prefix)))
 }
@@ -76,7 +77,7 @@ func (s *Store) Switch(ctx context.Context, to Layout, groups ...store.GroupName
 	for _, name := range groups {
 		isChanged, err := m.switchGroup(ctx, name, to)
 		switch {
-		case isAll && errors.Is(err, rheo.ErrNotFound): // it was deleted meanwhile
+		case isAll && errors.Is(err, rheo.ErrNotFound): // the group was deleted in the meantime
 		case err != nil:
 			return switched, fmt.Errorf("cannot switch group %q of stream %q to %s: %w", name.Group, name.Stream, to, err)
 		case isChanged:
@@ -93,7 +94,7 @@ func (s *Store) Switch(ctx context.Context, to Layout, groups ...store.GroupName
 	return switched, err
 }
 
-// beginSwitchOfAll sets the layout of new groups, and returns the groups that have the other one.
+// beginSwitchOfAll sets the layout for new groups, and returns the groups that still have to be switched.
 func (m *mysqlStore) beginSwitchOfAll(ctx context.Context, to Layout) ([]store.GroupName, error) {
 	choice := "choose-ledgers"
 	if to == Rows {
@@ -105,7 +106,8 @@ func (m *mysqlStore) beginSwitchOfAll(ctx context.Context, to Layout) ([]store.G
 	if _, err := m.pool.exec(ctx, choice); err != nil {
 		return nil, err
 	}
-	if _, err := m.pool.exec(ctx, "touch-streams"); err != nil { // waits for the groups that are being created
+	// Locking every stream waits for the groups that are being created with the old layout.
+	if _, err := m.pool.exec(ctx, "touch-streams"); err != nil {
 		return nil, err
 	}
 	return m.listGroupsToSwitch(ctx, to)
@@ -116,7 +118,8 @@ func (m *mysqlStore) listGroupsToSwitch(ctx context.Context, to Layout) ([]store
 	return queryRows(ctx, m.pool, scan, "groups-to-switch", to.sign())
 }
 
-// planGuard is a [schemaPlan]. It first records the layout of new groups, which the guard alone would change.
+// planGuard is a [schemaPlan] that adds the guard. It first records Ledgers as the layout for new groups, because the
+// guard's mere presence would make Rows the default.
 func (m *mysqlStore) planGuard(ctx context.Context) ([]string, error) {
 	_, err := queryRows(ctx, m.pool, scanNumber, "find-guard")
 	if errorCode(err) == codeNoColumn {
@@ -125,7 +128,7 @@ func (m *mysqlStore) planGuard(ctx context.Context) ([]string, error) {
 	return nil, err
 }
 
-// findNewLayout returns the layout with which a group begins.
+// findNewLayout returns the layout for a new group.
 func (q *session) findNewLayout(ctx context.Context) (Layout, error) {
 	var choices []int64
 	_, err := queryRows(ctx, q, scanNumber, "find-guard")
@@ -138,7 +141,6 @@ func (q *session) findNewLayout(ctx context.Context) (Layout, error) {
 	return Rows, err
 }
 
-// switchGroup returns false if the group has the layout already.
 func (m *mysqlStore) switchGroup(ctx context.Context, name store.GroupName, to Layout) (isChanged bool, err error) {
 	g, err := m.readGroup(ctx, name.Stream, name.Group)
 	if err == nil && to == Rows {
@@ -169,14 +171,16 @@ func (m *mysqlStore) switchGroup(ctx context.Context, name store.GroupName, to L
 	return isChanged, err
 }
 
-// rewriteForSwitch moves all notes into the locked ledgers, and gives these new versions, so that no cached ledger can be
-// swapped. The open lease rows stay, to send their transactions to the ledger. The next switch removes what is left.
+// rewriteForSwitch applies all notes to the locked ledgers and gives them new versions, so that a swap based on a
+// cached ledger fails. Unacknowledged lease rows remain, as rowSwitchedBack, to redirect their transactions to the
+// ledger. The next switch removes any that are left.
 func (g *group) rewriteForSwitch(ctx context.Context, tx *session, ledgers []delivery.Row) error {
 	rows, err := g.lockAllLeaseRows(ctx, tx, ledgers)
 	if err != nil {
 		return err
 	}
-	w := new(delivery.Write) // without Ordered, a poll only looks at a blocked partition in vain
+	// Leaving Ordered unset is harmless: at worst, consumers poll a blocked partition for nothing.
+	w := new(delivery.Write)
 	for i := range ledgers {
 		c, err := delivery.NewChange(ledgers[i])
 		if err != nil {
@@ -192,10 +196,11 @@ func (g *group) rewriteForSwitch(ctx context.Context, tx *session, ledgers []del
 	return err
 }
 
-// findDueSwitch returns one warning for all groups in the layout Ledgers, or nothing.
+// findDueSwitch returns a single warning if any groups are still in the Ledgers layout.
 func (m *mysqlStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
 	groups, err := m.listGroupsToSwitch(ctx, Rows)
-	if errorCode(err) == codeTableDenied || errorCode(err) == codeNoTable { // other checks name a missing table
+	// Other checks report a missing table.
+	if errorCode(err) == codeTableDenied || errorCode(err) == codeNoTable {
 		return nil, nil
 	}
 	if err != nil || len(groups) == 0 {

@@ -56,7 +56,8 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err
 	}
-	// A library may prepare each text and keep it, as GORM does with PrepareStmt. Then the values must not be in the text.
+	// A library may prepare each text and keep it, as GORM does with PrepareStmt. Then the values must not be in the
+	// text.
 	_, isPlain := t.tx.(*sql.Tx)
 	const spareBytes = 256 << 10 // an event must also fit into the longer statement that moves it to the log
 	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, usesParameters: !isPlain, spareBytes: spareBytes}
@@ -66,9 +67,9 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return &txStore{own.mysql, q, t.last}, nil
 }
 
-// txStore is the store in your transaction. Only its own methods run there, and not those of mysqlStore. They use no other
-// connection, because your transaction may have the last one of the pool. They fill no cache, because your transaction may see an old
-// snapshot, and may roll back.
+// txStore is the store in your transaction. Only its own methods run there, and not those of mysqlStore. They use no
+// other connection, because your transaction may have the last one of the pool. They fill no cache, because your
+// transaction may see an old snapshot, and may roll back.
 type txStore struct {
 	*mysqlStore
 	tx   *session
@@ -120,7 +121,8 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 			return nil, 0, err
 		}
 	}
-	// Duplicates are dropped later. If your transaction wrote nothing, its commit would not wait for a replica that lacks the first event.
+	// Duplicates are dropped later. If your transaction wrote nothing, its commit would not wait for a replica that
+	// lacks the first event.
 	if err := s.insertEvents(ctx, t.tx, "insert-staged", staged); err != nil {
 		return nil, 0, err
 	}

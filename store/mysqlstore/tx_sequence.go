@@ -13,17 +13,17 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Events that your transaction has staged have a number of arrival, but no sequence. After the commit, this file moves
-// them into the log, in the order of their arrival. One step reads the oldest of them without a lock. Then a script
-// locks their partitions, checks that they are all still there, copies them with their sequences, and deletes them. If
-// another process was faster, the check fails, and the step plans again.
+// Events that a user's transaction has staged have an arrival number but no sequence. After the commit, this file moves
+// them into the log in arrival order. Each step reads the oldest staged events without locks. A script then locks their
+// partitions, checks that the events are all still staged, copies them into the log and deletes them. If another
+// process got there first, the check fails and the step plans again.
 
-// stagedMove moves the events that committed transactions have appended to one stream. Its mover makes one step at a time.
+// stagedMove moves one stream's staged events into the log. Its storekit.Mover runs only one step at a time.
 type stagedMove struct {
 	store  *mysqlStore
 	stream *stream
-	// limit is the number of events that the next step looks at. The server reads a payload to tell its size, so there are few while they are
-	// large.
+	// limit is how many events the next step examines. It shrinks when events are large, because the server has to read
+	// a payload to report its size.
 	limit int
 }
 
@@ -34,19 +34,20 @@ func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
 
 var errStagedFirst = errors.New("the stream may have staged events")
 
-// lookForStaged asks whether the stream has staged events, and returns a function that waits for the answer: nil or errStagedFirst. Call it at least
-// once. The question has a connection before lookForStaged returns, so you can wait for the answer while you hold another one.
+// lookForStaged checks in the background whether the stream has staged events, so that an append without scripts can
+// start writing in the meantime. The append's own transaction can't run the check, because it would wait for open
+// transactions.
 //
-// So an append that sends one statement at a time need not wait for the answer before it writes. Its own statements cannot ask, because they
-// would wait for open transactions.
+// The returned function waits for the answer, nil or errStagedFirst, and must be called at least once. The check
+// already has its connection when lookForStaged returns, so it is safe to wait while holding another.
 func (m *mysqlStore) lookForStaged(ctx context.Context, s *stream) func() error {
 	conn, err := m.db.Conn(ctx)
 	if err != nil {
-		return func() error { return errStagedFirst } // the mover gets the error, too
+		return func() error { return errStagedFirst } // the mover will run into the error and report it
 	}
 	answer := make(chan error, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the caller may hold locks
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the caller may be holding locks
 		defer cancel()
 		var found []int64
 		err := m.useConn(ctx, conn, "", func(q *session) (err error) {
@@ -61,7 +62,6 @@ func (m *mysqlStore) lookForStaged(ctx context.Context, s *stream) func() error 
 	return sync.OnceValue(func() error { return <-answer })
 }
 
-// stagedRow is an event in the table of staged events.
 type stagedRow struct {
 	arrival   int64
 	partition int
@@ -69,13 +69,12 @@ type stagedRow struct {
 
 func scanStagedRow(rows *sql.Rows, r *stagedRow) error { return rows.Scan(&r.arrival, &r.partition) }
 
-// stagedBatch is the oldest staged events of a stream.
 type stagedBatch struct {
-	rows   []stagedRow // by arrival
+	rows   []stagedRow // in arrival order
 	newest int64       // see [storekit.Moved]
 }
 
-// step is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
+// step is a [storekit.MoveStep]. It is idempotent, so an interrupted step is reported like an interrupted read.
 func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
 	m := p.store
 	s := p.stream
@@ -85,10 +84,11 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 	}
 	dropped, err := p.moveRows(ctx, batch.rows, wait)
 	switch {
-	case errors.Is(err, storekit.ErrNoStream): // it was deleted, or the step has skipped a locked partition
+	case errors.Is(err, storekit.ErrNoStream): // the stream was deleted, or a locked partition was skipped
 		return storekit.Moved{IsBusy: !wait}, nil
 	case errors.Is(err, rheo.ErrAmbiguous):
-		return storekit.Moved{}, storeError(ctx, errors.New(err.Error()), reading) // only the text, because the cause would still be ErrAmbiguous
+		// Keep only the text, because a wrapped cause would still match ErrAmbiguous.
+		return storekit.Moved{}, storeError(ctx, errors.New(err.Error()), reading)
 	case err != nil:
 		return storekit.Moved{}, err
 	}
@@ -101,7 +101,8 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 	return storekit.Moved{Last: batch.rows[len(batch.rows)-1].arrival, Newest: batch.newest}, nil
 }
 
-// chooseBatch locks nothing. If another process moves some of the events meanwhile, the others are still the next ones.
+// chooseBatch returns the oldest staged events. It needs no lock, because if another process moves some of them in the
+// meantime, the rest are still next in line.
 func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err error) {
 	type row struct {
 		stagedRow
@@ -128,10 +129,11 @@ func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err er
 
 var errTakenMeanwhile = errors.New("another transaction has taken some of the events")
 
-// moveRows moves the events that are still staged. It drops events whose ID the log has, and returns those with another
-// content.
+// moveRows moves the events that are still staged. It drops any event whose ID is already in the log, and returns the
+// dropped events whose content was different.
 //
-// It plans without a lock, and its script fails if the plan no longer fits. Each new plan has fewer events to add, so it comes to an end.
+// It plans without locks, and the script fails if the plan has become stale. The loop ends because each new plan has
+// fewer events to move.
 func (p *stagedMove) moveRows(ctx context.Context, rows []stagedRow, wait bool) (dropped []*rheo.Event, err error) {
 	m := p.store
 	s := p.stream
@@ -164,7 +166,7 @@ func (p *stagedMove) moveRows(ctx context.Context, rows []stagedRow, wait bool) 
 	return nil, nil
 }
 
-// findNew returns the rows whose IDs are new to the log, and the events that differ from the first one with their ID.
+// findNew returns the rows whose IDs aren't in the log, and the events that reuse an ID with different content.
 func (p *stagedMove) findNew(ctx context.Context, rows []stagedRow) (added []stagedRow, dropped []*rheo.Event, err error) {
 	q := p.store.pool
 	s := p.stream
@@ -177,14 +179,16 @@ func (p *stagedMove) findNew(ctx context.Context, rows []stagedRow) (added []sta
 	if err != nil {
 		return nil, nil, err
 	}
-	events, dropped, _ = known.addNew(events) // it is too late to refuse them
+	events, dropped, _ = known.addNew(events) // too late to refuse conflicts, since the transaction has committed
 	for _, e := range events {
-		added = append(added, stagedRow{arrival: e.Sequence, partition: e.Partition}) // the statement returns the arrival in this column
+		// read-staged returns the arrival number in the sequence column.
+		added = append(added, stagedRow{arrival: e.Sequence, partition: e.Partition})
 	}
 	return added, dropped, nil
 }
 
-// listMoves returns steps that remove rows from the table of staged events, and add some of them to their partitions, which must be locked.
+// listMoves returns steps that copy the added rows into the log and delete the removed rows from the staging table. The
+// partitions must be locked.
 func (m *mysqlStore) listMoves(s *stream, removed, added []stagedRow) (steps []step) {
 	counts := make(map[int]int)
 	for some := range slices.Chunk(added, maxListed) {
@@ -208,7 +212,6 @@ func (m *mysqlStore) listMoves(s *stream, removed, added []stagedRow) (steps []s
 	return steps
 }
 
-// newRemoval returns a statement that removes staged events.
 func (m *mysqlStore) newRemoval(arrivals []int64) clause {
 	return m.newStatement("remove-staged", newTable("arrival", arrivals))
 }
@@ -226,7 +229,6 @@ func arrivalsOf(rows []stagedRow) []int64 {
 	return arrivals
 }
 
-// partitionsOfRows returns the partitions of the rows, ascending.
 func partitionsOfRows(rows []stagedRow) []int {
 	partitions := make([]int, len(rows))
 	for i, r := range rows {

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file stores the waiting rows of package waiting, in one table for all groups. They change in the same
-// transaction as their ledger.
+// This file stores the rows of package waiting, in one table for all groups. They change in the same transaction as
+// their ledger.
 
 // Waiting implements [delivery.WaitingReader].
 func (s eventSource) Waiting(int) waiting.Source { return waitingRows{s.session} }
@@ -50,7 +50,6 @@ func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, ra
 	})
 }
 
-// listWaitingChanges returns the statements that change the rows of ledgers.
 func (g *group) listWaitingChanges(m *mysqlStore, changes []*delivery.Change) (steps []step) {
 	var added []clause
 	longest := 0
@@ -78,7 +77,7 @@ func (g *group) listWaitingChanges(m *mysqlStore, changes []*delivery.Change) (s
 func (m *mysqlStore) Seek(ctx context.Context, stream, group string, after []int64) error {
 	err := m.Engine.Seek(ctx, stream, group, after)
 	if err == nil {
-		_ = m.orphans.RemoveAll(ctx, waitingRows{m.pool}) // the next seek, deletion or Trim continues
+		_ = m.orphans.RemoveAll(ctx, waitingRows{m.pool}) // best effort; a later seek, deletion or Trim resumes
 	}
 	return err
 }
@@ -89,7 +88,7 @@ func (w waitingRows) NextSet(ctx context.Context, after int64) (set int64, encod
 	return set, encoded, err
 }
 
-// RemoveRows implements [waiting.Sets]. Its level of isolation keeps it from locking the gap before the next set.
+// RemoveRows implements [waiting.Sets]. It uses READ COMMITTED to avoid locking the gap before the next set.
 func (w waitingRows) RemoveRows(ctx context.Context, set, from, to int64) error {
 	return w.session.store.runTransaction(ctx, readCommitted, func(q *session) error {
 		_, err := q.exec(ctx, "remove-waiting-set", set, from, to)

@@ -12,12 +12,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Consumers should get a new event soon, and MySQL cannot notify them. So one goroutine asks for a counter of changes
-// of each stream that has consumers: every 10 ms while something happens, and up to every 250 ms when nothing does. It
-// wakes the consumers of the streams whose counter has changed. Events that other processes take care of do not make it ask
-// more often.
+// MySQL has no notifications, so one goroutine polls the change counters of every stream that has consumers, and wakes
+// the consumers when a counter changes. By default it polls every 10 ms while there is activity, and backs off to 250
+// ms when there is none. Events that other processes are handling don't count as activity.
 
-// watcher sends hints to the consumers of this process.
+// watcher notifies this process's consumers.
 type watcher struct {
 	hubs storeparts.Hints
 
@@ -40,7 +39,7 @@ func (m *mysqlStore) NotifyGroup(stream, group string) (hints <-chan struct{}, s
 	return hints, m.pollStream(stream, unwatch)
 }
 
-// pollStream asks for the changes of a stream until stop is called. Stop also calls unwatch.
+// pollStream adds a stream to the polled set until stop is called, which also calls unwatch.
 func (m *mysqlStore) pollStream(stream string, unwatch func()) (stop func()) {
 	if m.err != nil || m.options.WatchInterval < 0 {
 		return unwatch
@@ -75,7 +74,8 @@ func (w *watcher) removeConsumer(stream string) {
 	}
 }
 
-// continuePolling returns the streams that have consumers, sorted. If there are none, the goroutine must end.
+// continuePolling returns the sorted names of the streams that have consumers. If it returns none, the polling
+// goroutine must exit.
 func (w *watcher) continuePolling() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -100,7 +100,7 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 		if len(streams) == 0 {
 			return
 		}
-		longest := time.Duration(max(25, len(streams)/2)) * shortest // each stream makes a look more expensive
+		longest := time.Duration(max(25, len(streams)/2)) * shortest // each stream makes polling more expensive
 		chosen := chooser.choose(streams, delay.Seconds()/longest.Seconds(), time.Now())
 		changed, err := m.wakeChanged(ctx, chosen, counters)
 		for _, name := range changed {
@@ -117,13 +117,13 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 	}
 }
 
-// streamCounters counts what has happened to a stream.
 type streamCounters struct{ events, otherChanges int64 }
 
-// wakeChanged sends hints for the streams whose counters have changed, updates these, and starts the movers of streams that have staged
-// events. It returns the streams of both kinds, if a consumer waits for their hints.
+// wakeChanged polls the streams once and updates counters. It notifies the consumers of each stream whose counters
+// changed, and starts the mover if a stream has staged events. It returns both kinds of streams, but only those for
+// which a consumer is awaiting a notification.
 func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]streamCounters) (changed []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the connection may have died silently
 	defer cancel()
 	type row struct {
 		stream    string
@@ -159,7 +159,7 @@ func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters
 func (m *mysqlStore) hintStaged(name string) {
 	s := m.cachedStream(name)
 	if s == nil {
-		m.watcher.wakeStream(name) // their next call finds the stream and its events
+		m.watcher.wakeStream(name) // the consumers' next call caches the stream and moves its events
 		return
 	}
 	s.mover.Hint()

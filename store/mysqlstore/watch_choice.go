@@ -2,20 +2,22 @@ package mysqlstore
 
 import "time"
 
-// One busy stream makes the watcher look every 10 ms. If each look read all streams, a process with a stream for each
-// of 2,000 tenants would read 200,000 of them a second. So a look has the busy streams, and only some of the others.
+// A single busy stream makes the watcher poll every 10 ms. If every poll read all streams, a process with 2,000
+// per-tenant streams would read 200,000 of them per second. Each poll therefore covers the busy streams and a rotating
+// subset of the rest.
 
 const (
 	// busyTime is how long a stream counts as busy after a change.
 	busyTime = time.Second
-	// leastInLook is how many streams a look has in any case. So a process with ten streams always looks at all of them.
+	// leastInLook is the minimum size of the rotating subset, so a process with up to ten streams always polls them
+	// all.
 	leastInLook = 10
 )
 
-// streamChooser chooses the streams of each look. The zero value is ready.
+// streamChooser picks the streams for each poll. The zero value is ready to use.
 type streamChooser struct {
 	busyUntil map[string]time.Time
-	next      int // the index of the stream with which the next look goes on
+	next      int // the index at which the next subset starts
 }
 
 func (c *streamChooser) noteChange(stream string, now time.Time) {
@@ -25,8 +27,8 @@ func (c *streamChooser) noteChange(stream string, now time.Time) {
 	c.busyUntil[stream] = now.Add(busyTime)
 }
 
-// choose returns the busy streams, and the next part of all streams. These must be sorted. If the share is 0.1, ten looks
-// reach each stream once.
+// choose returns the busy streams plus the next share of streams, which must be sorted. With a share of 0.1, ten polls
+// cover every stream.
 func (c *streamChooser) choose(streams []string, share float64, now time.Time) (chosen []string) {
 	count := max(leastInLook, int(share*float64(len(streams)))+1)
 	first := c.next % len(streams)

@@ -59,7 +59,6 @@ func New(tb testing.TB, dsn string, streams ...string) (*rheo.Client, *sql.DB) {
 	return rheotest.NewClient(tb, store, streams...), db
 }
 
-// openPool returns a pool for a database, which is closed when the test has ended.
 func openPool(tb testing.TB, dsn, database string) *sql.DB {
 	tb.Helper()
 	config, err := parseAddress(dsn)
@@ -72,7 +71,8 @@ func openPool(tb testing.TB, dsn, database string) *sql.DB {
 	return db
 }
 
-// dropDatabase first ends the connections to the database, because a transaction that the test has left open would block the drop.
+// dropDatabase first kills the database's connections, because a transaction that the test left open would block the
+// drop.
 func dropDatabase(ctx context.Context, admin *sql.DB, name string) error {
 	var ids sql.NullString
 	err := admin.QueryRowContext(ctx, "SELECT GROUP_CONCAT(id SEPARATOR ' ') FROM information_schema.processlist WHERE db = ?", name).Scan(&ids)
@@ -80,7 +80,7 @@ func dropDatabase(ctx context.Context, admin *sql.DB, name string) error {
 		return err
 	}
 	for id := range strings.FieldsSeq(ids.String) {
-		_, _ = admin.ExecContext(ctx, "KILL "+id) // it may just have ended
+		_, _ = admin.ExecContext(ctx, "KILL "+id) // the connection may have just closed
 	}
 	_, err = admin.ExecContext(ctx, "DROP DATABASE "+name)
 	return err

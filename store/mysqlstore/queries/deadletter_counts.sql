@@ -1,10 +1,9 @@
--- Saved counts of dead letters, for deadletter_counts.go. A row of rejected_counts covers a partition up to the
--- sequence seq, and later dead letters are counted each time. So a call that removes counted dead letters must remove
--- the count in the same transaction. The statement groups (groups.sql) includes letter-state-columns. deadletters.go
--- reads the last dead letters.
+-- Saved dead-letter counts, for deadletter_counts.go. A row of rejected_counts covers a partition up to seq, and later
+-- dead letters are counted on every read. A call that deletes counted dead letters must therefore delete the count in
+-- the same transaction.
 
 -- name: letter-state-columns
--- Of a ledger l and its count c.
+-- Expects a ledger l and its saved count c. Also used in groups.sql.
 l.frontier,
 COALESCE((SELECT d.seq FROM {rejected} d FORCE INDEX (PRIMARY) WHERE d.group_id = l.group_id AND d.part = l.part ORDER BY d.group_id, d.part, d.seq LIMIT 1), 0),
 COALESCE(c.seq, 0), COALESCE(c.first_seq, 0), COALESCE(c.letters, 0), COALESCE(c.failed_at, 0), COALESCE(c.counted_at, 0);

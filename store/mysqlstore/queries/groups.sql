@@ -1,9 +1,9 @@
 -- Groups (groups.go), their ledgers (delivery*.go, ledger_update.go) and their dead letters (deadletters.go). Groups
--- are created and configured under the lock of their stream. A ledger changes by compare-and-swap or under its row
--- lock, and its dead letters change in the same transaction. delivery_queue.go explains the queues.
+-- are created and configured under the stream lock. A ledger changes by compare-and-swap or under its row lock, in the
+-- same transaction as its dead letters. delivery_queue.go explains the queues.
 --
--- Idle consumers poll with due-ledgers and idle-groups, so a ledger that is-due misses leaves its events waiting.
--- recent-acknowledgements (lease_rows.sql) must have the columns of due-ledgers.
+-- Idle consumers poll with due-ledgers and idle-groups, so if is-due misses a ledger, its events are left waiting.
+-- recent-acknowledgements (lease_rows.sql) must have the same columns as due-ledgers.
 
 -- name: find-group
 SELECT id, created_at, config, EXISTS (SELECT 1 FROM {ledger_queues} q WHERE q.group_id = g.id) FROM {groups} g WHERE stream_id = $1 AND name = $2;
@@ -48,14 +48,15 @@ LEFT JOIN {rejected_counts} c ON c.group_id = l.group_id AND c.part = l.part
 WHERE $1 AND $2;
 
 -- name: is-due
--- A condition on a ledger l and its partition p. $1 is the time, and $2 is how far to look ahead for suspects.
+-- A condition on a ledger l and its partition p. $1 is the current time, and $2 is how far to look ahead for suspected
+-- poison messages.
 l.held_until <= $1 + $2 AND (l.due_at <= $1 + $2 OR $2 = 0 AND l.cursor_seq < p.last_seq);
 
 -- name: idle-groups
 SELECT s.name, g.name
 FROM {streams} s STRAIGHT_JOIN {groups} g ON g.stream_id = s.id
 WHERE s.name IN ($1) AND (s.name, g.name) IN ($2)
-  -- This locks nothing, but fails on a former primary, where nothing would ever be due.
+  -- This locks nothing, but fails on a read-only former primary, where nothing would ever become due.
   AND NOT EXISTS (SELECT 1 FROM {partitions} WHERE FALSE FOR UPDATE)
   AND NOT EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
   AND (g.paused_until > $3 OR (
@@ -63,8 +64,8 @@ WHERE s.name IN ($1) AND (s.name, g.name) IN ($2)
       WHERE l.group_id = g.id AND p.stream_id = s.id AND $4 LIMIT 1) IS NULL);
 
 -- name: due-ledgers
--- Partition 0 is always in the result, and has what concerns the whole group. $4 selects the others. $5 is the size of the largest ledger to send.
--- $6 is the sum of all cursors, if that is needed.
+-- Partition 0 is always returned, because it carries the group-wide values, and the condition $4 selects the rest.
+-- Ledgers larger than $5 bytes are returned as NULL, and $6 is the sum of all cursors, if the caller needs it.
 SELECT l.part, l.version, l.cursor_seq, IF(LENGTH(l.ledger) <= $5, l.ledger, NULL), p.first_seq, p.last_seq,
        $4, $3, COALESCE(IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), ''), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1), $6
 FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l.part
@@ -74,11 +75,12 @@ WHERE l.group_id = $2 AND (l.part = 0 OR $4);
 COALESCE((SELECT SUM(cursor_seq) FROM {ledgers} WHERE group_id = $1), 0);
 
 -- name: lock-ledgers
--- For the last column, see acknowledge-one.
+-- The last column detects a transaction that the server has rolled back; see acknowledge-one.
 SELECT l.part, l.version, l.cursor_seq, l.ledger, TRUE /*M! AND @@in_transaction */ AS is_in_tx FROM $1;
 
 -- name: locked-ledgers
--- $2 selects the partitions. With WHERE part IN (...), the server may lock all rows of the group, and the gaps beside them.
+-- The partitions are joined from the derived table $2, because with WHERE part IN (...), the server may lock all of the
+-- group's rows and the gaps around them.
 ($2) wanted STRAIGHT_JOIN {ledgers} l FORCE INDEX (PRIMARY) ON l.group_id = $1 AND l.part = wanted.part WHERE $3 FOR UPDATE;
 
 -- name: ledgers-behind-queue
@@ -87,14 +89,15 @@ STRAIGHT_JOIN {ledger_queues} q FORCE INDEX (PRIMARY) ON q.group_id = $1 AND q.q
 STRAIGHT_JOIN {ledgers} l FORCE INDEX (PRIMARY) ON l.group_id = $1 AND l.part = wanted.part FOR UPDATE;
 
 -- name: and-all-counted
--- For a statement that follows count-for-check.
+-- Only valid after count-for-check, which sets the variable.
 $1 AND @rheo_count = $2;
 
 -- name: versions
 SELECT ABS(version) FROM $1;
 
 -- name: swap-ledgers
--- Each row gets a new version. So it counts as affected, with or without clientFoundRows. The sign is the layout, and stays.
+-- Every row gets a new version, so it counts as affected with or without clientFoundRows. The version keeps its sign,
+-- which encodes the layout (switch.go).
 UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = IF(version < 0, -1, 1) * $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
 WHERE group_id = $1 AND part IN ($2) AND $3;
 

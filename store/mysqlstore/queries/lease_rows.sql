@@ -1,13 +1,14 @@
--- Lease rows are records in the table of limits: group_id is negated, id has the partition and the sequence, version is
--- the claim, and expires is positive once the event is acknowledged. tx_ack.go acknowledges in your transaction,
--- lease_rows_write.go adds and removes rows in the transaction of their ledger, and lease_rows_notes.go reads them. A
--- statement should lock only the rows that it is given, or it waits for the transactions of other handlers.
+-- Lease rows, for lease_rows*.go and tx_ack.go. They live in the limits table: group_id is negated, id combines the
+-- partition and sequence, version is the claim (fencing token), and expires turns positive when the event is
+-- acknowledged. A statement should lock only the rows that it is given, or it will wait for other handlers'
+-- transactions.
 
 -- name: add-lease-rows
 INSERT INTO {limits} (group_id, id, version, expires, value) VALUES $1 ON DUPLICATE KEY UPDATE version = VALUES(version), expires = VALUES(expires);
 
 -- name: given-lease-rows
--- $2 has the IDs. With WHERE id IN (...), the server may lock other rows, too, and wait for their transactions.
+-- The IDs are joined from the derived table $2, because with WHERE id IN (...), the server may lock other rows too, and
+-- wait for their transactions.
 ($2) given STRAIGHT_JOIN {limits} r FORCE INDEX (PRIMARY) ON r.group_id = $1 AND r.id = given.id;
 
 -- name: remove-lease-rows
@@ -17,15 +18,15 @@ DELETE r FROM $1;
 UPDATE $1 SET r.expires = $2;
 
 -- name: lock-lease-rows
--- The limit overrides a sql_select_limit of your transaction.
+-- The LIMIT overrides any sql_select_limit in the user's transaction.
 SELECT r.id, r.version, r.expires FROM $1 LIMIT 1000000 FOR UPDATE;
 
 -- name: lock-free-lease-rows
 SELECT r.id, r.version, r.expires FROM $1 FOR UPDATE SKIP LOCKED;
 
 -- name: any-acknowledged-or-locked
--- With the condition inside, READ COMMITTED would unlock the rows that do not meet it. $2 is the number of given rows.
--- If fewer are free, a read without locks tells the locked rows from the missing ones.
+-- The state is tested outside the locking subquery, because READ COMMITTED would unlock the rows that fail a condition
+-- inside it. If fewer than the $2 given rows are free, a non-locking read tells locked rows from missing ones.
 (SELECT MAX(r.expires) AS state, COUNT(*) AS free_rows FROM $1 FOR UPDATE SKIP LOCKED) found_rows
 WHERE state > 0 OR free_rows < $2 AND free_rows < (SELECT COUNT(*) FROM $1);
 
@@ -36,8 +37,9 @@ group_id = $1 AND id BETWEEN $2 AND $3;
 SELECT id, version, expires, group_id FROM {limits} FORCE INDEX (PRIMARY) WHERE $1;
 
 -- name: recent-acknowledgements
--- It follows due-ledgers and has its columns: the claim as the version, the ID as the cursor, and the partition -1.
--- $3 is the ID for the sequence 0. The lower bound limits how many deleted rows it passes.
+-- This is appended to due-ledgers and reuses its columns, with partition -1, the claim as the version and the row ID as
+-- the cursor. The row IDs of the partition start at $3. The lower bound on r.id limits how many deleted rows the scan
+-- visits.
 UNION ALL
 SELECT -1, r.version, r.id, NULL, r.expires, 0, FALSE, 0, '', FALSE, 0
 FROM {ledgers} l STRAIGHT_JOIN {limits} r FORCE INDEX (PRIMARY)
@@ -51,8 +53,8 @@ SELECT id, version, expires FROM {limits} FORCE INDEX (PRIMARY) WHERE group_id =
 DELETE r FROM {limits} r FORCE INDEX (PRIMARY) WHERE group_id = $1;
 
 -- name: acknowledge-one
--- After a deadlock has rolled your transaction back, the update would commit by itself. Only MariaDB can tell, and only
--- MariaDB runs the text of these comments.
+-- If a deadlock has rolled back the user's transaction, this update would autocommit. Only MariaDB can detect that, so
+-- the check is in a /*M! comment, which MySQL ignores.
 UPDATE {limits} FORCE INDEX (PRIMARY) SET expires = $4 WHERE group_id = $1 AND id = $2 AND version = $3 AND expires = 0 /*M! AND @@in_transaction */;
 
 -- name: acknowledge-many
@@ -62,7 +64,7 @@ UPDATE $1 SET r.expires = $2 WHERE r.version = given.claim AND r.expires = 0 /*M
 SELECT $1 AS id, $2 AS claim;
 
 -- name: ledgers-and-lease-rows
--- The ledgers come first, because SERIALIZABLE locks what it reads, and writers lock in this order.
+-- The ledgers are read first because SERIALIZABLE locks what it reads, and writers lock ledgers before lease rows.
 SELECT l.part, l.cursor_seq, l.ledger, 0, 0, 0
 FROM ($2) wanted STRAIGHT_JOIN {ledgers} l FORCE INDEX (PRIMARY) ON l.group_id = $1 AND l.part = wanted.part
 UNION ALL

@@ -1,9 +1,9 @@
 -- Streams (streams.go), appends (append_write.go), reads (query.go, delivery_events.go) and staged events (tx.go,
--- tx_sequence.go). events.go scans the columns of an event in the order of the statement read.
+-- tx_sequence.go). events.go expects an event's columns in the order of the read statement.
 --
--- A transaction that adds events locks their rows in partitions, and raises last_seq by their number. So sequences have
--- no gaps. With IndexKeys, it also fills the table keys. An erased event has a null payload. watch.go wakes consumers
--- when the result of count-changes differs.
+-- A transaction that adds events locks their partitions' rows and raises last_seq by their number, so that sequences
+-- have no gaps. With IndexKeys, it also fills the keys table. An erased event has a NULL payload. watch.go wakes
+-- consumers when the result of count-changes changes.
 
 -- name: find-stream
 SELECT s.id, s.created_at, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id) FROM {streams} s WHERE s.name = $1;
@@ -21,7 +21,7 @@ INSERT INTO {partitions} (stream_id, part) VALUES $1;
 UPDATE {streams} SET config = $3, changes = changes + 1 WHERE id = $1 AND config = $2;
 
 -- name: lock-stream
--- Other nodes of a Galera cluster notice a change, but no SELECT FOR UPDATE.
+-- This is an UPDATE because other Galera nodes notice writes, but not SELECT FOR UPDATE.
 UPDATE {streams} SET changes = changes + 1 WHERE id = $1;
 
 -- name: free-stream
@@ -48,7 +48,7 @@ SELECT part, first_seq, last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE s
 {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) FOR UPDATE $3;
 
 -- name: partition-as-expected
--- It has a row if the partition ends with the sequence $3, or if none of its later events has the key $4.
+-- Matches if the partition ends at sequence $3, or if no later event has the key $4.
 {partitions} WHERE stream_id = $1 AND part = $2 AND (last_seq = $3 OR last_seq > $3 AND LENGTH($4) > 0 AND NOT EXISTS (
     SELECT 1 FROM {events} e FORCE INDEX (PRIMARY) WHERE e.stream_id = $1 AND e.part = $2 AND e.seq > $3 AND e.event_key = $4));
 
@@ -65,7 +65,7 @@ SELECT last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND
 UPDATE {partitions} FORCE INDEX (PRIMARY) SET last_seq = last_seq + $3 WHERE stream_id = $1 AND part IN ($2);
 
 -- name: reserve-sequences
--- The reply has the argument of LAST_INSERT_ID, which saves a SELECT.
+-- The server's reply includes the argument of LAST_INSERT_ID, which saves a SELECT.
 UPDATE {partitions} SET last_seq = LAST_INSERT_ID(last_seq + $3) WHERE stream_id = $1 AND part = $2;
 
 -- name: set-last
@@ -137,7 +137,7 @@ UNION ALL
 SELECT part, 0, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2);
 
 -- name: oldest-staged
--- It locks nothing, because it would wait for open transactions.
+-- A locking read would wait for open transactions.
 SELECT arrival, part, LENGTH(payload) + COALESCE(LENGTH(metadata), 0) FROM {pending} FORCE INDEX (by_stream)
 WHERE stream_id = $1 ORDER BY arrival LIMIT $2;
 
@@ -161,7 +161,8 @@ SELECT arrival, part FROM $1 ORDER BY arrival;
 WHERE w.arrival IN ($2);
 
 -- name: move-events
--- $2 says which place each event has among those of its partition. With a join in place of CASE, MariaDB copies all payloads to a temporary table.
+-- $2 maps each arrival number to the event's offset from the end of its partition. With a join instead of CASE, MariaDB
+-- would copy all payloads to a temporary table.
 INSERT INTO {events} (stream_id, part, seq, ts, id, event_key, type, metadata, payload)
 SELECT $1, w.part, p.last_seq + CASE w.arrival $2 END, w.ts, w.id, w.event_key, w.type, w.metadata, w.payload FROM $3;
 
@@ -173,5 +174,5 @@ SELECT $1, w.part, p.last_seq + CASE w.arrival $2 END, w.event_key FROM $3 AND L
 SELECT part, arrival, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (PRIMARY) WHERE arrival IN ($1) ORDER BY arrival;
 
 -- name: remove-staged
--- With WHERE arrival IN (...), the server may scan the table, and wait for the rows of open transactions.
+-- With WHERE arrival IN (...), the server may scan the table and wait for rows of open transactions.
 DELETE w FROM ($1) moved STRAIGHT_JOIN {pending} w FORCE INDEX (PRIMARY) ON w.arrival = moved.arrival;

@@ -1,10 +1,10 @@
--- What removes events: trim.go, erase.go and deletion.go, which write under the lock of the stream. Reads also run
--- without it, and so does the cleanup after a deletion, from list-deleted on. In most statements, $1 is the ID of the
--- stream, and ($2) a condition on part and seq.
+-- Statements that remove events, for trim.go, erase.go and deletion.go. Writes run under the stream lock, except for
+-- the cleanup after a deletion (list-deleted and below). In most statements, $1 is the stream's ID and $2 is a
+-- condition on part and seq.
 --
 -- A trim runs needed-events, keep-events, remove-events, remove-keys and set-first in one transaction. needed-events
--- must stay one statement, or it could miss an event that changes its state. forget-deleted ends a cleanup, so that any
--- process can finish an interrupted one.
+-- must remain a single statement, or it could miss an event that is changing state. forget-deleted runs last in a
+-- cleanup, so that any process can finish an interrupted one.
 
 -- name: group-ids
 SELECT id FROM {groups} WHERE stream_id = $1;
@@ -13,7 +13,8 @@ SELECT id FROM {groups} WHERE stream_id = $1;
 SELECT l.part, l.cursor_seq, $2 - g.seen_at FROM {groups} g STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id WHERE g.stream_id = $1;
 
 -- name: needed-events
--- $1 lists the groups. A join with their table would use only the first column of the index, and so read all dead letters.
+-- $1 lists the group IDs. A join with the groups table would use only the index's first column, and read every dead
+-- letter.
 SELECT part, seq, seq, NULL FROM {rejected} FORCE INDEX (PRIMARY) WHERE group_id IN ($1) AND ($2)
 UNION ALL
 SELECT part, 0, 0, ledger FROM {ledgers} FORCE INDEX (PRIMARY)

@@ -1,10 +1,11 @@
--- Statements about the server and the connection: settings (settings.go), migrations (schema.go, schema_inspect.go),
--- the time (clock.go), transactions and abandoned statements (conn.go), and the parts of scripts (script.go). They run
--- on connections of your pool, so a changed setting must be restored. count-for-check, fail-unless-count and last-check
--- share their variables, and so does and-all-counted in groups.sql.
+-- Statements for settings (settings.go), migrations (schema.go, schema_inspect.go), the time (clock.go), transactions
+-- (conn.go) and scripts (script.go). They run on the user's pooled connections, so any setting that they change must be
+-- restored. count-for-check shares its session variables with fail-unless-count, last-check and and-all-counted
+-- (groups.sql).
 
 -- name: despite-limits
--- It goes before the next statement, which then shows these values. Only MariaDB has it.
+-- A prefix for the settings statement, in case the connection's limits would truncate or refuse it. The result then
+-- shows the values given here. MySQL ignores the prefix.
 /*M! SET STATEMENT sql_select_limit = 100, max_join_size = 100000 FOR */;
 
 -- name: settings
@@ -17,7 +18,7 @@ SHOW SESSION VARIABLES WHERE Variable_name IN (
 SELECT id FROM {streams} LIMIT 1;
 
 -- name: schema-version
--- The row -N says that migration N only added things.
+-- A row with version -N marks migration N as purely additive, and thus safe for older programs.
 SELECT COALESCE(MAX(version), 0), COALESCE(MAX(CASE WHEN -version NOT IN (SELECT version FROM {migrations}) THEN version END), 0)
 FROM {migrations};
 
@@ -40,7 +41,7 @@ SET @rheo_lock_wait_timeout = @@SESSION.lock_wait_timeout, SESSION lock_wait_tim
 SET SESSION lock_wait_timeout = @rheo_lock_wait_timeout;
 
 -- name: view-definitions
--- A user sees only the views on which it has a privilege, and their definitions only with SHOW VIEW.
+-- A database user sees only the views on which it has a privilege, and needs SHOW VIEW to see their definitions.
 SELECT table_name, view_definition, table_schema FROM information_schema.views WHERE table_schema = DATABASE();
 
 -- name: open-view
@@ -59,7 +60,7 @@ SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 START TRANSACTION;
 
 -- name: commit
--- The setting completion_type changes what COMMIT and ROLLBACK alone mean.
+-- The completion_type setting changes what a plain COMMIT or ROLLBACK does.
 COMMIT AND NO CHAIN NO RELEASE;
 
 -- name: rollback
@@ -81,11 +82,12 @@ $1;
 SELECT COUNT(*) FROM $1;
 
 -- name: count-for-check
--- $1 is the comment by which find-abandoned knows the statement. The server shows each statement of a script by itself.
+-- $1 is the tag that find-abandoned searches for. It is repeated here because the process list shows each statement of
+-- a script separately.
 SELECT $1 COUNT(*), $2 INTO @rheo_count, @rheo_check FROM $3;
 
 -- name: fail-unless-count
--- MySQL has IF and SIGNAL only in stored procedures. But a subquery with two rows is an error everywhere.
+-- Fails by making the scalar subquery return two rows; see sendScript.
 SET @rheo_passed = (SELECT 1 UNION ALL SELECT 1 FROM DUAL WHERE @rheo_count <> $1);
 
 -- name: last-check

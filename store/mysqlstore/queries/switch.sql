@@ -1,8 +1,7 @@
--- The layouts, for switch.go. The ledgers of a group in rows have negative versions. The guard is a constraint that
--- keeps earlier releases, which know no lease rows, from writing them. A new database gets it with
--- create-guarded-ledgers, whose other columns must be those of the migrations. An older one gets it with add-guard, so
--- a statement that names uses_rows fails there until then. switch-ledgers runs under the lock of the stream, with the
--- new sign as $3.
+-- Layouts, for switch.go, which explains the guard constraint. A new database gets the guard from
+-- create-guarded-ledgers, whose other columns must match the migrations. An older database gets it from add-guard, and
+-- until then any statement that names uses_rows fails. switch-ledgers runs under the stream lock, with the new sign as
+-- $3.
 
 -- name: create-guarded-ledgers
 CREATE TABLE IF NOT EXISTS {ledgers} (
@@ -38,7 +37,7 @@ FROM {streams} s STRAIGHT_JOIN {groups} g ON g.stream_id = s.id STRAIGHT_JOIN {l
 WHERE IF(l.version < 0, -1, 1) <> $1 ORDER BY s.name, g.name;
 
 -- name: choose-ledgers
--- While this record exists, new groups begin with the layout ledgers. It belongs to no group.
+-- While this record exists, new groups start in the Ledgers layout. No real group has this group_id.
 INSERT IGNORE INTO {limits} (group_id, id, version, expires, value) VALUES (-2, 0, 0, 0, x'');
 
 -- name: choose-rows

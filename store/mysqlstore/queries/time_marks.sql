@@ -1,6 +1,6 @@
--- Time marks (store.TimeMark), for search.go: the oldest and the newest timestamp in a block of events. Go computes
--- them from read-times. A missing mark is measured again, but a mark that is too narrow hides events from searches.
--- deletion.go runs the last statement.
+-- Time marks (store.TimeMark), for search.go and deletion.go. A mark has the oldest and newest timestamp in a block of
+-- events, which Go computes from read-times. A missing mark is simply measured again, but one that is too narrow hides
+-- events from searches.
 
 -- name: time-marks
 SELECT part, first_seq, last_seq, oldest, newest FROM {time_marks} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);

@@ -1,6 +1,6 @@
--- Waiting rows, for waiting.go. Package waiting explains the columns. The first three statements must have the same
--- columns, and the orders that waiting.Source states. They need no lock, because add-waiting and remove-waiting run in
--- the transaction that writes the ledger. The last two remove sets that no ledger names any more.
+-- Waiting rows, for waiting.go; package waiting explains the columns. The first three statements must return the same
+-- columns, in the row order that waiting.Source specifies. They need no locks, because add-waiting and remove-waiting
+-- run in the transaction that writes the ledger. The last two statements remove sets that no ledger refers to any more.
 
 -- name: waiting-rows
 SELECT first_seq, last_seq, lane, lane_rank, turn, due_at, attempt, reason FROM {waiting} FORCE INDEX (PRIMARY)
