@@ -10,10 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// SQLite has one writer at a time, so an append needs no lock of its own. It takes the next sequences of each
-// partition, and inserts its rows. Duplicates are rare, so it does not look for them first. If it has inserted fewer
-// rows than it wanted, say 9 of 10, there is a gap. Then it deletes these 9, finds the duplicate, and inserts the
-// others again.
+// SQLite has one writer at a time, so an append needs no lock of its own: it takes each partition's next sequence
+// numbers and inserts its rows. Duplicates are rare, so it doesn't check for them first, and SQLite simply ignores a
+// row whose ID exists. That leaves a gap, however. If only 9 of 10 rows went in, the append deletes those 9, finds the
+// duplicate and inserts the others again.
 
 // Append implements [rheo.Store].
 func (s *sqliteStore) Append(
@@ -46,21 +46,21 @@ func (s *sqliteStore) Append(
 	return stored, duplicates, nil
 }
 
-// appendCall is an append under way. It can run again after a rollback.
+// appendCall is an append in progress. It must be able to run again after a rollback.
 type appendCall struct {
 	stream     *stream
 	events     []rheo.Event
-	rows       []eventRow // of the events
+	rows       []eventRow // one per event
 	request    store.AppendRequest
 	partitions []partitionRows
 
-	sequences []int64             // the new sequence of each row
-	existing  map[int]*rheo.Event // by row: the event that the partition had with the same ID
-	repeats   map[int]int         // by row: the row before it with the same ID
-	added     int64               // the number of rows that were added
+	sequences []int64             // the sequence assigned to each row
+	existing  map[int]*rheo.Event // row index → the stored event with the same ID
+	repeats   map[int]int         // row index → an earlier row of this call with the same ID
+	added     int64
 }
 
-// partitionRows has the rows of one partition, as indexes in the order of the batch.
+// partitionRows lists one partition's rows, as indexes into appendCall.rows.
 type partitionRows struct {
 	number int
 	rows   []int
@@ -83,8 +83,6 @@ func newAppendCall(s *stream, events []rheo.Event, rows []eventRow, r store.Appe
 	return a
 }
 
-// run first inserts all rows, because most events are new. SQLite ignores a row whose ID exists. If there was one, run inserts
-// the rows again without the duplicates.
 func (a *appendCall) run(ctx context.Context, tx *transaction) error {
 	a.sequences = make([]int64, len(a.rows))
 	a.existing = nil
@@ -106,7 +104,8 @@ func (a *appendCall) run(ctx context.Context, tx *transaction) error {
 		if err := a.deleteInserted(ctx, tx); err != nil {
 			return err
 		}
-		tx.changes = before // nothing is left to roll back, so a conflict does not disturb other calls in the transaction
+		// The inserts have been undone, so a conflict below needn't roll back the other calls in the transaction.
+		tx.changes = before
 		if err := a.findDuplicates(ctx, tx); err != nil {
 			return err
 		}
@@ -125,7 +124,8 @@ func (a *appendCall) run(ctx context.Context, tx *transaction) error {
 	return nil
 }
 
-// checkPartition returns an error if the partition does not have the expected last sequence, or has no room.
+// checkPartition fails if the partition is full or doesn't end at the expected sequence. A mismatch is tolerated if no
+// later event has OnlyKey, or if all of the rows are duplicates.
 func (a *appendCall) checkPartition(ctx context.Context, tx *transaction, p *partitionRows) (err error) {
 	if p.ends, err = tx.loadPartition(ctx, a.stream, p.number); err != nil {
 		return err
@@ -157,13 +157,13 @@ func (a *appendCall) checkPartition(ctx context.Context, tx *transaction, p *par
 	return nil
 }
 
-// findID returns the place of the event with the ID of a row, or 0 if the partition does not have it.
+// findID returns the primary key of the stored event with the row's ID, or 0 if the partition has no such event.
 func (a *appendCall) findID(ctx context.Context, tx *transaction, row int) (place int64, err error) {
 	_, err = tx.queryRow(ctx, "place-of-id", []any{&place}, a.rows[row].id, a.stream.logOf(a.rows[row].partition))
 	return place, err
 }
 
-// insertAdded inserts the added rows of all partitions after their last events. It returns how many of them had a new ID.
+// insertAdded numbers and inserts each partition's added rows, and returns how many SQLite accepted.
 func (a *appendCall) insertAdded(ctx context.Context, tx *transaction) (inserted int64, err error) {
 	rows := make([]int, 0, len(a.rows))
 	for _, p := range a.partitions {
@@ -175,7 +175,6 @@ func (a *appendCall) insertAdded(ctx context.Context, tx *transaction) (inserted
 	return a.insertRows(ctx, tx, rows)
 }
 
-// insertRows returns how many of the rows had a new ID.
 func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int) (inserted int64, err error) {
 	const (
 		columns      = 9
@@ -188,7 +187,7 @@ func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int
 	args := make([]any, 0, columns*min(len(rows), batchSizes[0]))
 	sizes := batchSizes
 	if slices.ContainsFunc(rows, func(i int) bool { return len(a.rows[i].payload) > largePayload }) {
-		sizes = []int{1} // the driver copies all values of a statement, and SQLite does so again
+		sizes = []int{1} // limit memory, since the driver and SQLite each copy a statement's values
 	}
 	for _, size := range sizes {
 		for ; len(rows) >= size; rows = rows[size:] {
@@ -208,7 +207,6 @@ func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int
 	return inserted, nil
 }
 
-// deleteInserted deletes the rows that insertAdded has inserted.
 func (a *appendCall) deleteInserted(ctx context.Context, tx *transaction) error {
 	for _, p := range a.partitions {
 		_, err := tx.write(ctx, "delete-events", a.stream.placeOf(p.number, p.ends.last), a.stream.placeOf(p.number, maxSequence))
@@ -219,8 +217,8 @@ func (a *appendCall) deleteInserted(ctx context.Context, tx *transaction) error 
 	return nil
 }
 
-// findDuplicates removes the duplicates from the added rows, and fills in existing and repeats. It returns [rheo.ErrConflict] if a
-// partition has another event with the same ID.
+// findDuplicates removes the duplicates from the added rows, and records them in existing and repeats. It returns
+// [rheo.ErrConflict] if a stored event has the same ID but different content.
 func (a *appendCall) findDuplicates(ctx context.Context, tx *transaction) error {
 	a.existing = make(map[int]*rheo.Event)
 	a.repeats = make(map[int]int)
@@ -252,7 +250,7 @@ func (a *appendCall) findDuplicates(ctx context.Context, tx *transaction) error 
 	return nil
 }
 
-// findExisting returns the event that the partition has with the ID of a row, or nil.
+// findExisting returns the stored event with the row's ID, or nil.
 func (a *appendCall) findExisting(ctx context.Context, tx *transaction, row int) (*rheo.Event, error) {
 	place, err := a.findID(ctx, tx, row)
 	if err != nil || place == 0 {
@@ -271,7 +269,6 @@ func (a *appendCall) findExisting(ctx context.Context, tx *transaction, row int)
 	return &event, err
 }
 
-// storedEvents returns the events as stored.
 func (a *appendCall) storedEvents() (stored []rheo.Event, duplicates int) {
 	stored = make([]rheo.Event, len(a.events))
 	for i := range a.events {

@@ -12,36 +12,33 @@ import (
 	"github.com/rheo-go/rheo/internal/sqliteerr"
 )
 
-// All statements of the store go through a session. It knows them by name, keeps them prepared, and waits if another
-// process has locked the database. So no caller ever sees SQLITE_BUSY.
-
-// queryer has the methods that *sql.DB, *sql.Conn and *sql.Tx have in common.
+// queryer is satisfied by *sql.DB, *sql.Conn and *sql.Tx.
 type queryer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
 }
 
-// session runs the statements of queries/ by their names. It is safe for concurrent use if its queryer is. Except for tryExec,
-// its methods return errors of [explainError].
+// session runs the named statements in the queries directory, and waits if another process has locked the database. It
+// is safe for concurrent use if its queryer is. Except for tryExec, its methods return errors that have been through
+// [explainError].
 type session struct {
 	queryer queryer
 	texts   statements
-	// lockTimeout limits how long a statement waits while another connection holds a lock. If it is 0, the statement fails at
-	// once.
+	// lockTimeout limits how long a statement waits for another connection's lock. With 0, it fails at once.
 	lockTimeout time.Duration
-	// isUsersTx says that a statement runs to its end even if its context is cancelled. If it were interrupted, SQLite would roll back the
-	// whole transaction.
+	// isUsersTx makes statements run to completion even if their context is cancelled, because interrupting one would
+	// make SQLite roll back the user's whole transaction.
 	isUsersTx bool
-	// unused is true until the store has used the database for the first time.
+	// unused is true until the store first uses the database successfully.
 	unused atomic.Bool
 
-	prepares bool // keep prepared statements until close
+	prepares bool // cache prepared statements until close
 	mu       sync.Mutex
 	prepared map[string]*sql.Stmt
 }
 
-// exec returns the number of rows that the statement has changed.
+// exec returns the number of affected rows.
 func (s *session) exec(ctx context.Context, name string, args ...any) (int64, error) {
 	var affected int64
 	err := s.waitForLock(ctx, func() error {
@@ -55,7 +52,6 @@ func (s *session) exec(ctx context.Context, name string, args ...any) (int64, er
 	return affected, err
 }
 
-// queryRow reads the only row of a result into dest. If there is no row, found is false.
 func (s *session) queryRow(ctx context.Context, name string, dest []any, args ...any) (found bool, err error) {
 	err = s.queryRows(ctx, name, dest, func() error {
 		found = true
@@ -64,13 +60,12 @@ func (s *session) queryRow(ctx context.Context, name string, dest []any, args ..
 	return found, err
 }
 
-// queryRows reads the rows of a result into dest, one after the other, and calls use after each. If use returns an error,
-// queryRows stops and returns it.
+// queryRows scans each result row into dest and then calls use. It stops at the first error from use.
 func (s *session) queryRows(ctx context.Context, name string, dest []any, use func() error, args ...any) error {
 	return s.readRows(ctx, func() (*sql.Rows, error) { return s.startQuery(ctx, name, args) }, dest, use)
 }
 
-// queryText is like queryRows for a statement that has no name. It does not keep the prepared statement.
+// queryText is like queryRows, but for generated SQL, which it doesn't cache as a prepared statement.
 func (s *session) queryText(ctx context.Context, text string, dest []any, use func() error, args ...any) error {
 	return s.readRows(ctx, func() (*sql.Rows, error) { return s.queryer.QueryContext(s.statementContext(ctx), text, args...) }, dest, use)
 }
@@ -99,8 +94,8 @@ func (s *session) readRows(ctx context.Context, query func() (*sql.Rows, error),
 	return err
 }
 
-// waitForLock repeats a statement while another connection holds the lock that it needs. SQLite reports that before the
-// statement changes anything or returns a row.
+// waitForLock retries a statement while another connection holds the lock that it needs. Retrying is safe because
+// SQLite reports a lock before the statement changes anything or returns a row.
 func (s *session) waitForLock(ctx context.Context, statement func() error) error {
 	var wait lockWait
 	for start := time.Now(); ; {
@@ -117,7 +112,8 @@ func (s *session) waitForLock(ctx context.Context, statement func() error) error
 	}
 }
 
-// statementContext returns the context for the driver. If ctx has ended already, the statement does not begin.
+// statementContext shields a statement in the user's transaction from cancellation (see isUsersTx). A context that is
+// already cancelled is passed on, so that the statement doesn't start.
 func (s *session) statementContext(ctx context.Context) context.Context {
 	if s.isUsersTx && ctx.Err() == nil {
 		return context.WithoutCancel(ctx)
@@ -125,7 +121,7 @@ func (s *session) statementContext(ctx context.Context) context.Context {
 	return ctx
 }
 
-// tryExec returns the driver's error as it is.
+// tryExec makes a single attempt, and returns the driver's error unchanged.
 func (s *session) tryExec(ctx context.Context, name string, args ...any) (sql.Result, error) {
 	if !s.prepares {
 		return s.queryer.ExecContext(s.statementContext(ctx), s.texts[name], args...)
@@ -148,8 +144,8 @@ func (s *session) startQuery(ctx context.Context, name string, args []any) (*sql
 	return statement.QueryContext(ctx, args...)
 }
 
-// prepareStatement returns the prepared statement with this name. It does not hold the lock while it prepares one, because it may
-// have to wait for a connection.
+// prepareStatement returns the cached statement with this name, or prepares it. It releases mu while preparing, because
+// that may have to wait for a connection.
 func (s *session) prepareStatement(ctx context.Context, name string) (*sql.Stmt, error) {
 	s.mu.Lock()
 	statement := s.prepared[name]
@@ -164,7 +160,7 @@ func (s *session) prepareStatement(ctx context.Context, name string) (*sql.Stmt,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if first := s.prepared[name]; first != nil {
-		_ = statement.Close() // another goroutine was faster, and this one was never used
+		_ = statement.Close() // another goroutine prepared it first
 		return first, nil
 	}
 	if s.prepared == nil {
@@ -174,21 +170,20 @@ func (s *session) prepareStatement(ctx context.Context, name string) (*sql.Stmt,
 	return statement, nil
 }
 
-// close closes the prepared statements, and leaves the queryer open.
+// close closes the prepared statements, but not the queryer.
 func (s *session) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, statement := range s.prepared {
-		_ = statement.Close() // it fails only if the connection does, which its owner notices
+		_ = statement.Close() // fails only on a broken connection, which its owner will notice
 	}
 	s.prepared = nil
 }
 
-// lockWait is the wait for a lock that another connection holds.
+// lockWait is the backoff between attempts to get a lock that another connection holds.
 type lockWait struct{ attempts int }
 
-// sleep waits until it is time to try again: a little longer each time, up to about 6ms. It returns the error of ctx if that ends
-// first.
+// sleep backs off exponentially with jitter, up to 6 ms.
 func (w *lockWait) sleep(ctx context.Context) error {
 	const (
 		shortest = 200 * time.Microsecond
@@ -199,7 +194,6 @@ func (w *lockWait) sleep(ctx context.Context) error {
 	return sleep(ctx, d/2+rand.N(d))
 }
 
-// sleep waits, or returns why ctx ended.
 func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

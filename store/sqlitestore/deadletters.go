@@ -10,10 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A dead letter is a row with the group, the place of the event, its attempts and its reason. The dead letters of a
-// partition are one range of places.
+// A dead letter's row has the group, the event's primary key (the place column), the attempts and the reason. A
+// partition's dead letters therefore form one contiguous key range.
 
-// addDeadLetters adds a dead letter for each event that a ledger has rejected.
 func (g *group) addDeadLetters(ctx context.Context, tx *transaction, partition int, dead []ledger.Dead, now time.Time) error {
 	for _, d := range dead {
 		for sequence := d.From; sequence <= d.To; sequence++ {
@@ -31,7 +30,6 @@ func (g *group) removeDeadLetters(ctx context.Context, tx *transaction, partitio
 	return err
 }
 
-// deadLettersIn returns the dead letters in the ranges, as ranges.
 func (g *group) deadLettersIn(ctx context.Context, from *session, partition int, ranges []store.Range) ([]store.Range, error) {
 	if len(ranges) == 0 {
 		return nil, nil

@@ -10,12 +10,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// While one transaction writes, all other writers wait, yours too. So a deletion works in short steps. The first takes
-// the name away, and from then on the stream or group is gone for every call. The others remove its rows, 250 at a
-// time. If that is interrupted, any later deletion or Trim continues.
+// A write transaction blocks all other writers, including the user's, so a deletion works in short steps. The first
+// step renames the stream or group, which hides it from every call. Later steps remove its rows, 250 at a time. If they
+// are interrupted, any later deletion or Trim resumes the work.
 
-// DeleteStream implements [rheo.Store]. Its first step frees the name, and removes the partitions and the progress of the groups, which is
-// little data. All calls notice that. The other steps remove the events and the dead letters.
+// DeleteStream implements [rheo.Store]. The first step frees the name and removes the partitions and ledgers, which are
+// small and whose absence every call notices. Later steps remove the events and dead letters.
 func (s *sqliteStore) DeleteStream(ctx context.Context, name string) error {
 	st, err := s.readStream(ctx, name)
 	return s.deleteInSteps(ctx, name, err, func(ctx context.Context, tx *transaction) error {
@@ -34,7 +34,7 @@ func (s *sqliteStore) DeleteStream(ctx context.Context, name string) error {
 			return err
 		}
 		_, err = tx.write(ctx, "delete-partitions", st.id)
-		s.signalAvailable(tx, st) // so that consumers notice
+		s.signalAvailable(tx, st) // wake consumers so that they notice the deletion
 		return err
 	})
 }
@@ -43,12 +43,12 @@ func (s *sqliteStore) DeleteStream(ctx context.Context, name string) error {
 func (s *sqliteStore) DeleteGroup(ctx context.Context, stream, name string) error {
 	g, err := s.readGroup(ctx, stream, name)
 	return s.deleteInSteps(ctx, stream, err, func(ctx context.Context, tx *transaction) error {
-		s.signalAvailable(tx, g.stream) // so that consumers notice
+		s.signalAvailable(tx, g.stream) // wake consumers so that they notice the deletion
 		return tx.deleteGroup(ctx, g)
 	})
 }
 
-// deleteGroup frees the name of a group and removes its progress.
+// deleteGroup frees the group's name and removes its ledgers.
 func (t *transaction) deleteGroup(ctx context.Context, g *group) error {
 	deleted, err := t.write(ctx, "delete-group", g.id)
 	if err != nil {
@@ -62,8 +62,8 @@ func (t *transaction) deleteGroup(ctx context.Context, g *group) error {
 	return err
 }
 
-// deleteInSteps runs the first step of a deletion, and then removes the data of everything that was deleted. If what to delete was not
-// found, notFound says so, and deleteInSteps only continues earlier deletions.
+// deleteInSteps runs first, and then cleans up after all deletions so far. The notFound argument is the error from
+// looking up the target. If the target didn't exist, deleteInSteps only finishes earlier deletions.
 func (s *sqliteStore) deleteInSteps(
 	ctx context.Context, stream string, notFound error, first func(ctx context.Context, tx *transaction) error,
 ) error {
@@ -85,10 +85,10 @@ func (s *sqliteStore) deleteInSteps(
 	return err
 }
 
-// removeDeleted removes the data of deleted streams and groups, in at most so many steps.
+// removeDeleted removes the data of deleted streams and groups, in at most maxSteps transactions.
 func (c *removal) removeDeleted(ctx context.Context, maxSteps int) error {
 	for range maxSteps {
-		var remains bool // look first, because the write lock is expensive
+		var remains bool // check with a read first, because the write lock is expensive
 		if _, err := c.store.session.queryRow(ctx, "has-deleted", []any{&remains}); err != nil || !remains {
 			return err
 		}
@@ -105,7 +105,8 @@ func removeDeleted(ctx context.Context, tx *transaction) error {
 			return err
 		}
 	}
-	// The rows with the highest numbers stay, so that no other stream or group gets these numbers while a process remembers them.
+	// These statements spare the row with the highest ID, so that SQLite can't reuse an ID that a process still has
+	// cached.
 	for _, name := range []string{"remove-deleted-streams", "remove-deleted-groups"} {
 		if _, err := tx.write(ctx, name); err != nil {
 			return err

@@ -14,18 +14,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Package delivery decides what fetches, renewals and settlements do. This file is its storage on SQLite: the ledgers
-// are one row for each group and partition, and change inside a write transaction. An idle consumer only reads which
+// Package delivery decides what fetches, renewals and settlements do, and this file is its SQLite storage. There is one
+// ledger row per group and partition, which changes inside a write transaction. An idle consumer only reads which
 // partitions are due, so it never takes the write lock.
 
-// groupStorage is a [delivery.Locker] whose lock is the write transaction. A fetch reads its events afterwards, so that others can write meanwhile.
+// groupStorage is a [delivery.Locker] whose lock is the write transaction. A fetch reads its events after the commit,
+// so as not to hold up other writers.
 type groupStorage struct {
 	eventSource
 	store *sqliteStore
 	group *group
 }
 
-// findDelivery is a [delivery.Finder].
 func (s *sqliteStore) findDelivery(ctx context.Context, stream, name string, fresh bool) (*delivery.Group, error) {
 	g, err := s.group(ctx, stream, name)
 	if err == nil && fresh {
@@ -39,7 +39,7 @@ func (s *sqliteStore) findDelivery(ctx context.Context, stream, name string, fre
 	g.openDelivery.Do(func() {
 		g.delivery = s.NewGroup(nil, delivery.Options{Name: name, ID: g.identity, Partitions: g.stream.config.Partitions})
 	})
-	return g.delivery.With(storage), nil // the store may be in your transaction
+	return g.delivery.With(storage), nil // the storage is per call, because s may be bound to a user's transaction
 }
 
 // Now implements [delivery.Storage].
@@ -69,7 +69,7 @@ func (g *groupStorage) findDue(ctx context.Context, from *session, q *delivery.Q
 	var isDue bool
 	var config string
 	err := from.queryRows(ctx, "due-partitions", []any{&r.Partition, &isDue, &r.Cursor, &r.First, &r.Last, &config}, func() error {
-		if r.Partition == 0 { // the statement always returns it
+		if r.Partition == 0 { // always returned, because it carries the group's configuration
 			s.Config = config
 		}
 		if isDue {
@@ -120,7 +120,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	})
 }
 
-// readSnapshot reads the ledgers of a query, with the changes that other calls have made in the transaction.
+// readSnapshot reads the query's ledgers, including changes that earlier calls have made in this transaction.
 func (g *groupStorage) readSnapshot(ctx context.Context, tx *transaction, q *delivery.Query) (s delivery.Snapshot, err error) {
 	if q.Due != nil && g.stream.config.Partitions > 1 {
 		if s, err = g.findDue(ctx, tx.session, q); err != nil {
@@ -157,7 +157,7 @@ func (g *groupStorage) readSnapshot(ctx context.Context, tx *transaction, q *del
 	return s, nil
 }
 
-// signalAvailable sends hints after the commit, because events of the stream are available again.
+// signalAvailable records that some of the stream's events are available again, and wakes consumers after the commit.
 func (s *sqliteStore) signalAvailable(tx *transaction, st *stream) {
 	tx.signals[st]++
 	tx.afterCommit = append(tx.afterCommit, func() { s.watcher.sendHints(st.name, 1) })
@@ -180,7 +180,8 @@ type eventSource struct {
 
 var errEnough = errors.New("the fetch has enough events")
 
-// Read implements [delivery.Reader]. If the gap between two ranges is small, it reads the events there, too, because that is faster than another statement.
+// Read implements [delivery.Reader]. It merges ranges that are close together, because reading the few events between
+// them is faster than running another statement.
 func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	const maxGap = 16
 	statement := "leased-events"

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// An erased event keeps its row with an empty payload, and ordinary reads leave it out. Copies and exports need these
-// rows, so that the target also refuses their IDs.
+// An erased event keeps its row, with an empty payload, and ordinary reads skip it. Copies and exports need these rows
+// so that the target also refuses their IDs.
 
 // ReadErased implements [rheo.ErasedReader].
 func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []rheo.Event, err error) {
@@ -18,7 +18,7 @@ func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []r
 		return nil, err
 	}
 	if r.Partition >= found.config.Partitions {
-		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
+		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	reader := newEventReader(found)
 	err = s.sqlite.session.queryRows(ctx, "list-erased", reader.dest, func() error {

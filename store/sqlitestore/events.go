@@ -10,19 +10,21 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file converts events to and from rows. A row has no columns for the partition and the sequence: both are in its
-// primary key, the place; see placeOf.
+// This file converts events to and from rows. The partition and sequence have no columns of their own, because both are
+// packed into the primary key; see placeOf.
 
-// eventRow has the columns of an event that is not stored yet, except its place.
+// eventRow holds the columns of an event that hasn't been assigned a sequence yet.
 type eventRow struct {
 	partition      int
 	id, key, class string
 	timestamp      int64
-	metadata       any    // a JSON object as a string, or nil
-	payload        []byte // of the caller; each statement makes its own copy, so that a large append is never copied as a whole
+	metadata       any // a JSON object as a string, or nil
+	// payload is the caller's slice. Each statement copies only its own rows, so that a large append is never copied as
+	// a whole.
+	payload []byte
 }
 
-// newRows encodes events on the goroutine of the caller, because the goroutine that writes is busier.
+// newRows encodes events on the caller's goroutine, to keep that work off the single writer goroutine.
 func newRows(events []rheo.Event) ([]eventRow, error) {
 	rows := make([]eventRow, len(events))
 	for i := range events {
@@ -43,7 +45,8 @@ func newRows(events []rheo.Event) ([]eventRow, error) {
 	return rows, nil
 }
 
-// eventReader turns rows into events of a stream. The first columns are place, id, timestamp, key, type, metadata and payload.
+// eventReader turns rows into events. A row must start with the columns place, id, timestamp, key, type, metadata and
+// payload.
 type eventReader struct {
 	stream    *stream
 	place     int64
@@ -51,23 +54,23 @@ type eventReader struct {
 	metadata  sql.NullString
 	payload   []byte
 	event     rheo.Event
-	dest      []any // for the columns
+	dest      []any // the arguments for Scan
 }
 
-// newEventReader returns a reader for rows that have the columns of an event, and after them one for each element of more.
+// newEventReader returns a reader that scans any columns after the event's into more.
 func newEventReader(s *stream, more ...any) *eventReader {
 	r := &eventReader{stream: s}
 	r.dest = append([]any{&r.place, &r.event.ID, &r.timestamp, &r.event.Key, &r.event.Type, &r.metadata, &r.payload}, more...)
 	return r
 }
 
-// decode returns the event of the row that was scanned last.
+// decode returns the event in the most recently scanned row.
 func (r *eventReader) decode() (rheo.Event, error) {
 	e := r.event
 	e.Stream = r.stream.name
 	e.Partition, e.Sequence = r.stream.splitPlace(r.place)
 	e.Timestamp = time.UnixMicro(r.timestamp).UTC()
-	if len(r.payload) > 0 { // otherwise the event was erased
+	if len(r.payload) > 0 { // an empty payload means that the event was erased
 		e.Payload = r.payload
 	}
 	if r.metadata.Valid {
@@ -79,8 +82,8 @@ func (r *eventReader) decode() (rheo.Event, error) {
 	return e, nil
 }
 
-// read returns up to limit events of a partition with after < sequence <= until, also those that only a group still needs. It leaves
-// out events that were erased.
+// read returns up to limit events with after < sequence <= until. It includes trimmed events that are retained for a
+// group, and skips erased ones.
 func (s *stream) read(ctx context.Context, from *session, partition int, after, until int64, limit int) ([]rheo.Event, error) {
 	if after >= maxSequence || after >= until {
 		return nil, nil

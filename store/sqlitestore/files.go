@@ -9,24 +9,26 @@ import (
 	"github.com/rheo-go/rheo/store/sqlitestore/internal/filename"
 )
 
-// If somebody deletes or replaces the database file while a process has it open, SQLite goes on writing to the old file
-// and reports success. Everything is lost when the process ends. So the store checks after each transaction that the
-// path still leads to the same file.
+// If someone deletes or replaces the database file while a process has it open, SQLite keeps writing to the old file
+// and reports success, and those writes are lost when the process exits. The store therefore checks after each
+// transaction that the path still leads to the same file.
 
-// databaseFiles notices when the database file or its write-ahead log loses its name. In WAL mode, SQLite would go on committing
-// into files that no later process can open. It is safe for concurrent use.
+// databaseFiles detects that the database file or its write-ahead log has been deleted, renamed or replaced. It is safe
+// for concurrent use.
 //
-// SQLite itself removes the log when the last connection closes, and creates another one for the next. So only a connection
-// that is open can tell that the log is lost.
+// SQLite itself deletes the log when the last connection closes, and creates a new one for the next, so the check is
+// meaningful only while a connection is open.
 type databaseFiles struct {
 	mu       sync.Mutex
 	path     string
-	database *filename.Name // nil if the database is no file of the operating system
-	log      *filename.Name // nil while there is none
-	lost     error          // once it is set, it stays: some connections may use the old files, and others new ones
+	database *filename.Name // nil if the database isn't an ordinary file
+	log      *filename.Name // nil while there is no write-ahead log
+	// lost is never reset, because some connections may be using the old files while others use new ones.
+	lost error
 }
 
-// remember notes which files the database at this path has, unless that is known. The path is empty for a database in memory.
+// remember records the identity of the database's files, unless it is already known. The path is empty for an in-memory
+// database.
 func (f *databaseFiles) remember(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -34,18 +36,19 @@ func (f *databaseFiles) remember(path string) {
 		return
 	}
 	f.path = path
-	f.database, _ = filename.Remember(path) // a driver can keep the database elsewhere
+	f.database, _ = filename.Remember(path) // some drivers don't use the file system
 	f.log, _ = filename.Remember(path + "-wal")
 }
 
-// checkNotLost returns [rheo.ErrRefused] if an earlier check has found that a file is lost.
+// checkNotLost returns [rheo.ErrRefused] if an earlier check found a file to be lost.
 func (f *databaseFiles) checkNotLost() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.describeLoss(rheo.ErrRefused)
 }
 
-// check returns an error of this kind if a file has lost its name. The session must be one connection, and must have used the database.
+// check returns an error of the given kind if a file is lost. The session must be a single connection that has used the
+// database.
 func (f *databaseFiles) check(ctx context.Context, s *session, kind error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -63,7 +66,7 @@ func (f *databaseFiles) check(ctx context.Context, s *session, kind error) error
 
 func (f *databaseFiles) checkLog(ctx context.Context, s *session) error {
 	if f.log == nil {
-		f.log, _ = filename.Remember(f.path + "-wal") // there is none in other journal modes
+		f.log, _ = filename.Remember(f.path + "-wal") // only WAL mode has a log
 		return nil
 	}
 	lost := f.log.Check()
@@ -81,7 +84,8 @@ func (f *databaseFiles) checkLog(ctx context.Context, s *session) error {
 	return nil
 }
 
-// usesWAL reports whether the connection is in WAL mode. In doubt it is, as it was before.
+// usesWAL reports whether the connection is in WAL mode. If the query fails, it assumes so, because the database had a
+// write-ahead log earlier.
 func usesWAL(ctx context.Context, s *session) bool {
 	var mode string
 	_, err := s.queryRow(context.WithoutCancel(ctx), "journal-mode", []any{&mode})

@@ -15,11 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
-// package settings edits. Programs call EnsureGroup at each start and usually change nothing, so it reads first, and
-// takes the write lock only for a change.
+// This file creates, configures and describes groups. A group's settings are one JSON document in its row, which
+// package settings edits.
 
-// group has the columns of a group as they were when its row was read, and what this process remembers of its fetches.
+// group is a snapshot of a group's row, plus this process's delivery state for the group.
 type group struct {
 	id        int64
 	name      string
@@ -27,7 +26,7 @@ type group struct {
 	stream    *stream
 	config    settings.Group
 	createdAt time.Time
-	seenAt    time.Time // when a consumer was last heard of
+	seenAt    time.Time // when a consumer was last active
 
 	openDelivery sync.Once
 	delivery     *delivery.Group
@@ -46,7 +45,8 @@ func (s *sqliteStore) EnsureGroup(ctx context.Context, stream, name string, want
 		return err
 	}
 	edit := settings.EnsureGroup(ctx, wanted)
-	if existing != nil { // look first, because the write lock is expensive
+	// Programs call EnsureGroup at every start and rarely change anything, so avoid the write lock if possible.
+	if existing != nil {
 		edited, err := edit(existing.config)
 		if err != nil || edited.Document() == existing.config.Document() {
 			return err
@@ -92,7 +92,7 @@ func (s *sqliteStore) createGroup(ctx context.Context, tx *transaction, st *stre
 	var id int64
 	now := s.now().UnixMicro()
 	tx.changes++
-	for created := false; !created; { // until the key is free
+	for created := false; !created; { // retry if the random ID is taken
 		if created, err = tx.queryRow(ctx, "create-group", []any{&id}, storekit.RandomKey(), st.id, name, config, now, now); err != nil {
 			return err
 		}
@@ -114,7 +114,6 @@ func findGroup(ctx context.Context, from *session, s *stream, name string) (*gro
 	return found[0], nil
 }
 
-// readGroups returns the groups of the stream that a statement selects.
 func (s *stream) readGroups(ctx context.Context, from *session, statement string, args ...any) ([]*group, error) {
 	var all []*group
 	var id, createdAt, seenAt int64
@@ -134,7 +133,7 @@ func (s *stream) readGroups(ctx context.Context, from *session, statement string
 	return all, err
 }
 
-// readGroup returns a group as the database has it now.
+// readGroup reads a group from the database, bypassing the cache.
 func (s *sqliteStore) readGroup(ctx context.Context, stream, name string) (*group, error) {
 	st, err := s.readStream(ctx, stream)
 	if err != nil {
@@ -147,7 +146,7 @@ func (s *sqliteStore) readGroup(ctx context.Context, stream, name string) (*grou
 	return found, err
 }
 
-// group returns a group, from the catalog if it is there. It may have been deleted; see [sqliteStore.stream].
+// group returns a group, from the cache if possible. It may have been deleted since; see [sqliteStore.stream].
 func (s *sqliteStore) group(ctx context.Context, stream, name string) (*group, error) {
 	st, err := s.stream(ctx, stream)
 	if err != nil {
@@ -169,7 +168,8 @@ func (s *sqliteStore) group(ctx context.Context, stream, name string) (*group, e
 	return found, nil
 }
 
-// explainNoGroup returns the error of a call whose group is not in the database. Perhaps its stream was deleted, too.
+// explainNoGroup returns the error for a missing group: ErrNoStream if the whole stream was deleted, or else
+// ErrNoGroup.
 func (s *stream) explainNoGroup(ctx context.Context, from *session) error {
 	partitions, err := s.readPartitions(ctx, from)
 	if err != nil {
@@ -196,7 +196,7 @@ func (s *sqliteStore) SetOrdering(ctx context.Context, stream, name string, orde
 	return s.RewriteLedgers(ctx, stream, name)
 }
 
-// editGroup changes the configuration or the pause of a group, and wakes its consumers.
+// editGroup applies an edit to a group's configuration, and wakes its consumers.
 func (s *sqliteStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	st, err := s.readStream(ctx, stream)
 	if err != nil {
@@ -227,7 +227,7 @@ func (s *sqliteStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 	})
 }
 
-// joinNames returns the names as a JSON array of objects.
+// joinNames encodes the names as a JSON array, for json_each.
 func joinNames(groups []store.GroupName) string { return string(rheo.JSON(groups)) }
 
 // FindDue implements [store.DueFinder].
@@ -238,7 +238,7 @@ func (s *sqliteStore) FindDue(ctx context.Context, groups []store.GroupName) (du
 	var name store.GroupName
 	var isDue bool
 	now := s.now().UnixMicro()
-	var idle []store.GroupName // groups that do not exist count as due
+	var idle []store.GroupName // collect the idle groups, so that missing groups count as due
 	err = s.session.queryRows(ctx, "due-groups", []any{&name.Stream, &name.Group, &isDue}, func() error {
 		if !isDue {
 			idle = append(idle, name)
@@ -267,7 +267,7 @@ func (s *sqliteStore) Groups(ctx context.Context, stream string, names ...string
 			return nil, err
 		}
 		if len(info.Partitions) == 0 {
-			continue // somebody has deleted the group since it was read
+			continue // the group was deleted after its row was read
 		}
 		infos = append(infos, info)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Heartbeats are records of limits that belong to no group; see [storeparts.HeartbeatGroup].
+// Heartbeats are stored in the limits table, under an ID that no group has; see [storeparts.HeartbeatGroup].
 
 // SaveHeartbeat implements [store.HeartbeatKeeper].
 func (s *sqliteStore) SaveHeartbeat(ctx context.Context, id int64, value string) error {

@@ -11,11 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A rate or a throttle must hold for all processes together, so the database keeps what has been used of it. This file
-// reads these records, and replaces one only if it still has the version that the caller has read. The caller does the
-// arithmetic; see [store.LimitKeeper].
+// Rate limits and throttles apply across processes, so their state lives in the database. This file reads those records
+// and replaces them by compare-and-swap, while the caller does the arithmetic; see [store.LimitKeeper].
 
-// findLimitGroup returns the group of the catalog only if it has the ID that the caller relies on.
+// findLimitGroup returns the named group, and bypasses the cache if the cached group's ID isn't the one in name.
 func (s *sqliteStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
 	if name == (store.LimitGroup{}) {
 		_, err := s.loadCatalog(ctx)
@@ -97,7 +96,7 @@ func (s *sqliteStore) RemoveLimits(ctx context.Context, name store.LimitGroup, l
 		return 0, err
 	}
 	now := s.now().UnixMicro()
-	var hasExpired bool // look first, because the write lock is expensive
+	var hasExpired bool // check with a read first, because the write lock is expensive
 	if _, err := s.session.queryRow(ctx, "has-expired-limits", []any{&hasExpired}, g.id, now); err != nil || !hasExpired {
 		return 0, err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A query walks through the partitions, or along the index by time, and reads at most 500 events with one statement.
-// SQLite checks some conditions (query_where.go), and Go checks all of them again.
+// A query walks through the partitions, or along the timestamp index, in chunks. SQLite evaluates some of the
+// conditions (query_where.go), and Go rechecks all of them.
 
 // Read implements [rheo.Store].
 func (s *sqliteStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
@@ -22,7 +22,7 @@ func (s *sqliteStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 		return nil, err
 	}
 	if r.Partition >= st.config.Partitions {
-		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
+		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	if store.AllowsShortPage(ctx) && r.After < maxSequence {
 		src := &source{stream: st, session: s.session, omitsPayloads: storeparts.MayOmitPayloads(ctx)}
@@ -65,9 +65,9 @@ type source struct {
 	stream     *stream
 	session    *session
 	condition  *condition
-	byKey      bool        // whether it uses the index by key
-	chunkSize  int         // the number of events that Walk reads with one statement
-	partitions []partition // only for queries that are not by time
+	byKey      bool        // use the key index
+	chunkSize  int         // events per statement
+	partitions []partition // nil unless the query walks through the partitions
 
 	omitsPayloads bool
 }
@@ -82,8 +82,8 @@ func (s *source) Locate(ctx context.Context, partition int, id string) (sequence
 	return place & maxSequence, true, err
 }
 
-// These limit the number of events that a query reads with one statement. Between two statements it holds no lock: a long read
-// would keep SQLite from reusing the write-ahead log.
+// Bounds on the number of events that a query reads per statement. A query holds no lock between statements, because a
+// long read would keep SQLite from reusing the write-ahead log.
 const (
 	minChunk = 64
 	maxChunk = 500
@@ -91,7 +91,8 @@ const (
 
 func (s *source) Walk(ctx context.Context, partition int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
 	if s.partitions != nil {
-		first = max(first, s.partitions[partition].first) // the table may have earlier events that only a group needs
+		// Skip trimmed events that are only retained for a group.
+		first = max(first, s.partitions[partition].first)
 	}
 	where := "place BETWEEN ? AND ?" + s.condition.text.String() + " ORDER BY place"
 	if descending {
@@ -123,7 +124,8 @@ func (s *source) Walk(ctx context.Context, partition int, first, last int64, des
 	}
 }
 
-// readChunk reads up to limit events, or fewer if they have the bytes of a page. The text where ends with ORDER BY.
+// readChunk reads up to limit events, and stops early once it has a page's worth of bytes. The where text must end with
+// an ORDER BY clause.
 func (s *source) readChunk(ctx context.Context, where string, args []any, limit int) (events []rheo.Event, more bool, err error) {
 	statement := "events"
 	switch {
@@ -149,7 +151,6 @@ func (s *source) readChunk(ctx context.Context, where string, args []any, limit 
 	return events, len(events) == limit, err
 }
 
-// queryByTime follows the index by timestamp.
 func (s *source) queryByTime(ctx context.Context, plan *storekit.QueryPlan) (events []rheo.Event, more bool, err error) {
 	s.limitPartitions(plan)
 	r := plan.Request
@@ -175,7 +176,7 @@ func (s *source) queryByTime(ctx context.Context, plan *storekit.QueryPlan) (eve
 	}
 }
 
-// limitPartitions adds the partitions and sequences of the plan to the condition.
+// limitPartitions restricts the condition to the plan's partitions and sequences.
 func (s *source) limitPartitions(plan *storekit.QueryPlan) {
 	if len(plan.Partitions) < s.stream.config.Partitions {
 		logs := make([]any, len(plan.Partitions))
@@ -192,7 +193,7 @@ func (s *source) limitPartitions(plan *storekit.QueryPlan) {
 	}
 }
 
-// readNextByTime reads the events that follow the last one of the page before.
+// readNextByTime reads the events after the position in r's After fields.
 func (s *source) readNextByTime(ctx context.Context, r *store.QueryRequest, limit int) (events []rheo.Event, more bool, err error) {
 	where := "stream_id = ?" + s.condition.text.String()
 	args := append([]any{s.stream.id}, s.condition.args...)

@@ -8,13 +8,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file translates the conditions of a query to SQL, as far as that is safe. For example, payload.country = "DE"
-// becomes "the payload contains DE or a backslash". That rules out most rows, and needs no JSON function.
+// This file translates a query's conditions to SQL where that is safe. For example, payload.country = "DE" becomes "the
+// payload contains DE or a backslash", which rules out most rows without a JSON function.
 
-// condition is the part of a query that SQLite checks. It may select too many events, because [storekit.QueryPlan.Match] checks
-// each again, but never too few.
+// condition is the part of a query that SQLite evaluates. It may select too many events, since
+// [storekit.QueryPlan.Match] rechecks each, but never too few.
 type condition struct {
-	text strings.Builder // begins with " AND " if it is not empty
+	text strings.Builder // starts with " AND " unless empty
 	args []any
 }
 
@@ -24,9 +24,9 @@ func (c *condition) add(text string, args ...any) {
 	c.args = append(c.args, args...)
 }
 
-// newCondition translates the limits of the timestamp, and the predicates on columns that SQLite compares as Match does.
-// Of the conditions on metadata and payload, it translates only what the text must contain. The rest is left to Match, because the JSON
-// functions of SQLite turn large numbers into floats.
+// newCondition translates the time bounds, and the predicates on columns that SQLite compares the same way as Match.
+// Predicates on metadata and payload become mere substring tests, because SQLite's JSON functions turn large numbers
+// into floats.
 func newCondition(plan *storekit.QueryPlan) *condition {
 	c := &condition{}
 	if !plan.Since.IsZero() {
@@ -46,7 +46,7 @@ func newCondition(plan *storekit.QueryPlan) *condition {
 	return c
 }
 
-// addText adds a predicate on a column of text. Such a column equals no value of another type.
+// addText adds a predicate on a text column. It ignores non-string values, which can never match.
 func (c *condition) addText(p *store.Predicate) {
 	var values []any
 	for _, v := range p.Values {
@@ -54,7 +54,7 @@ func (c *condition) addText(p *store.Predicate) {
 			values = append(values, s)
 		}
 	}
-	const maxValues = 10_000 // SQLite has a limit of 32,766 parameters
+	const maxValues = 10_000 // SQLite allows at most 32,766 parameters
 	switch {
 	case p.Op == "exists":
 		if p.Field != "id" {
@@ -69,13 +69,13 @@ func (c *condition) addText(p *store.Predicate) {
 	}
 }
 
-// addContained adds that a text in JSON contains one of the wanted values. That is much faster than to parse it. If the text has a
-// backslash, it may write the value in another way.
+// addContained requires the JSON text to contain one of the values, which is much faster than parsing it. Text with a
+// backslash always passes, since an escape may spell a value differently.
 func (c *condition) addContained(p *store.Predicate) {
 	if p.Op != "=" && p.Op != "in" {
 		return
 	}
-	const maxValues = 10 // more would take as long as Match
+	const maxValues = 10 // with more, SQLite is no faster than Match
 	if len(p.Values) > maxValues {
 		return
 	}
@@ -95,7 +95,6 @@ func (c *condition) addContained(p *store.Predicate) {
 	c.add(text+")", values...)
 }
 
-// listPlaceholders returns n question marks with commas between them.
 func listPlaceholders(n int) string {
 	return strings.TrimSuffix(strings.Repeat("?, ", n), ", ")
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Scheduled events are rows of a table beside the log. To append due ones is an ordinary append, in the same
-// transaction that deletes their rows. So a crash can neither lose nor double them.
+// Scheduled events have their own table. A due event is appended in the same transaction that deletes its row, so a
+// crash can neither lose nor duplicate it.
 
-// changeSchedule calls change in a write transaction, if the stream still exists then.
+// changeSchedule calls change in a write transaction, after checking there that the stream still exists.
 func (s *sqliteStore) changeSchedule(
 	ctx context.Context, r store.ScheduleRequest, change func(ctx context.Context, tx *transaction, st *stream) error,
 ) error {
@@ -50,7 +50,7 @@ func (s *sqliteStore) Schedule(ctx context.Context, r store.ScheduleRequest, eve
 	})
 }
 
-// findWaiting returns those of the events that still wait, with their IDs, and the numbers of their rows as JSON.
+// findWaiting returns the events that are still scheduled, with their IDs filled in, and a JSON array of their rowids.
 func (t *transaction) findWaiting(ctx context.Context, s *stream, events []rheo.ScheduledEvent) (waiting []rheo.Event, rows string, err error) {
 	var numbers []int64
 	for i := range events {

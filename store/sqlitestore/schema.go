@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates and migrates the tables. All missing migrations run in one write transaction, so of several
-// processes that start together, one applies them and the others find them done.
+// All missing migrations run in one write transaction, so if several processes start together, one applies them and the
+// others find them done.
 
 //go:embed migrations/0001_log_and_groups.sql
 var migration1 string
@@ -41,8 +41,7 @@ var migration8 string
 //go:embed migrations/0009_limits.sql
 var migration9 string
 
-// migrations has all steps from an empty database to the schema of this version of Rheo. The first step makes version 1 of the
-// schema, and so on. Each step also records its version.
+// migrations is ordered by schema version, starting at 1. Each migration records its own version in the database.
 var migrations = []struct{ name, text string }{
 	{"0001_log_and_groups", migration1},
 	{"0002_group_config", migration2},
@@ -72,7 +71,7 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 	}
 }
 
-// ensureSchema applies the migrations that are missing. If there are none, it writes nothing.
+// ensureSchema doesn't take the write lock if the schema is up to date.
 func (s *sqliteStore) ensureSchema(ctx context.Context) error {
 	if err := s.checkUsable(ctx); err != nil {
 		return err
@@ -95,7 +94,7 @@ func (s *sqliteStore) ensureSchema(ctx context.Context) error {
 	return s.write(ctx, s.applyMigrations)
 }
 
-// applyMigrations reads the version again, because another process may have applied migrations meanwhile.
+// applyMigrations rereads the version, because another process may have migrated before this one got the lock.
 func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) error {
 	version, err := s.readVersion(ctx, tx.session)
 	if err != nil {
@@ -119,7 +118,7 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 	return nil
 }
 
-// readVersion returns the version of the schema, or 0 if there is none.
+// readVersion returns the zero version if the schema isn't installed.
 func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version storekit.SchemaVersion, err error) {
 	var tables int
 	_, err = from.queryRow(ctx, "count-tables", []any{&tables}, s.options.Prefix+"schema")
@@ -127,13 +126,13 @@ func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version s
 		return version, err
 	}
 	_, err = from.queryRow(ctx, "schema-version", []any{&version.Latest, &version.Required})
-	if err == nil && version.Latest == 0 { // the first migration creates the table and its row together
+	// The first migration creates the table together with a row, so an empty table means that the rows were deleted.
+	if err == nil && version.Latest == 0 {
 		err = storekit.LostVersionsError(addPrefix(s.options.Prefix, "{schema}"), len(migrations))
 	}
 	return version, err
 }
 
-// checkSchema returns [rheo.ErrRefused] if the database does not have the schema that this version of Rheo needs.
 func (s *sqliteStore) checkSchema(ctx context.Context) error {
 	version, err := s.readVersion(ctx, s.session)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // This file lets Rheo search a long log by time; see store.TimeMarks. A query that only sorts by time needs no marks,
-// because this store has an index on the timestamp.
+// because this store has a timestamp index.
 
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
@@ -22,7 +22,6 @@ func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, err
 	return searchLog{s.sqlite, found}, nil
 }
 
-// searchLog implements [rheo.SearchLog].
 type searchLog struct {
 	db     *sqliteStore
 	stream *stream
@@ -43,7 +42,7 @@ func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, e
 
 func (l searchLog) readPartitions(ctx context.Context) ([]partition, error) {
 	partitions, err := l.stream.readPartitions(ctx, l.db.session)
-	if err == nil && len(partitions) == 0 { // it was deleted a moment ago
+	if err == nil && len(partitions) == 0 { // the stream has just been deleted
 		return nil, storekit.ErrNoStream
 	}
 	return partitions, err

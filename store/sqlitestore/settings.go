@@ -6,8 +6,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A few settings of SQLite break a promise without causing an error. For example, with journal_mode = OFF a rollback
-// does not work. This file finds such settings, and storekit.SettingsCheck refuses them or warns.
+// A few SQLite settings silently break a guarantee. With journal_mode = OFF, for example, rollbacks don't work. This
+// file finds such settings, and storekit.SettingsCheck refuses them or logs a warning.
 
 // Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. The
 // store logs these messages at startup. A new store, which has no streams yet, refuses to run with any of these
@@ -20,7 +20,7 @@ func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	return storekit.Texts(found), err
 }
 
-// findBadSettings looks at one connection of your pool.
+// findBadSettings checks only one connection of the pool.
 func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
 	var file, journal, encoding string
 	if _, err := s.session.queryRow(ctx, "settings", []any{&file, &journal, &encoding}); err != nil {

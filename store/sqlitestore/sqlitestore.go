@@ -56,26 +56,27 @@ package sqlitestore
 
 // # Terms in the source
 //
-//   - A log is the number of a partition among all in the database. Its columns low and high are its first and last
-//     sequence. A place is the primary key of an event: log<<40 + sequence.
-//   - A ledger is the row with a group's cursor and open (unfinished) events in one partition. Package delivery changes
-//     it, and has the rules of fetching and settling. If many events wait, they overflow into waiting rows (package
-//     waiting).
-//   - A kept event is a trimmed event that a group still needs. Its row stays, with a negative log and stream_id. An
-//     erased event has an empty payload.
-//   - A deleted stream or group has a name below ' ' until its rows are removed.
-//   - The catalog is the process's cache of streams. Times are microseconds since 1970.
+//   - Every partition in the database has a unique log number. Its low and high columns are its first and last
+//     sequence. The place column is an event's primary key: log<<40 + sequence.
+//   - A ledger is the row that holds a group's cursor and open (unfinished) events for one partition. Package delivery
+//     changes it, and has the rules for fetching and settling. If many events are waiting, they overflow into waiting
+//     rows (package waiting).
+//   - A kept event has been trimmed, but is retained because a group still needs it. Its row stays, with a negative log
+//     and stream_id. An erased event has an empty payload.
+//   - A deleted stream or group has a name that sorts below ' ' until its rows are removed.
+//   - The catalog is the process's cache of streams. Times are Unix microseconds.
 //
 // # Changing the source
 //
-// A call passes its changes as a function to sqliteStore.write. That runs it under SQLite's one write lock: in a
-// transaction that several calls share (writer.go), or in yours (tx.go). The function may run twice, and must be short.
-// It must count its writes, as transaction.write does, and change partitions and ledgers in the transaction's copies
-// (transaction.go).
+// A call passes its changes as a function to sqliteStore.write, which runs it under SQLite's write lock, either in a
+// transaction that several calls share (writer.go) or in the user's (tx.go). The function must be short, and may run
+// twice. It must count its writes, as transaction.write does, and change partitions and ledgers only through the
+// transaction's copies (transaction.go).
 //
-// The folder queries has the SQL. To find the caller of "-- name: read", search for "read" with its quotes. Go passes
-// parameters and scans columns by position. CROSS JOIN and INDEXED BY fix a plan. Processes of the last release use the
-// same tables, so the meaning of a column must stay. Most tests need a driver, and are in internal/tests/sqlitetest.
+// The SQL is in the queries directory. To find the caller of "-- name: read", search for "read" with its quotes. Go
+// passes parameters and scans columns by position. CROSS JOIN and INDEXED BY pin a query plan. Processes of the
+// previous release share these tables, so a column's meaning must not change. Most tests need a driver, and are in
+// internal/tests/sqlitetest.
 
 import (
 	"cmp"
@@ -99,8 +100,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has the Store and its options. A good order to read the package is streams.go for the keys of events,
-// writer.go and transaction.go for how changes are made, and then append.go and delivery.go.
+// A good order in which to read this package is streams.go, writer.go, transaction.go, append.go and delivery.go.
 
 // Options configures a [Store].
 type Options struct {
@@ -148,7 +148,8 @@ type Store struct {
 	sqlite *sqliteStore
 }
 
-// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+// backend lists the methods that only Rheo calls. Embedding them as an interface keeps them out of Store's
+// documentation.
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
@@ -215,32 +216,32 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// sqliteStore implements [rheo.Store]. There is one that uses your pool, and one for each of your transactions: see [SQLTx].
+// sqliteStore implements [rheo.Store]. One instance uses the pool, and [SQLTx] makes another for each user transaction.
 type sqliteStore struct {
 	storeparts.Documents
 	*delivery.Engine
 	options  Options
-	err      error // what is wrong with the arguments of New; each call returns it
+	err      error // set if New got invalid arguments; every call returns it
 	life     *storekit.Lifetime
 	watcher  *watcher
 	files    *databaseFiles
-	settings *storekit.SettingsCheck // nil for a transaction
+	settings *storekit.SettingsCheck // nil in a user's transaction
 	orphans  waiting.Orphans
-	lastKept sync.Map // ID of a stream → the keptEvent after which findSomeKept continues
+	lastKept sync.Map // stream ID → the keptEvent at which findSomeKept resumes
 
-	// session runs statements that only read.
+	// session runs read-only statements.
 	session *session
-	// write calls change in a write transaction. If that is rolled back, write may call change again in another one.
+	// write calls change in a write transaction, and may call it again if that transaction is rolled back.
 	write func(ctx context.Context, change func(ctx context.Context, tx *transaction) error) error
 
-	pool    *sqliteStore            // the store that uses your pool, if this one is for a transaction
-	catalog atomic.Pointer[catalog] // nil until the database was checked
+	pool    *sqliteStore            // in a user's transaction, the store that it was derived from
+	catalog atomic.Pointer[catalog] // nil until the schema has been checked
 }
 
-// catalog has the streams of a database that the store has used. Append and the calls of package delivery notice if another process has
-// deleted one. All other calls read the rows again.
+// catalog caches the streams that the store has used. Only calls that would notice a deleted stream, such as appends
+// and fetches, rely on it; the others reread the stream's row.
 type catalog struct {
-	file    string           // the path of the database; "" if it is in memory
+	file    string           // the database's path, or "" if it is in memory
 	streams storeparts.Cache // name → *stream
 }
 
@@ -268,10 +269,10 @@ func (s *sqliteStore) Notify(stream string) (hints <-chan struct{}, stop func())
 	return s.watcher.watchStream(stream)
 }
 
-// now returns the time as stores keep it.
+// now returns the current time at the precision that is stored.
 func (s *sqliteStore) now() time.Time { return s.options.Clock.Now().UTC().Truncate(time.Microsecond) }
 
-// checkUsable returns why no call can be made, if so.
+// checkUsable fails if the store is misconfigured or closed, or if ctx is done.
 func (s *sqliteStore) checkUsable(ctx context.Context) error {
 	if s.err != nil {
 		return s.err
@@ -279,7 +280,7 @@ func (s *sqliteStore) checkUsable(ctx context.Context) error {
 	return s.life.Begin(ctx)
 }
 
-// loadCatalog is the first step of each call. At the first call it checks the database.
+// loadCatalog is the first step of every call. On first use, it checks the database's schema.
 func (s *sqliteStore) loadCatalog(ctx context.Context) (*catalog, error) {
 	if err := s.checkUsable(ctx); err != nil {
 		return nil, err

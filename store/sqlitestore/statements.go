@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// The statements are in the folder queries, each below a line such as "-- name: insert-events". This file loads them,
-// and puts the prefix into the names of tables: {events} becomes "rheo_events".
+// Each statement in the queries directory follows a line such as "-- name: insert-events". This file loads the
+// statements and adds the table prefix, so that {events} becomes "rheo_events".
 
 //go:embed queries/groups.sql
 var groupQueries string
@@ -36,7 +36,7 @@ var transactionQueries string
 //go:embed queries/waiting.sql
 var waitingQueries string
 
-// statements has the SQL of queries/ by the name above each statement, with the prefix in the names of the tables.
+// statements maps each statement's name to its SQL.
 type statements map[string]string
 
 func newStatements(prefix string) statements {
@@ -55,16 +55,16 @@ func newStatements(prefix string) statements {
 	return s
 }
 
-// batchSizes has the numbers of rows for which there is a statement that inserts so many events. It is descending.
+// batchSizes lists the row counts for which there is an INSERT statement, largest first.
 var batchSizes = []int{50, 10, 1}
 
-// The names of these statements, for streams without and with IndexKeys.
+// The INSERT statements by row count, for streams without and with IndexKeys.
 var (
 	batchNames        = map[int]string{50: "insert-events-50", 10: "insert-events-10", 1: "insert-events"}
 	indexedBatchNames = map[int]string{50: "insert-indexed-events-50", 10: "insert-indexed-events-10", 1: "insert-indexed-events"}
 )
 
-// addBatches makes statements that insert several events from the one that inserts a single event.
+// addBatches derives the multi-row INSERT statements from the single-row one.
 func (s statements) addBatches(names map[int]string) {
 	single := s[names[1]]
 	start := strings.Index(single, "(?")
@@ -77,7 +77,6 @@ func (s statements) addBatches(names map[int]string) {
 
 var placeholder = regexp.MustCompile(`\{[a-z_]+\}`)
 
-// addPrefix replaces each {name} by the quoted name of a table, view or index.
 func addPrefix(prefix, text string) string {
 	return placeholder.ReplaceAllStringFunc(text, func(found string) string {
 		name := prefix + found[1:len(found)-1]

@@ -13,20 +13,20 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates, finds and describes streams, and defines the primary key of an event: its place. Each partition of
-// the database has a number, its log. A place is that number in the upper bits and the sequence in the lower 40. So
-// event 7 of log 3 has the place 3<<40 + 7, and the events of a partition lie together, in order, in SQLite's table.
+// This file creates, finds and describes streams, and defines an event's primary key, the place column. Every partition
+// in the database has a unique log number, which forms the key's upper bits, and the sequence forms the lower 40. Event
+// 7 of log 3 thus has the key 3<<40 + 7, and a partition's events are stored together and in order.
 
-// stream has the columns of a stream. Each partition of the database is a log with a number of its own. Those of a stream are consecutive,
-// and no other stream has the same, unless the database was restored or emptied.
+// stream is a snapshot of a stream's row. Its partitions have consecutive log numbers starting at firstLog, which no
+// other stream reuses unless the database is restored or emptied.
 type stream struct {
 	id        int64
 	name      string
-	config    settings.Stream // as it was when the row was read; only Partitions and IndexKeys never change
+	config    settings.Stream // may be stale, except for Partitions and IndexKeys
 	firstLog  int64
 	createdAt time.Time
 
-	groups   sync.Map    // name → *group: those that this process has used
+	groups   sync.Map    // name → *group, for the groups that this process has used
 	outdated atomic.Bool // the stream was deleted
 }
 
@@ -40,12 +40,12 @@ func (s *stream) identity() string { return storekit.Identity(s.createdAt, s.id)
 
 func (s *stream) logOf(partition int) int64 { return s.firstLog + int64(partition) }
 
-// placeOf returns the primary key of an event: its log and its sequence in one number.
+// placeOf returns an event's primary key.
 func (s *stream) placeOf(partition int, sequence int64) int64 {
 	return s.logOf(partition)<<sequenceBits | min(sequence, maxSequence)
 }
 
-// splitPlace returns the partition and the sequence of a place.
+// splitPlace is the inverse of placeOf.
 func (s *stream) splitPlace(place int64) (partition int, sequence int64) {
 	return int(place>>sequenceBits - s.firstLog), place & maxSequence
 }
@@ -64,7 +64,8 @@ func (s *sqliteStore) EnsureStream(ctx context.Context, name string, wanted rheo
 	if err != nil {
 		return err
 	}
-	if existing != nil { // look first, because the write lock is expensive
+	// Avoid the write lock if the settings are unchanged.
+	if existing != nil {
 		edited, err := existing.config.Ensure(ctx, wanted)
 		if err != nil || edited.Document() == existing.config.Document() {
 			return err
@@ -122,7 +123,6 @@ func findStream(ctx context.Context, from *session, name string) (*stream, error
 	return found[0], nil
 }
 
-// readStreams returns the streams that a statement selects.
 func readStreams(ctx context.Context, from *session, statement string, args ...any) ([]*stream, error) {
 	var all []*stream
 	var id, firstLog, createdAt int64
@@ -134,14 +134,14 @@ func readStreams(ctx context.Context, from *session, statement string, args ...a
 		if err != nil {
 			return fmt.Errorf("stream %q: %w", name, err)
 		}
-		s.config.Partitions = partitions // streams of earlier versions have no config
+		s.config.Partitions = partitions // streams created by older releases have no config
 		all = append(all, s)
 		return nil
 	}, args...)
 	return all, err
 }
 
-// readStream returns a stream as the database has it now.
+// readStream reads a stream from the database, bypassing the cache.
 func (s *sqliteStore) readStream(ctx context.Context, name string) (*stream, error) {
 	if _, err := s.loadCatalog(ctx); err != nil {
 		return nil, err
@@ -153,7 +153,7 @@ func (s *sqliteStore) readStream(ctx context.Context, name string) (*stream, err
 	return found, err
 }
 
-// readSameStream returns an error if the stream has another ID than the request relies on.
+// readSameStream is like readStream, but fails if the stream's ID isn't the one that the request expects.
 func (s *sqliteStore) readSameStream(ctx context.Context, name, id string) (*stream, error) {
 	found, err := s.readStream(ctx, name)
 	if err != nil {
@@ -162,8 +162,8 @@ func (s *sqliteStore) readSameStream(ctx context.Context, name, id string) (*str
 	return found, storekit.CheckStreamID(id, found.identity())
 }
 
-// stream returns a stream, from the catalog if it is there. It may have been deleted. The transaction notices that when it loads a
-// partition or a ledger.
+// stream returns a stream, from the cache if possible. If it has since been deleted, the transaction finds out when it
+// loads a partition or a ledger.
 func (s *sqliteStore) stream(ctx context.Context, name string) (*stream, error) {
 	catalog, err := s.loadCatalog(ctx)
 	if err != nil {
@@ -197,15 +197,14 @@ func (s *sqliteStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 		if err != nil {
 			return nil, err
 		}
-		if len(info.Last) > 0 { // otherwise it was deleted a moment ago
+		if len(info.Last) > 0 { // a stream without partitions has just been deleted
 			infos = append(infos, info)
 		}
 	}
 	return infos, nil
 }
 
-// readNamed reads the rows with these names, sorted by name, or all rows if there are no names. The statement one selects a row by its
-// name.
+// readNamed runs the statement one for each name in sorted order, or the statement all if there are no names.
 func readNamed[T any](names []string, read func(statement string, args ...any) ([]T, error), all, one string) ([]T, error) {
 	if len(names) == 0 {
 		return read(all)

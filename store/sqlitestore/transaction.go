@@ -8,19 +8,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// If 100 appends share a transaction, each moves the end of the same partition. To write that row 100 times would be
-// wasted work. So a transaction keeps the partitions and ledgers that it has loaded in memory, and writes each once
-// before the commit.
+// If 100 appends share a transaction, each advances the end of the same partition, and writing that row 100 times would
+// be wasteful. A transaction therefore keeps its partitions and ledgers in memory, and writes each once before the
+// commit.
 
-// transaction is a write transaction. Several calls can run in it, one after the other. It keeps the partitions and the ledgers
-// that they change in memory, and save writes each of them once.
+// transaction is a write transaction in which several calls may run, one after another.
 type transaction struct {
 	*session
 	cache       ledgerCache
-	partitions  map[int64]*partition // by log
+	partitions  map[int64]*partition // by log number
 	ledgers     map[ledgerKey]*openLedger
-	signals     map[*stream]int64 // how often events of a stream became available again
-	changes     int               // grows with each change that a rollback would undo
+	signals     map[*stream]int64 // how many times each stream's events became available again
+	changes     int               // counts the changes that a rollback would undo
 	afterCommit []func()
 }
 
@@ -31,17 +30,18 @@ func newTransaction(s *session, cache ledgerCache) *transaction {
 	}
 }
 
-// partition has the sequences of the first and the last event of a partition.
 type partition struct {
 	first, last int64
 	changed     bool
-	checkedFor  *stream // a cached stream can name a log that belongs to another one now
+	// checkedFor is the stream for which the row was verified, since a stale cached stream may refer to a log number
+	// that now belongs to another stream.
+	checkedFor *stream
 }
 
-// loadPartition returns a partition, with the changes of this transaction.
+// loadPartition returns the transaction's copy of a partition.
 func (t *transaction) loadPartition(ctx context.Context, s *stream, number int) (*partition, error) {
 	if number >= s.config.Partitions {
-		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
+		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	log := s.logOf(number)
 	if p := t.partitions[log]; p != nil && p.checkedFor == s {
@@ -62,7 +62,6 @@ func (t *transaction) loadPartition(ctx context.Context, s *stream, number int) 
 	return p, nil
 }
 
-// loadPartitions returns all partitions of a stream.
 func (t *transaction) loadPartitions(ctx context.Context, s *stream) ([]*partition, error) {
 	read, err := s.readPartitions(ctx, t.session)
 	if err != nil {
@@ -82,15 +81,16 @@ func (t *transaction) loadPartitions(ctx context.Context, s *stream) ([]*partiti
 	return all, nil
 }
 
-// openLedger is a ledger that the transaction may change. Call markChanged after a change.
+// openLedger is the transaction's copy of a ledger. Call markChanged after changing it.
 type openLedger struct {
 	*ledger.Ledger
-	revision int64 // of the row in the database; another one with each change
+	revision int64 // replaced on every change, so that caches can be validated
 	changed  bool
-	config   string // of the group
+	config   string // the group's configuration
 }
 
-// loadLedger returns the ledger of a group in a partition. If that is damaged, it returns the rest of the row together with the error.
+// loadLedger returns the transaction's copy of a ledger. If the ledger is corrupt, it returns the row's other columns
+// along with the error.
 func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (*openLedger, error) {
 	key := ledgerKey{g.id, partition}
 	if l := t.ledgers[key]; l != nil {
@@ -118,7 +118,6 @@ func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (
 	return l, nil
 }
 
-// replaceLedger replaces a ledger that the transaction has loaded.
 func (t *transaction) replaceLedger(g *group, partition int, by *openLedger) {
 	t.ledgers[ledgerKey{g.id, partition}] = by
 	by.changed = true
@@ -131,13 +130,13 @@ func (t *transaction) markChanged(l *openLedger) {
 	t.changes++
 }
 
-// write runs a statement that changes something.
+// write runs a statement and counts it as a change.
 func (t *transaction) write(ctx context.Context, name string, args ...any) (int64, error) {
 	t.changes++
 	return t.exec(ctx, name, args...)
 }
 
-// save writes what the transaction has kept in memory. Call it before the commit.
+// save writes the transaction's in-memory changes. Call it before the commit.
 func (t *transaction) save(ctx context.Context) error {
 	for log, p := range t.partitions {
 		if !p.changed {
@@ -167,7 +166,6 @@ func (t *transaction) save(ctx context.Context) error {
 	return nil
 }
 
-// finishCommit caches the ledgers and runs the functions of afterCommit.
 func (t *transaction) finishCommit() {
 	for key, l := range t.ledgers {
 		t.cache.set(key, l)
@@ -182,8 +180,8 @@ type ledgerKey struct {
 	partition int
 }
 
-// ledgerCache has ledgers as they were last written, so that they need not be decoded again. If another process has changed a
-// ledger, its row has another revision. A nil cache is always empty.
+// ledgerCache saves decoding a ledger again after this process has written it. An entry is valid only while its
+// revision matches the row's. A nil cache is always empty.
 type ledgerCache map[ledgerKey]cachedLedger
 
 type cachedLedger struct {
@@ -191,8 +189,8 @@ type cachedLedger struct {
 	ledger   *ledger.Ledger
 }
 
-// remove removes a ledger from the cache and returns it. The transaction may change it and then roll back, so the cache must not
-// keep it.
+// remove takes a ledger out of the cache. It mustn't stay there, because the transaction may change it in place and
+// then roll back.
 func (c ledgerCache) remove(key ledgerKey) cachedLedger {
 	cached := c[key]
 	delete(c, key)

@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file runs the store's calls in your transaction. SQLite has one writer anyway, so they are the ordinary calls,
-// and events get their sequences at once. Each call runs inside a savepoint. So if it fails, nothing of it is left, and
-// your transaction can go on.
+// This file runs the store's calls in the user's transaction. SQLite has only one writer anyway, so these are the
+// ordinary calls, and events get their sequences immediately. Each call runs inside a savepoint, so that a failed call
+// leaves nothing behind and the transaction can continue.
 
 // SQLTx adapts a transaction on the store's database for use with [rheo.Stream.AppendTx] and [rheo.AckTx]. If you
 // have a [rheo.Transactor], prefer its Tx method, which does the same on every SQL store.
@@ -56,10 +56,9 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return own.sqlite.inTx(t.tx), nil
 }
 
-// inTx returns a store whose calls run in your transaction. It never uses another connection of the pool, because the transaction
-// may have the only one.
+// inTx returns a store whose calls run in tx. It never borrows from the pool, because tx may hold the only connection.
 func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
-	// The wait for a lock is limited, because the connection that holds it may itself wait for your transaction.
+	// Limit the wait for a lock, because its holder may in turn be waiting for this transaction.
 	const lockTimeout = 5 * time.Second
 	session := &session{queryer: tx, texts: s.session.texts, lockTimeout: lockTimeout, isUsersTx: true}
 	inTx := &sqliteStore{
@@ -77,7 +76,7 @@ func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
 	return inTx
 }
 
-// writeInTx calls change in your transaction. If change fails, it leaves nothing of it behind.
+// writeInTx calls change inside a savepoint.
 func (s *sqliteStore) writeInTx(ctx context.Context, change func(ctx context.Context, tx *transaction) error) error {
 	if err := s.session.checkTxIsOpen(ctx); err != nil {
 		return err
@@ -85,7 +84,7 @@ func (s *sqliteStore) writeInTx(ctx context.Context, change func(ctx context.Con
 	if _, err := s.session.exec(ctx, "savepoint"); err != nil {
 		return err
 	}
-	s.watcher.endBackoff() // only a poll notices your commit
+	s.watcher.endBackoff() // only polling can detect the user's commit
 	tx := newTransaction(s.session, nil)
 	err := change(ctx, tx)
 	if err == nil {
@@ -94,20 +93,21 @@ func (s *sqliteStore) writeInTx(ctx context.Context, change func(ctx context.Con
 	if err == nil {
 		err = s.files.check(ctx, s.session, rheo.ErrRefused)
 	}
-	ctx = context.WithoutCancel(ctx) // the savepoint must end, even if the context has
+	ctx = context.WithoutCancel(ctx) // the savepoint must be ended even if ctx is cancelled
 	if err == nil {
 		_, err = s.session.exec(ctx, "release")
 	}
 	if err != nil {
-		// If these fail, SQLite has rolled back the whole transaction, and your commit returns an error.
+		// If these fail, SQLite has rolled back the whole transaction, and the user's commit will return an error.
 		_, _ = s.session.exec(ctx, "rollback-to")
 		_, _ = s.session.exec(ctx, "release")
 	}
 	return err
 }
 
-// checkTxIsOpen returns an error if SQLite has rolled back your transaction, which database/sql does not notice. A savepoint would
-// then begin a new one, and its release would commit. SQL has only one way to find out: BEGIN fails inside a transaction.
+// checkTxIsOpen fails if SQLite has rolled back the user's transaction, which database/sql doesn't notice. A savepoint
+// would then start a new transaction, and releasing it would commit. The only test that SQL offers is BEGIN, which
+// fails inside a transaction.
 func (s *session) checkTxIsOpen(ctx context.Context) error {
 	_, err := s.tryExec(ctx, "begin-deferred")
 	if err == nil {
@@ -120,7 +120,6 @@ func (s *session) checkTxIsOpen(ctx context.Context) error {
 	return nil
 }
 
-// checkSameFile returns [rheo.ErrInvalid] if a transaction is on another database than the store.
 func checkSameFile(ofStore, ofTx string) error {
 	if ofStore == ofTx {
 		return nil

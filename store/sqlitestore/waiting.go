@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file stores the waiting rows of package waiting, in one table for all groups. They change in the same
-// transaction as their ledger.
+// This file stores the rows of package waiting, in one table for all groups. They change in the same transaction as
+// their ledger.
 
 // Waiting implements [delivery.WaitingReader].
 func (s eventSource) Waiting(int) waiting.Source { return waitingRows{s.session} }
@@ -33,7 +33,7 @@ func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit 
 
 // LanesFrom is the optional method of [waiting.Source].
 func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
-	list, _ := json.Marshal(lanes) // numbers never fail
+	list, _ := json.Marshal(lanes) // can't fail for numbers
 	return w.readRows(ctx, "waiting-lanes", string(list), set, rank, limit)
 }
 
@@ -46,7 +46,6 @@ func (w waitingRows) readRows(ctx context.Context, statement string, args ...any
 	return rows, err
 }
 
-// writeWaiting changes the rows of a ledger. The write may be nil.
 func (t *transaction) writeWaiting(ctx context.Context, g *group, partition int, w *waiting.Write) error {
 	if w == nil {
 		return nil
@@ -68,7 +67,7 @@ func (t *transaction) writeWaiting(ctx context.Context, g *group, partition int,
 func (s *sqliteStore) Seek(ctx context.Context, stream, group string, after []int64) error {
 	err := s.Engine.Seek(ctx, stream, group, after)
 	if err == nil {
-		_ = s.orphans.RemoveAll(ctx, &removal{store: s}) // the next seek, deletion or Trim continues
+		_ = s.orphans.RemoveAll(ctx, &removal{store: s}) // best effort; a later seek, deletion or Trim resumes
 	}
 	return err
 }

@@ -12,38 +12,38 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// SQLite cannot notify other processes. But PRAGMA data_version changes with each commit of another connection, and
-// costs almost nothing. So the store asks for it every 10 ms, and only after a change reads which streams have new
-// events. The longer the streams have been quiet, the less often it asks.
+// SQLite can't notify other processes, but PRAGMA data_version changes whenever another connection commits, and costs
+// almost nothing. The store polls it, by default every 10 ms, and reads which streams have new events only after it
+// changes. Polling slows down the longer the streams are quiet.
 
-// watcher sends hints to consumers of this process when there may be something to fetch. The store reports the changes of this
-// process to it. To find the changes of other processes, it looks at the database at short intervals, on a connection that it
-// keeps while there are consumers.
+// watcher notifies this process's consumers when there may be something to fetch. The store reports its own changes
+// directly. To find those of other processes, the watcher polls on a connection that it holds while there are
+// consumers.
 type watcher struct {
 	db       *sql.DB
 	texts    statements
 	life     *storekit.Lifetime
 	interval time.Duration
 	failures *storekit.FailureLog
-	active   chan struct{} // receives a value when the backoff should end
+	active   chan struct{} // signals that the backoff should end
 
 	mu          sync.Mutex
 	streams     map[string]*watchedStream
-	added       bool               // a stream was added since the last look at the database
-	stopPolling context.CancelFunc // nil if no goroutine looks at the database
+	added       bool               // a stream was added since the last poll
+	stopPolling context.CancelFunc // nil unless the polling goroutine is running
 }
 
-// watchedStream is a stream with consumers. The database has a change counter for each stream, which grows with each event that
-// is added or becomes available again.
+// watchedStream is a stream with consumers. The database has a change counter per stream, which grows whenever events
+// are appended or become available again.
 type watchedStream struct {
 	hub        storekit.Hub
 	watchers   int
-	ownChanges int64 // by how much this process has increased the counter
-	others     int64 // the counter without ownChanges, at the last look
+	ownChanges int64 // this process's contribution to the counter
+	others     int64 // the counter minus ownChanges, as of the last poll
 }
 
-// notRead is the value of watchedStream.others before the first look. So the first look always sends a hint, because events may
-// have come before it.
+// notRead is the initial value of watchedStream.others. It makes the first poll always notify, because events may have
+// arrived before it.
 const notRead = -1
 
 func (w *watcher) watchStream(name string) (hints <-chan struct{}, stop func()) {
@@ -68,8 +68,8 @@ func (w *watcher) watchStream(name string) (hints <-chan struct{}, stop func()) 
 	})
 }
 
-// startPolling does nothing if the pool has only one connection, because the calls of the store need that. The caller holds the
-// lock.
+// startPolling does nothing if the pool has only one connection, which the store's other calls need. The caller holds
+// mu.
 func (w *watcher) startPolling() {
 	if w.stopPolling != nil || w.interval < 0 || w.db.Stats().MaxOpenConnections == 1 {
 		return
@@ -92,8 +92,7 @@ func (w *watcher) removeWatcher(name string, s *watchedStream) {
 	}
 }
 
-// sendHints wakes the watchers of a stream after a change of this process that has increased the change counter of the stream by
-// n.
+// sendHints wakes a stream's consumers after this process has raised its change counter by n.
 func (w *watcher) sendHints(name string, n int64) {
 	if n == 0 {
 		return
@@ -109,7 +108,6 @@ func (w *watcher) sendHints(name string, n int64) {
 	}
 }
 
-// pollDatabase looks at the database until ctx ends.
 func (w *watcher) pollDatabase(ctx context.Context) {
 	const delayAfterFailure = time.Second
 	handlers := dbpool.LimiterOf(w.db)
@@ -118,7 +116,7 @@ func (w *watcher) pollDatabase(ctx context.Context) {
 		if !handlers.IsExhausted() && w.failures.Note(ctx, w.borrowAndPoll(ctx, handlers)) != nil {
 			delay = delayAfterFailure
 		}
-		_ = sleep(ctx, delay) // the loop looks at ctx
+		_ = sleep(ctx, delay) // the loop condition checks ctx
 	}
 }
 
@@ -127,14 +125,14 @@ func (w *watcher) borrowAndPoll(ctx context.Context, handlers *dbpool.Limiter) e
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }() // it returns to the pool in any case
+	defer func() { _ = conn.Close() }()
 	s := &session{queryer: conn, texts: w.texts, prepares: true, lockTimeout: math.MaxInt64}
 	defer s.close()
 	return w.pollOnConn(ctx, s, handlers)
 }
 
-// pollOnConn asks for PRAGMA data_version, which changes with each commit of another connection, and reads the change counters only after
-// that. It returns nil when handlers have all other connections of the pool, because their leases need the last one.
+// pollOnConn polls on one connection. It returns nil once handlers hold all of the pool's other connections, because
+// the last one is needed to renew their leases.
 func (w *watcher) pollOnConn(ctx context.Context, s *session, handlers *dbpool.Limiter) error {
 	known := int64(-1)
 	activeAt := time.Now()
@@ -162,22 +160,21 @@ func (w *watcher) pollOnConn(ctx context.Context, s *session, handlers *dbpool.L
 	return nil
 }
 
-// awaitPoll waits for the interval, and longer if the streams have been quiet. The extra wait is a small fraction of
-// the quiet time, so a steady trickle of events does not notice it.
+// awaitPoll sleeps for the interval, or longer if the streams have been quiet. The extra wait is a small fraction of
+// the quiet time, so it barely delays a steady trickle of events.
 func (w *watcher) awaitPoll(ctx context.Context, quietFor time.Duration) error {
 	const maxIntervals, fraction = 25, 32
 	if extra := min(quietFor/fraction, maxIntervals*w.interval) - w.interval; extra > 0 {
 		select {
 		case <-time.After(extra):
 		case <-w.active:
-			w.endBackoff() // passes the signal on to pollOnConn
+			w.endBackoff() // pass the signal on to pollOnConn
 		case <-ctx.Done():
 		}
 	}
 	return sleep(ctx, w.interval)
 }
 
-// endBackoff makes the watcher poll at its full rate again.
 func (w *watcher) endBackoff() {
 	select {
 	case w.active <- struct{}{}:
@@ -185,7 +182,6 @@ func (w *watcher) endBackoff() {
 	}
 }
 
-// takeAdded returns the field added and resets it.
 func (w *watcher) takeAdded() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -194,7 +190,7 @@ func (w *watcher) takeAdded() bool {
 	return added
 }
 
-// readChanges sends hints for the streams that other processes have changed.
+// readChanges notifies the consumers of the streams that other processes have changed.
 func (w *watcher) readChanges(ctx context.Context, s *session) error {
 	w.mu.Lock()
 	names := make([]string, 0, len(w.streams))
@@ -211,7 +207,7 @@ func (w *watcher) readChanges(ctx context.Context, s *session) error {
 	}, string(rheo.JSON(names)))
 }
 
-// noteOthers sends a hint if the part of the change counter that belongs to other processes has changed.
+// noteOthers wakes the stream's consumers if other processes' share of its change counter has changed.
 func (w *watcher) noteOthers(name string, others int64) {
 	w.mu.Lock()
 	s := w.streams[name]

@@ -2,27 +2,27 @@ package sqlitestore
 
 import "time"
 
-// SQLite has no queue for its write lock. A connection that finds it taken tries again later, about 50 times within the
-// usual busy timeout of five seconds. Consumers with a backlog can keep the writer so busy that every try would fail,
-// so the writer rests between transactions. Idle time counts as rest, so a light load is never delayed.
+// SQLite has no queue for its write lock. A connection that finds the lock taken retries later, about 50 times within
+// the usual busy timeout of five seconds. Consumers with a backlog can keep the writer so busy that every retry would
+// fail, so the writer rests between transactions. Idle time counts as rest, so a light load is never delayed.
 
 const (
 	// workPerRest leaves the lock free for a sixth of the time.
 	workPerRest = 5
 	// allowedDebt lets a burst of 100 ms run without a rest.
 	allowedDebt = 20 * time.Millisecond
-	// shortestRest keeps timers out of the way of most short transactions.
+	// shortestRest avoids setting a timer after most short transactions.
 	shortestRest = 2 * time.Millisecond
-	// longestRest is enough for every waiting connection to try once.
+	// longestRest is long enough for every waiting connection to retry once.
 	longestRest = 100 * time.Millisecond
 )
 
-// rests says when the writer must leave the lock to others.
+// rests tracks how long the writer must leave the lock free for other connections.
 type rests struct {
-	restedAt time.Time // when the writer will have had all the rest that it is due, if it does no more work
+	restedAt time.Time // when the writer will have rested enough, if it does no more work
 }
 
-// addWork notes that the writer has held the lock from start to end.
+// addWork records that the writer held the lock from start to end.
 func (r *rests) addWork(start, end time.Time) {
 	debt := max(r.restedAt.Sub(start), 0) + end.Sub(start)/workPerRest
 	r.restedAt = end.Add(min(debt, allowedDebt+longestRest))

@@ -12,11 +12,11 @@ import (
 	"github.com/rheo-go/rheo/internal/sqliteerr"
 )
 
-// This file is the goroutine that writes. It borrows a connection of your pool, and repeats: take the write lock, run
-// all calls that wait, commit, and tell each caller its result. If one call makes the transaction fail, each runs again
-// in a transaction of its own, so that nobody gets the error of another.
+// This file is the writer's goroutine. It borrows a connection from the pool, and repeatedly takes the write lock, runs
+// all waiting calls, commits, and gives each caller its result. If one call makes the transaction fail, each call is
+// rerun in its own transaction, so that no caller gets another's error.
 
-// run runs the calls that wait, until there are none. It runs on one goroutine at a time.
+// run processes calls until the queue is empty. Only one goroutine runs it at a time.
 func (w *writer) run() {
 	ctx := w.life.Context()
 	for w.hasMoreCalls() {
@@ -29,7 +29,7 @@ func (w *writer) run() {
 	}
 }
 
-// hasMoreCalls reports whether a call waits. If not, run ends, and the next call starts it again.
+// hasMoreCalls reports whether any call is waiting. If not, run must exit, and the next call restarts it.
 func (w *writer) hasMoreCalls() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -37,7 +37,8 @@ func (w *writer) hasMoreCalls() bool {
 	return w.running
 }
 
-// connect also waits for locks, because a new connection needs one if the data source name sets the journal mode.
+// connect retries while the database is locked, because opening a connection needs a lock if the data source name sets
+// the journal mode.
 func (w *writer) connect(ctx context.Context) (*sql.Conn, error) {
 	w.isConnecting.Store(true)
 	defer w.isConnecting.Store(false)
@@ -53,7 +54,7 @@ func (w *writer) connect(ctx context.Context) (*sql.Conn, error) {
 	}
 }
 
-// refuseWaiting ends the calls that wait with err, or with [rheo.ErrClosed] if the store was closed.
+// refuseWaiting fails the next batch of waiting calls with err, or with [rheo.ErrClosed] if the store was closed.
 func (w *writer) refuseWaiting(ctx context.Context, err error) {
 	if closed := w.life.Begin(ctx); closed != nil {
 		err = closed
@@ -63,7 +64,8 @@ func (w *writer) refuseWaiting(ctx context.Context, err error) {
 	}
 }
 
-// writeOnConn runs transactions on one connection, and returns it to the pool after a while, because others may wait for it.
+// writeOnConn runs transactions on one connection for a short while, and then returns it to the pool, where others may
+// be waiting for it.
 func (w *writer) writeOnConn(ctx context.Context, conn *sql.Conn) {
 	const maxTime = 50 * time.Millisecond
 	s := &session{queryer: conn, texts: w.texts, prepares: true}
@@ -78,15 +80,15 @@ func (w *writer) writeOnConn(ctx context.Context, conn *sql.Conn) {
 	clean = restore() && clean
 	s.close()
 	if !clean {
-		// The pool must not reuse a connection that may still be in a transaction, or can only read.
+		// Discard the connection, because it may be read-only or still in a transaction.
 		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
-	_ = conn.Close() // it returns to the pool in any case
+	_ = conn.Close()
 }
 
-// disableBusyTimeout makes SQLite report a lock at once. The store waits by itself, because SQLite waits in longer and longer
-// steps, and does not stop when the context is cancelled. The function restore sets the timeout of your connection again, and reports
-// whether that worked.
+// disableBusyTimeout makes SQLite report a lock immediately. The store does its own waiting, because SQLite's busy
+// handler sleeps ever longer and ignores a cancelled context. The returned function restores the connection's timeout,
+// and reports whether it succeeded.
 func disableBusyTimeout(ctx context.Context, s *session) (restore func() bool, err error) {
 	var milliseconds int
 	if _, err := s.queryRow(ctx, "busy-timeout", []any{&milliseconds}); err != nil || milliseconds == 0 {
@@ -99,8 +101,8 @@ func disableBusyTimeout(ctx context.Context, s *session) (restore func() bool, e
 	return func() bool { return set(milliseconds) == nil }, set(0)
 }
 
-// waitForCalls reports whether a call waits. If there is none, it waits a moment for one: a caller that writes again and again
-// then finds its statements prepared. It does not wait if the pool has no other connection to give.
+// waitForCalls reports whether a call is waiting. If the queue is empty, it lingers briefly, so that a caller that
+// writes in a loop finds its statements still prepared. It doesn't linger if the pool has no other free connection.
 func (w *writer) waitForCalls(ctx context.Context) bool {
 	if w.hasWaiting() {
 		return ctx.Err() == nil
@@ -113,7 +115,7 @@ func (w *writer) waitForCalls(ctx context.Context) bool {
 	defer timer.Stop()
 	for {
 		select {
-		case <-w.arrived: // the call may be done by now
+		case <-w.arrived: // the signal may be from a call that has already run
 			if w.hasWaiting() {
 				return true
 			}
@@ -125,15 +127,16 @@ func (w *writer) waitForCalls(ctx context.Context) bool {
 	}
 }
 
-// runTransaction runs the calls that wait in one transaction. It returns false if the connection may still be in a transaction
-// afterwards, or can only read. A connection that was opened while the file was read-only stays so.
+// runTransaction runs the waiting calls in one transaction. It returns false if the connection must be discarded,
+// because it may still be in a transaction or is read-only. A connection that was opened while the file was read-only
+// stays that way.
 func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 	w.yieldLock(ctx)
 	begun, err := w.beginTransaction(ctx, s)
-	ctx = context.WithoutCancel(ctx) // a transaction that has begun is finished, even if the store is closed meanwhile
+	ctx = context.WithoutCancel(ctx) // finish the transaction even if the store is being closed
 	if err != nil {
 		w.refuseWaiting(ctx, err)
-		return rollback(ctx, s) && !hasCode(err, codeReadOnly) // it may have begun in spite of the error
+		return rollback(ctx, s) && !hasCode(err, codeReadOnly) // BEGIN may have succeeded despite the error
 	}
 	if !begun {
 		return true
@@ -150,7 +153,7 @@ func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 	}
 	clean = committed || rollback(ctx, s) && !hasCode(err, codeReadOnly)
 	if clean && len(b.calls) > 1 && (isRefusal(err) || errors.Is(err, rheo.ErrRefused) || hasCode(err, codeFull)) {
-		w.repeatAlone(b.calls) // only one of them may be the cause
+		w.repeatAlone(b.calls) // a single call may be to blame
 		return true
 	}
 	if err == nil {
@@ -165,11 +168,11 @@ func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 	return clean
 }
 
-// checkFiles returns an error if a transaction has ended in a file that has lost its name. That also matters if it has written nothing: a
-// repeated append finds its events there.
+// checkFiles fails if the transaction ran on a file that has been deleted or replaced. That matters even if nothing was
+// written, because a repeated append would find its events in the lost file and report success.
 func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) error {
 	if committed {
-		return w.files.check(ctx, s, rheo.ErrAmbiguous) // somebody may put the file back
+		return w.files.check(ctx, s, rheo.ErrAmbiguous) // someone may put the file back
 	}
 	return w.files.check(ctx, s, rheo.ErrRefused)
 }
@@ -178,25 +181,26 @@ func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) err
 func (w *writer) yieldLock(ctx context.Context) {
 	rest := w.rests.due(time.Now())
 	if rest > 0 {
-		_ = sleep(ctx, rest) // if ctx ends, beginTransaction notices
+		_ = sleep(ctx, rest) // beginTransaction notices a cancelled ctx
 	}
 }
 
-// noteWork counts a transaction towards the next rest. The application decides for itself how much it appends, so
-// appends alone count only while another connection is known to write.
+// noteWork counts a transaction towards the next rest. The application controls its own append rate, so a transaction
+// that touches no ledger counts only while another connection is known to be writing.
 func (w *writer) noteWork(tx *transaction, start time.Time) {
-	const memory = time.Second // for so long after a conflict, the other connection is assumed to write
+	const memory = time.Second // how long after a lock conflict another writer is assumed to be active
 	if len(tx.ledgers) > 0 || start.Sub(w.lockedAt) < memory {
 		w.rests.addWork(start, time.Now())
 	}
 }
 
-// beginTransaction begins a transaction with the write lock of the database. If another connection has the lock, it waits. If no
-// call waits any longer, begun is false.
+// beginTransaction waits for the write lock and begins a transaction. It gives up, with begun false, once no call is
+// waiting any more.
 func (w *writer) beginTransaction(ctx context.Context, s *session) (begun bool, err error) {
 	var wait lockWait
 	for w.hasWaiting() {
-		_, err := s.tryExec(context.WithoutCancel(ctx), "begin") // if it were canceled, the transaction might have begun
+		// Don't let ctx cancel BEGIN, because it would be unclear whether the transaction had started.
+		_, err := s.tryExec(context.WithoutCancel(ctx), "begin")
 		if err == nil {
 			return true, nil
 		}
@@ -211,7 +215,7 @@ func (w *writer) beginTransaction(ctx context.Context, s *session) (begun bool, 
 	return false, nil
 }
 
-// runCalls runs the changes of the calls. It returns an error if the transaction must be rolled back.
+// runCalls runs each call's change, and returns an error if the transaction must be rolled back.
 func (t *transaction) runCalls(ctx context.Context, calls []*writeCall) error {
 	for _, call := range calls {
 		before := t.changes
@@ -223,13 +227,13 @@ func (t *transaction) runCalls(ctx context.Context, calls []*writeCall) error {
 	return t.save(ctx)
 }
 
-// isRefusal reports whether the store itself has refused a call. After any other error, SQLite may have rolled the transaction
-// back.
+// isRefusal reports whether the store itself refused a call. After any other error, SQLite may have rolled back the
+// transaction.
 func isRefusal(err error) bool {
 	return errors.Is(err, rheo.ErrConflict) || errors.Is(err, rheo.ErrInvalid) || errors.Is(err, rheo.ErrNotFound)
 }
 
-// commit waits for readers, because they hold up a commit if the journal mode is not WAL.
+// commit retries while the database is locked, because outside WAL mode, readers block a commit.
 func commit(ctx context.Context, s *session) error {
 	const patience = 30 * time.Second
 	var wait lockWait
@@ -243,7 +247,7 @@ func commit(ctx context.Context, s *session) error {
 		case time.Since(start) > patience:
 			return explainError(ctx, err) // the transaction is still open and will be rolled back
 		}
-		_ = wait.sleep(ctx) // ctx does not end
+		_ = wait.sleep(ctx) // ctx is never cancelled here
 	}
 }
 
@@ -254,5 +258,5 @@ func rollback(ctx context.Context, s *session) bool {
 		return true
 	}
 	code, known := sqliteerr.Code(err)
-	return known && code&0xff == codeError // SQLite has already rolled it back
+	return known && code&0xff == codeError // SQLite had already rolled back
 }

@@ -1,7 +1,9 @@
 -- Groups (groups.go), their ledgers (transaction.go, delivery.go) and their dead letters (deadletters.go). A ledger and
--- its dead letters change in one transaction. Each write of a ledger needs a new revision, by which processes check
--- their caches. Idle consumers poll with due-partitions and due-groups, whose conditions must agree: a ledger that they
--- miss leaves its events waiting. Triggers keep the count groups.letters.
+-- its dead letters change in one transaction, and every write of a ledger needs a new revision, by which processes
+-- validate their caches. Triggers maintain the count in groups.letters.
+--
+-- Idle consumers poll with due-partitions and due-groups. Their conditions must agree, because if either misses a
+-- ledger, its events are left waiting.
 
 -- name: group
 SELECT id, name, config, created_at, seen_at FROM {groups} WHERE stream_id = ? AND name = ?;

@@ -1,6 +1,5 @@
--- The records of store.LimitKeeper, for limits.go. The store never looks into a value. swap-limit is a
--- compare-and-swap, which has lost if it changes no row. heartbeats.go keeps its records here, too, under an ID that no
--- group has. deletion.go runs remove-deleted-limits.
+-- The opaque records of store.LimitKeeper, for limits.go. swap-limit is a compare-and-swap, which has failed if it
+-- changes no row. heartbeats.go also stores its records here, under an ID that no group has.
 
 -- name: read-limits
 SELECT l.id, l.version, l.expires, l.value FROM json_each(?) n CROSS JOIN {limits} l ON l.group_id = ? AND l.id = n.value;

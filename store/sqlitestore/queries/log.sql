@@ -1,9 +1,9 @@
 -- Streams (streams.go), partitions (transaction.go), appends (append.go) and reads (query.go, delivery.go). events.go
--- scans the columns of an event in the order of the statement event.
+-- expects an event's columns in the order of the event statement.
 --
--- An append notices duplicates by the number of inserted rows. statements.go repeats the list of values in both
--- inserts, to make batches. watch.go wakes consumers when the result of count-changes differs. A query adds its
--- conditions to the last two statements.
+-- An append detects duplicates from the number of inserted rows, and statements.go builds batches by repeating the
+-- VALUES list of the two event inserts. watch.go wakes consumers when the result of count-changes changes. The last
+-- three statements are incomplete, because query.go appends their conditions.
 
 -- name: stream
 SELECT id, name, config, partitions, first_log, created_at FROM {streams} WHERE name = ?;

@@ -1,8 +1,8 @@
--- What removes events: trim.go for trims and erasures, and deletion.go from delete-stream on. erased.go runs
--- list-erased. trim-events spares dead letters and kept events, so keep-events must mark the open events before it.
+-- Statements that remove events, for trim.go and deletion.go. trim-events spares only dead letters and kept events, so
+-- keep-events must mark the open events first.
 --
--- A deletion renames first, and then repeats the statements remove-deleted-* while has-deleted is true. So that must
--- find exactly what they remove. The rows with the highest IDs stay, so that no ID is used again.
+-- A deletion renames its target, and then repeats the remove-deleted-* statements while has-deleted is true, so
+-- has-deleted must find exactly what they remove. The rows with the highest IDs stay, so that no ID is reused.
 
 -- name: trim-events
 DELETE FROM {events}
@@ -13,7 +13,7 @@ DELETE FROM {events}
 UPDATE {events} SET log = -place, stream_id = -stream_id WHERE place > ? AND place <= ? AND stream_id > 0;
 
 -- name: kept-events
--- The index by time finds them. The last column says whether the event is a dead letter.
+-- Uses the timestamp index. The last column tells whether the event is a dead letter.
 SELECT timestamp, place, EXISTS (SELECT 1 FROM {groups} g JOIN {dead_letters} d ON d.group_id = g.id WHERE g.stream_id = ? AND d.place = e.place)
   FROM {events} e WHERE stream_id = -? AND (timestamp, place) > (?, ?) ORDER BY timestamp, place LIMIT ?;
 
@@ -21,7 +21,7 @@ SELECT timestamp, place, EXISTS (SELECT 1 FROM {groups} g JOIN {dead_letters} d 
 SELECT count(*) FROM {events} WHERE stream_id = -?;
 
 -- name: kept-by-id
--- The plus keeps SQLite from reading all kept events through the index by time.
+-- The unary plus keeps SQLite from scanning all kept events through the timestamp index.
 SELECT place FROM {events} WHERE id IN (SELECT value FROM json_each(?)) AND +stream_id = -? LIMIT ?;
 
 -- name: kept-by-key

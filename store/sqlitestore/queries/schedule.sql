@@ -1,6 +1,6 @@
--- Scheduled events, for schedule.go. An event that is replaced gets another version. The transaction that appends due
--- events also checks their versions and deletes their rows, so no event is appended twice. scheduled and find-ids begin
--- with the columns that events.go scans. deletion.go runs the last statement.
+-- Scheduled events, for schedule.go and deletion.go. Replacing an event gives it a new version. The transaction that
+-- appends due events also checks their versions and deletes their rows, so that no event is appended twice. The
+-- scheduled and find-ids statements must start with the columns that events.go scans.
 
 -- name: schedule
 INSERT OR REPLACE INTO {scheduled} (stream_id, key, name, due, version, partition, id, timestamp, type, metadata, payload)

@@ -1,6 +1,5 @@
--- What the store reads about its database: the file (sqlitestore.go), the migrations (schema.go), harmful settings
--- (settings.go) and the journal (files.go). These statements change nothing. They can run before the migrations, so
--- they must work on each version of the schema.
+-- Read-only statements about the database itself, for sqlitestore.go, schema.go, settings.go and files.go. They can run
+-- before the migrations, so they must work on every version of the schema.
 
 -- name: file
 SELECT coalesce(file, '') FROM pragma_database_list WHERE name = 'main';
@@ -9,7 +8,7 @@ SELECT coalesce(file, '') FROM pragma_database_list WHERE name = 'main';
 SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?;
 
 -- name: schema-version
--- The row -N says that migration N only added things.
+-- A row with version -N marks migration N as purely additive, and thus safe for older programs.
 SELECT coalesce(max(version), 0), coalesce(max(CASE WHEN -version NOT IN (SELECT version FROM {schema}) THEN version END), 0)
 FROM {schema};
 

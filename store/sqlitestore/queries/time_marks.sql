@@ -1,6 +1,6 @@
--- Time marks (store.TimeMark), for search.go: the oldest and the newest timestamp of the events from the place first to
--- the place last. A missing mark is measured again, but a mark that is too narrow hides events from searches. The third
--- parameter of measure-time-mark is store.Block.CountsErased.
+-- Time marks (store.TimeMark), for search.go. A mark has the oldest and newest timestamp of the events with primary
+-- keys from first to last. A missing mark is simply measured again, but one that is too narrow hides events from
+-- searches. The third parameter of measure-time-mark is store.Block.CountsErased.
 
 -- name: time-mark
 SELECT oldest, newest FROM {time_marks} WHERE last = ? AND first = ?;

@@ -1,6 +1,6 @@
--- writer_run.go begins and ends the store's own transactions. They must take the write lock at once: a transaction that
--- reads first fails if another connection writes meanwhile. tx.go puts each call in your transaction into the
--- savepoint. It runs begin-deferred only as a test, which fails while your transaction is open.
+-- The store's own transactions (writer_run.go) must take the write lock immediately, because a transaction that starts
+-- with a read fails if another connection writes in the meantime. tx.go wraps each call in a user's transaction in the
+-- savepoint, and runs begin-deferred only to test whether that transaction is still open.
 
 -- name: begin
 BEGIN IMMEDIATE;

@@ -1,6 +1,6 @@
--- Waiting rows, for waiting.go. Package waiting explains the columns. The first three statements must have the same
--- columns, and return what waiting.Source states. add-waiting and remove-waiting run in the transaction that writes the
--- ledger. The last two remove sets that no ledger names any more.
+-- Waiting rows, for waiting.go; package waiting explains the columns. The first three statements must return the same
+-- columns, and the rows that waiting.Source specifies. add-waiting and remove-waiting run in the transaction that
+-- writes the ledger. The last two statements remove sets that no ledger refers to any more.
 
 -- name: waiting-rows
 SELECT first, last, lane, rank, turn, due, attempt, reason FROM {waiting} INDEXED BY {waiting_by_sequence}

@@ -24,7 +24,7 @@ import (
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
-// settings are those of docs/guides/sqlite.md, in the spelling of each driver. A driver ignores the parameters of the others.
+// settings follows docs/guides/sqlite.md, in the syntax of both drivers. Each driver ignores the other's parameters.
 const settings = "_txlock=immediate" +
 	"&_pragma=busy_timeout(60000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)" +
 	"&_busy_timeout=60000&_journal_mode=WAL&_synchronous=FULL"
@@ -36,7 +36,8 @@ const settings = "_txlock=immediate" +
 func New(tb testing.TB, driver string, streams ...string) (*rheo.Client, *sql.DB) {
 	tb.Helper()
 	file := filepath.ToSlash(filepath.Join(tb.TempDir(), "test.db"))
-	file = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23").Replace(file) // the path has the name of the test
+	// Escape the path, because it contains the test's name.
+	file = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23").Replace(file)
 	db, err := sql.Open(driver, "file:"+file+"?"+settings)
 	if err != nil {
 		tb.Fatalf("sqlitestoretest: cannot open a database: %v", err)

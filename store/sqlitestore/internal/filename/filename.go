@@ -1,11 +1,11 @@
-// Package filename notices when an open file loses its name. On Unix, a process can go on writing to a file that somebody has removed, renamed or
-// replaced. Every write succeeds, but the next process finds none of them. So a store checks the name after a write, before it confirms that:
+// Package filename detects that an open file has been removed, renamed or replaced. On Unix, writes to such a file
+// still succeed, but the next process won't find them. A store therefore checks the name before it confirms a write:
 //
 //	name, err := filename.Remember("data/shop.db") // when the file is opened
 //	...
 //	err = name.Check() // after each commit
 //
-// The package never opens the file, because closing it would drop the locks that SQLite has on it.
+// The package never opens the file, because closing it would drop SQLite's locks on it.
 package filename
 
 import (
@@ -19,13 +19,14 @@ import (
 	"syscall"
 )
 
-// Name is a path, and the file that it once led to. It is safe for concurrent use.
+// Name pairs a path with the file that it originally led to. It is safe for concurrent use.
 type Name struct {
 	path string
 	file fs.FileInfo
 }
 
-// Remember notes which file the path leads to. It follows symbolic links now, because the file keeps its name if one of them changes later.
+// Remember records which file the path leads to. It resolves symbolic links up front, because changing a link later
+// doesn't affect the file.
 func Remember(path string) (*Name, error) {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -38,10 +39,10 @@ func Remember(path string) (*Name, error) {
 	return &Name{path: path, file: file}, nil
 }
 
-// Check returns an error if the path leads to no file now, or to another one. It costs one system call. If that fails for another reason, such as a
-// permission, nothing says that the name is lost, and Check returns nil.
+// Check returns an error if the path no longer leads to the same file. It costs one system call. Any other failure,
+// such as a permission error, is no evidence that the file is lost, so Check returns nil.
 func (n *Name) Check() error {
-	if runtime.GOOS == "windows" { // an open file keeps its name there
+	if runtime.GOOS == "windows" { // Windows doesn't let an open file be removed or renamed
 		return nil
 	}
 	file, err := os.Stat(n.path)
@@ -54,15 +55,16 @@ func (n *Name) Check() error {
 	return nil
 }
 
-// IsOpenWithoutName reports whether this process still has the file open after it has lost its name. That tells a file that was taken away from one
-// that its user has closed and created again. Only Linux can say so; other systems return false.
+// IsOpenWithoutName reports whether this process still has the removed or renamed file open. This distinguishes a file
+// that was taken away from one that its owner closed and recreated. It always returns false except on Linux.
 func (n *Name) IsOpenWithoutName() bool {
 	const descriptors = "/proc/self/fd"
-	entries, _ := os.ReadDir(descriptors) // there are none on other systems
+	entries, _ := os.ReadDir(descriptors) // empty on other systems
 	for _, entry := range entries {
 		link := filepath.Join(descriptors, entry.Name())
 		target, err := os.Readlink(link)
-		// The number of a closed file is given to new ones, so its name must fit, too: "shop.db-wal (deleted)", or "shop.db-wal.old".
+		// A closed file's inode number can be reused, so the name must match too, as in "shop.db-wal (deleted)" or
+		// "shop.db-wal.old".
 		if err != nil || target == n.path || !strings.HasPrefix(target, n.path) {
 			continue
 		}
