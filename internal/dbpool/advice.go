@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// If handlers keep waiting for connections, the log says so, and names a size of the pool with which they would not. This file computes that size,
-// and keeps the warning rare. It only reports. A change must keep the advice true: with the named size, nobody waits (TestAdviceEndsTheWait).
+// If handlers keep waiting for connections, Rheo logs a warning with a pool size at which they wouldn't. This file
+// computes that size and rate-limits the warning. The advice must stay true, which TestAdviceEndsTheWait checks.
 
 const (
-	// ownConnections is how many connections are enough for the calls of Rheo itself.
+	// ownConnections is enough connections for Rheo's own calls.
 	ownConnections = 8
-	// notableWait is how long the handlers must wait within adviceWindow, all together, before the log says so.
+	// notableWait is the total time that handlers must wait within an adviceWindow to trigger a warning.
 	notableWait  = time.Second
 	adviceWindow = time.Minute
-	// warningInterval is the time between two warnings. If the needed size has grown, the next one comes after growthInterval.
+	// Warnings are warningInterval apart, or only growthInterval if the needed size has grown.
 	warningInterval = 10 * time.Minute
 	growthInterval  = 10 * time.Second
-	// If no handler has got a slot for hangTime, the active ones hang. They would fill a pool of any size, so the meter ignores the wait.
+	// If no handler has been granted a slot for hangTime, the active handlers are considered stuck. They would fill a
+	// pool of any size, so the meter ignores the wait.
 	hangTime = time.Minute
 )
 
-// reportWait counts the time that a handler has waited, and warns if that is due.
 func (l *Limiter) reportWait(ctx context.Context, h Handler, pool Pool, since time.Time) {
 	neededSize, mustWarn := l.countWait(pool, since)
 	if !l.areHandlersHanging() {
@@ -41,14 +41,15 @@ func (l *Limiter) areHandlersHanging() bool {
 	return time.Since(l.grantedAt) >= hangTime
 }
 
-// countWait returns the size of a pool in which no handler would have waited recently. If mustWarn is true, the caller must write the warning.
+// countWait records a wait, and returns the pool size at which no handler would have waited recently. If mustWarn is
+// true, the caller must log the warning.
 func (l *Limiter) countWait(pool Pool, since time.Time) (neededSize int, mustWarn bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	forHandlers := l.active + len(l.waiting)
 	usedByOthers := max(0, pool.InUse-l.active)
-	forOthers := max(ownConnections, usedByOthers+1) // one stays free
+	forOthers := max(ownConnections, usedByOthers+1) // one connection stays free
 	l.advisor.addWait(since, now, max(forHandlers+forOthers, pool.Size+1))
 	mustWarn = l.advisor.isWarningDue(now)
 	if mustWarn {
@@ -57,11 +58,11 @@ func (l *Limiter) countWait(pool Pool, since time.Time) (neededSize int, mustWar
 	return l.advisor.neededSize, mustWarn
 }
 
-// advisor sums up the waits of one window, and remembers the last warning. The lock of its Limiter guards it.
+// advisor adds up the waits in one window, and remembers the last warning. It is guarded by Limiter.mu.
 type advisor struct {
 	windowBegan time.Time
 	waited      time.Duration
-	neededSize  int // the largest in the window
+	neededSize  int // the maximum in this window
 
 	warnedAt   time.Time
 	warnedSize int
@@ -78,7 +79,8 @@ func (a *advisor) addWait(since, now time.Time, neededSize int) {
 }
 
 func (a *advisor) isWarningDue(now time.Time) bool {
-	isTooEarly := now.Sub(a.windowBegan) < notableWait // not all consumers have their events yet, so the size would be too small
+	// Early in a window, some consumers haven't fetched their events yet, so the advised size would be too small.
+	isTooEarly := now.Sub(a.windowBegan) < notableWait
 	if isTooEarly || a.waited < notableWait {
 		return false
 	}

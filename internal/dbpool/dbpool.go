@@ -1,12 +1,12 @@
-// Package dbpool keeps handlers from taking every connection of a pool, and says so if a pool is too small.
+// Package dbpool keeps handlers from taking every connection in a pool, and reports when a pool is too small.
 //
-// A handler in a transaction holds a connection for as long as it works. With a pool of 4 and ten handlers, the consumer would get no
-// connection to renew its leases. Its calls would time out, and it would look as if the database did not answer. So all handlers on a pool
-// share one connection fewer than it has, and the log names the pool when they wait.
+// A transactional handler holds a connection for as long as it runs. With a pool of 4 and ten handlers, the consumer
+// would have no connection with which to renew its leases, and its calls would time out as if the database were down.
+// The handlers on a pool are therefore limited to one connection fewer than its size.
 //
-// limiter.go has that semaphore, advice.go the warning, and meter.go what the heartbeat reports. This file has the description of a pool, which
-// each store makes for its driver, and the error of a full pool. docs/reference/errors.md quotes the text of that error.
-// tx.go runs a handler's transaction, and turns.go shares SQLite's write lock with the application.
+// limiter.go implements that semaphore, advice.go the warning, and meter.go the figures for the heartbeat. tx.go runs a
+// handler's transaction, and turns.go shares SQLite's write lock with the application. docs/reference/errors.md quotes
+// the error for a full pool.
 package dbpool
 
 import (
@@ -19,18 +19,18 @@ import (
 	"weak"
 )
 
-// ErrFull means that a context was cancelled or has timed out while all connections of the pool were in use.
+// ErrFull means that a context was cancelled or timed out while all of the pool's connections were in use.
 var ErrFull = errors.New("the context ended while waiting for a connection of the pool")
 
-// Pool describes a pool of connections at one moment.
+// Pool is a snapshot of a connection pool.
 type Pool struct {
 	Size  int // 0 if there is no limit
 	InUse int
-	// Setting is how a user changes the size.
+	// Setting names the option with which the user changes the size.
 	Setting string
 }
 
-// DescribeSQL describes a pool of database/sql.
+// DescribeSQL describes a database/sql pool.
 func DescribeSQL(db *sql.DB) Pool {
 	stats := db.Stats()
 	return Pool{Size: stats.MaxOpenConnections, InUse: stats.InUse, Setting: "SetMaxOpenConns"}
@@ -38,8 +38,8 @@ func DescribeSQL(db *sql.DB) Pool {
 
 func (p Pool) isFull() bool { return p.Size > 0 && p.InUse >= p.Size }
 
-// ExplainTimeout returns an error that wraps [ErrFull] and the error of ctx, if ctx has timed out and the pool is full. Otherwise it returns
-// nil. Call it after a wait for a connection has failed.
+// ExplainTimeout returns an error that wraps [ErrFull] and ctx.Err() if ctx has timed out and the pool is full, or else
+// nil. Call it after failing to get a connection.
 func (p Pool) ExplainTimeout(ctx context.Context) error {
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) || !p.isFull() {
 		return nil
@@ -51,7 +51,7 @@ func (p Pool) newFullError(ctx context.Context) error {
 	return fmt.Errorf("%w, which has %d of %d in use; raise %s, or find what holds them so long: %w", ErrFull, p.InUse, p.Size, p.Setting, ctx.Err())
 }
 
-// limiters has the *Limiter of each pool, by a weak pointer to the pool.
+// limiters maps a weak pointer to each pool to its *Limiter.
 var limiters sync.Map
 
 // LimiterOf returns the limiter that all handlers on a pool share. It is freed with the pool.

@@ -5,38 +5,38 @@ import (
 	"time"
 )
 
-// The log of one process is not where somebody on call looks first. So each consumer measures how long its handlers wait for connections,
-// and the heartbeat of its process carries the result to all tools. The Limiter fills the meter, and the meter changes nothing for the handlers.
-// The JSON fields of a Shortage are stored in heartbeats, which other releases read, so their names must stay.
+// One process's log isn't where an on-call engineer looks first, so each consumer also measures how long its handlers
+// wait for connections, and its heartbeat carries the result to every tool. The Limiter feeds the meter, which never
+// affects the handlers. Other releases read a Shortage from the stored heartbeats, so its JSON names must not change.
 
 const (
-	// meterWindow is the length of one window of a Meter, which judges by the last two.
+	// meterWindow is the length of a Meter's window. A Meter reports on the current and the previous window.
 	meterWindow = 15 * time.Second
-	// minWaitShare is the part of their time that handlers must wait for connections. If they wait less, a larger pool gains little.
+	// minWaitShare is the fraction of their time that handlers must spend waiting for connections before a larger pool
+	// is worth recommending.
 	minWaitShare = 0.2
 )
 
-// Shortage describes a pool that is too small for the handlers of a consumer. The zero value means that it is large enough.
+// Shortage describes a pool that is too small for a consumer's handlers. The zero value means that it is large enough.
 type Shortage struct {
 	Size       int    `json:"size"`
 	NeededSize int    `json:"needed_size"`
 	Setting    string `json:"setting"`
 }
 
-// Meter measures the transactions of one consumer. The zero value is ready, and safe for concurrent use.
+// Meter measures one consumer's transactions. The zero value is ready to use, and it is safe for concurrent use.
 type Meter struct {
 	mu                sync.Mutex
-	began             time.Time // of the current window
+	began             time.Time // the start of the current window
 	current, previous window
 }
 
-// window has how long handlers have waited for connections, how long they have worked with them, and the most that they have lacked.
+// window totals the time that handlers spent waiting for connections and working with them.
 type window struct {
 	waited, worked time.Duration
 	worst          Shortage
 }
 
-// chooseWorse returns the shortage that needs more connections.
 func chooseWorse(a, b Shortage) Shortage {
 	if a.NeededSize > b.NeededSize {
 		return a
@@ -44,7 +44,7 @@ func chooseWorse(a, b Shortage) Shortage {
 	return b
 }
 
-// Shortage returns what the handlers have lacked in the last 15 to 30 seconds.
+// Shortage returns the worst shortage in the last 15 to 30 seconds, unless the waits were insignificant.
 func (m *Meter) Shortage() Shortage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -73,7 +73,7 @@ func (m *Meter) addWork(worked time.Duration) {
 	m.current.worked += worked
 }
 
-// rotateWindows begins a new window if that is due. The caller holds the lock.
+// rotateWindows starts a new window if one is due. The caller holds mu.
 func (m *Meter) rotateWindows() {
 	age := time.Since(m.began)
 	if age < meterWindow {

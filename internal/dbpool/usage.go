@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// A Meter only sees the transactions that Rheo begins for handlers. The application can fill the same pool with its own
-// queries, so the heartbeat also looks at the pool's statistics, which include every caller.
+// A Meter sees only the transactions that Rheo begins for handlers. The application can fill the same pool with its own
+// queries, so the heartbeat also uses the pool's statistics, which cover every caller.
 
 // Usage is a reading of a pool's statistics.
 type Usage struct {
 	Pool
-	Waited time.Duration // by all callers, since the pool was created
+	Waited time.Duration // the total for all callers since the pool was created
 	// IsGrowing is true if callers may have waited for new connections to open, rather than for busy ones.
 	IsGrowing bool
 }
@@ -29,7 +29,8 @@ func ReadSQLUsage(db *sql.DB) Usage {
 	return Usage{Pool: DescribeSQL(db), Waited: db.Stats().WaitDuration}
 }
 
-// UsageMeter compares successive readings of one pool. The zero value is ready, and safe for concurrent use.
+// UsageMeter compares successive readings of one pool. The zero value is ready to use, and it is safe for concurrent
+// use.
 type UsageMeter struct {
 	mu       sync.Mutex
 	readAt   time.Time
@@ -37,10 +38,10 @@ type UsageMeter struct {
 	shortage Shortage
 }
 
-// Shortage takes a new reading, and returns what the pool has lacked since the previous one. Readings that follow each
-// other closely get the same answer.
+// Shortage records a new reading, and returns the pool's shortage since the previous one. A reading that follows too
+// soon gets the previous answer.
 func (m *UsageMeter) Shortage(u Usage) Shortage {
-	const minWaiting = 0.5 // callers, on average
+	const minWaiting = 0.5 // the average number of waiting callers that counts as a shortage
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	passed := time.Since(m.readAt)
