@@ -16,8 +16,8 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
-// Counters change when something happens in this process. How far a group is behind does not: it also grows while no
-// consumer runs. So these metrics are gauges, which ask the store each time OpenTelemetry collects them.
+// Counters change when something happens in this process, but a group's backlog grows even while no consumer is
+// running. These metrics are therefore gauges, which query the store each time OpenTelemetry collects them.
 
 // GaugeOptions configures [Observer.RegisterGauges].
 type GaugeOptions struct {
@@ -46,7 +46,6 @@ type GaugeOptions struct {
 	Timeout time.Duration
 }
 
-// gauges are read at each collection.
 type gauges struct {
 	limited, limitedKeys metric.Int64ObservableGauge
 
@@ -148,7 +147,7 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 			reader.SkipSchedules = isRead
 			o.observeDiagnosis(to, &g, readStates(ctx, reader, groups, schedules), with.NameLimits)
 		}
-		return nil // after an error, a periodic reader would export none of the metrics of the process
+		return nil // an error would make a periodic reader drop all of the process's metrics
 	}, g.listInstruments()...)
 	if err != nil {
 		return nil, fmt.Errorf("rheootel: register gauges: %w", err)
@@ -156,7 +155,8 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	return registration, nil
 }
 
-// observeScheduled returns what it has read. Counting can be slow, so it leaves half of the time for the diagnosis.
+// observeScheduled reports and returns the streams' scheduled events. Counting them can be slow, so it leaves half of
+// the remaining time for the diagnosis.
 func (o *Observer) observeScheduled(
 	ctx context.Context, to metric.Observer, g *gauges, client *rheo.Client, streams []string,
 ) (infos map[string]rheo.ScheduleInfo, isRead bool) {
@@ -178,7 +178,7 @@ func (o *Observer) observeScheduled(
 	return infos, true
 }
 
-// observeConsumers adds up the consumers and receivers of a group, because a process can have several receivers.
+// observeConsumers sums the in-flight events per group, because a process can have several receivers for one group.
 func (o *Observer) observeConsumers(to metric.Observer, g *gauges, client *rheo.Client) {
 	inFlight := make(map[labels]int)
 	for _, c := range client.Consumers() {
@@ -189,7 +189,7 @@ func (o *Observer) observeConsumers(to metric.Observer, g *gauges, client *rheo.
 	}
 }
 
-// observeHolds reports 0 for a consumer without holds.
+// observeHolds counts this process's open circuit breakers, and reports 0 for a consumer that has none.
 func (o *Observer) observeHolds(to metric.Observer, g *gauges, client *rheo.Client, hasNames bool) {
 	counts := make(map[labels]int64)
 	for _, c := range client.Consumers() {
@@ -204,7 +204,7 @@ func (o *Observer) observeHolds(to metric.Observer, g *gauges, client *rheo.Clie
 		counts[l]++
 	}
 	for l, n := range counts {
-		to.ObserveInt64(g.holds, n, o.newLabelOptions(l).observe...) // keys would fill the cache
+		to.ObserveInt64(g.holds, n, o.newLabelOptions(l).observe...) // bypass the cache, which event keys would fill
 	}
 }
 
@@ -241,7 +241,8 @@ func (o *Observer) observeGroup(to metric.Observer, g *gauges, info *rheo.GroupI
 	o.observeGroupHolds(to, g, info)
 }
 
-// observeGroupHolds reports how many holds of each kind the process with the most of them has, because processes mostly have the same.
+// observeGroupHolds reports, for each kind of circuit breaker, the highest count in any one process. A sum would
+// mislead, because processes mostly open the same breakers.
 func (o *Observer) observeGroupHolds(to metric.Observer, g *gauges, info *rheo.GroupInfo) {
 	type processKind struct {
 		consumer string
@@ -253,7 +254,7 @@ func (o *Observer) observeGroupHolds(to metric.Observer, g *gauges, info *rheo.G
 	for i := range info.Holds {
 		h := &info.Holds[i]
 		counts[processKind{h.Consumer, h.Kind}]++
-		counts[processKind{h.Consumer, rheo.HoldKey}] += int64(h.More) // keys come last in the list
+		counts[processKind{h.Consumer, rheo.HoldKey}] += int64(h.More) // the list is truncated at its end, where the keys are
 		age = max(age, time.Since(h.Since))
 	}
 	for of, n := range counts {

@@ -8,19 +8,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// An alert fires if the gauges of a group vanish, because its service may have died with them. They also vanish if
-// somebody deletes the group, as when a tenant leaves. This file notices that, so that the alert can leave it out.
+// An alert fires when a group's gauges vanish, because its service may have died. They also vanish when someone deletes
+// the group, for example after a tenant leaves. This file detects deletions so that the alert can exclude them.
 
 // deletedTime is how long a deleted group is reported, so that several scrapes see it.
 const deletedTime = 10 * time.Minute
 
-// deletions is safe for concurrent use.
+// deletions tracks which groups have disappeared between collections. It is safe for concurrent use.
 type deletions struct {
 	mu       sync.Mutex
 	missedAt map[store.GroupName]time.Time // zero for a group that exists
 }
 
-// noteExisting takes all selected groups that the store has.
+// noteExisting must be given every selected group that exists, because it treats the others as deleted.
 func (d *deletions) noteExisting(groups []rheo.GroupInfo) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -10,10 +10,10 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// maxLimitedKeys is how many waiting keys of a group a collection reads.
+// maxLimitedKeys caps how many of a group's limited keys a collection reads.
 const maxLimitedKeys = 1000
 
-// readStates leaves out what only the texts of findings need.
+// readStates reads the input for the diagnosis, skipping details that only a finding's text would need.
 func readStates(ctx context.Context, r diagnosis.Reader, groups []rheo.GroupInfo, schedules map[string]rheo.ScheduleInfo) []diagnosis.State {
 	r.Keys = maxLimitedKeys
 	r.SkipDeadLetters = true
@@ -30,7 +30,6 @@ func readStates(ctx context.Context, r diagnosis.Reader, groups []rheo.GroupInfo
 	return states
 }
 
-// observeDiagnosis reports the findings of the groups, and what depends on their limits.
 func (o *Observer) observeDiagnosis(to metric.Observer, g *gauges, states []diagnosis.State, hasNames bool) {
 	for i := range states {
 		s := &states[i]
@@ -48,7 +47,7 @@ func (o *Observer) observeDiagnosis(to metric.Observer, g *gauges, states []diag
 	}
 }
 
-// observeLimits reports what waits for a rate, a throttle or the pause of a key.
+// observeLimits reports the groups and keys that are waiting for a rate limit, a throttle or the end of a pause.
 func (o *Observer) observeLimits(to metric.Observer, g *gauges, group *rheo.GroupInfo, limits []rheo.Limit, hasNames bool) {
 	labelKind := func(kind rheo.LimitKind) labels {
 		return labels{stream: group.Stream, group: group.Name, kind: string(kind)}
@@ -70,6 +69,6 @@ func (o *Observer) observeLimits(to metric.Observer, g *gauges, group *rheo.Grou
 		to.ObserveInt64(g.limited, n, o.labelOptions(l).observe...)
 	}
 	for l, n := range ofKeys {
-		to.ObserveInt64(g.limitedKeys, n, o.newLabelOptions(l).observe...) // keys would fill the cache
+		to.ObserveInt64(g.limitedKeys, n, o.newLabelOptions(l).observe...) // bypass the cache, which event keys would fill
 	}
 }

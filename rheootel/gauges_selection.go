@@ -15,20 +15,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A program can ask for the gauges of thousands of groups. One call to the store for each would make a collection too
-// slow. This file sorts the groups by their client, and describes those of a client together.
+// A program can ask for gauges on thousands of groups, and one store call per group would make a collection too slow.
+// This file partitions the groups by client, so that one call can describe all of a client's groups.
 
-// selection has the groups and streams of one client for which there are gauges.
+// selection is the set of one client's groups and streams that have gauges.
 type selection struct {
 	client  *rheo.Client
 	isAll   bool
 	groups  []*rheo.Group
-	streams []string // more than those of the groups
+	streams []string // in addition to the groups' streams
 
 	deletions deletions
 }
 
-// selectByClient sorts the groups and streams by their client, because one call can describe all those of a client.
 func (o *GaugeOptions) selectByClient(own *rheo.Client) []*selection {
 	all := []*selection{{client: own, isAll: o.AllGroups}}
 	find := func(client *rheo.Client) *selection {
@@ -49,14 +48,14 @@ func (o *GaugeOptions) selectByClient(own *rheo.Client) []*selection {
 	return all
 }
 
-// describeGroups returns the groups for which the store answers. OpenTelemetry's error handler receives the errors.
+// describeGroups returns the groups that the store could describe, and passes errors to OpenTelemetry's error handler.
 func (s *selection) describeGroups(ctx context.Context) []rheo.GroupInfo {
-	const few = 3 // for these, it is cheaper to leave out the other groups of their streams
+	const few = 3 // up to this many, separate calls are cheaper than describing their streams' other groups too
 	if !s.isAll && len(s.groups) <= few {
 		return s.describeEach(ctx)
 	}
-	// One slow or damaged group holds up the call for all. If that call fails or has used half of the time, ask for
-	// each group separately as well.
+	// One slow or corrupt group holds up the combined call. If that call fails or uses up half of the time, also ask
+	// for each group separately.
 	fallbackCtx, stopFallback := context.WithCancel(ctx)
 	defer stopFallback()
 	fallback := sync.OnceValue(func() []rheo.GroupInfo { return s.describeEach(fallbackCtx) })
@@ -66,20 +65,21 @@ func (s *selection) describeGroups(ctx context.Context) []rheo.GroupInfo {
 	hasStarted := !timer.Stop()
 	if err != nil {
 		otel.Handle(err)
-		if !hasStarted && errors.Is(err, rheo.ErrUnavailable) && s.isAll { // more calls would not reach the store either
+		// The store is unreachable, so separate calls would fail too.
+		if !hasStarted && errors.Is(err, rheo.ErrUnavailable) && s.isAll {
 			return nil
 		}
 		return fallback()
 	}
 	if hasStarted {
 		stopFallback()
-		fallback() // waits for it to end
+		fallback() // wait for the fallback to stop
 	}
 	s.deletions.noteExisting(infos)
 	return infos
 }
 
-// describeEach asks for the groups one by one. With AllGroups, these are the groups of the last complete collection.
+// describeEach asks for each group separately. With AllGroups, it uses the groups from the last complete collection.
 func (s *selection) describeEach(ctx context.Context) []rheo.GroupInfo {
 	groups := s.groups
 	if known := s.deletions.listExisting(); s.isAll && len(known) > 0 {
@@ -94,7 +94,7 @@ func (s *selection) describeEach(ctx context.Context) []rheo.GroupInfo {
 		all[i], errs[i] = groups[i].Info(ctx)
 	})
 	var infos []rheo.GroupInfo
-	var failure error // the first one stands for all
+	var failure error // only the first failure is reported
 	for i, err := range errs {
 		switch {
 		case err == nil:
@@ -141,7 +141,7 @@ func (s *selection) describeTogether(ctx context.Context) ([]rheo.GroupInfo, err
 	return infos, nil
 }
 
-// listStreams returns the selected streams and those of the groups, each once.
+// listStreams returns the distinct names of the selected streams and of the groups' streams.
 func (s *selection) listStreams(groups []rheo.GroupInfo) []string {
 	names := slices.Clone(s.streams)
 	for i := range groups {

@@ -12,15 +12,15 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// Often one process appends an event, and another handles it. Its metadata carries the trace, so
-// the handler's span can continue there:
+// An event is often appended by one process and handled by another. Its metadata carries the trace context, so that the
+// handler's span can continue the trace:
 //
 //	POST /orders
 //	└─ the append      writes traceparent into the event
 //	   └─ the handler  reads it, in another process
 
-// startHandlerSpan starts the span of a handler. A span that ctx has from the call of Run is not its parent, because it did not
-// cause the event.
+// startHandlerSpan never uses a span that ctx inherited from Run as the parent, because that span didn't cause the
+// event.
 func (o *Observer) startHandlerSpan(ctx context.Context, operation observe.Operation) context.Context {
 	if len(operation.Events) != 1 {
 		return o.startBatchSpan(ctx, operation)
@@ -34,11 +34,11 @@ func (o *Observer) startHandlerSpan(ctx context.Context, operation observe.Opera
 	case o.options.SeparateTraces:
 		ctx, span = o.startTrace(inTrace, kindOf(operation), trace.Link{SpanContext: appended})
 	case !appended.IsSampled():
-		return inTrace // the handler passes the decision not to sample on to what it calls
+		return inTrace // propagate the decision not to sample to whatever the handler calls
 	default:
 		ctx, span = o.startSpan(inTrace, kindOf(operation))
 		if span.IsRecording() {
-			span.AddLink(trace.Link{SpanContext: appended}) // the conventions ask for a link, even if there is a parent
+			span.AddLink(trace.Link{SpanContext: appended}) // the conventions ask for a link even if there is a parent
 		}
 	}
 	if span.IsRecording() {
@@ -47,7 +47,7 @@ func (o *Observer) startHandlerSpan(ctx context.Context, operation observe.Opera
 	return ctx
 }
 
-// startBatchSpan starts a new trace with a link to the append of each event, because a span has only one parent.
+// startBatchSpan starts a new trace with a link to each event's append, because a span can have only one parent.
 func (o *Observer) startBatchSpan(ctx context.Context, operation observe.Operation) context.Context {
 	links := make([]trace.Link, 0, len(operation.Events))
 	for i := range operation.Events {
@@ -63,12 +63,13 @@ func (o *Observer) startBatchSpan(ctx context.Context, operation observe.Operati
 	return ctx
 }
 
-// extractAppend returns the span of the append that the metadata of an event names, and a context with it.
+// extractAppend returns the append's span context from the event's metadata, and a context that carries it.
 func (o *Observer) extractAppend(ctx context.Context, event *observe.Event) (context.Context, trace.SpanContext) {
 	if len(event.Metadata) == 0 {
 		return ctx, trace.SpanContext{}
 	}
-	if trace.SpanContextFromContext(ctx).IsValid() { // if the metadata names no span, this one would be returned
+	// Clear the current span, which would otherwise be returned if the metadata has no trace context.
+	if trace.SpanContextFromContext(ctx).IsValid() {
 		ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{})
 	}
 	ctx = o.options.Propagator.Extract(ctx, propagation.MapCarrier(event.Metadata))
@@ -76,7 +77,7 @@ func (o *Observer) extractAppend(ctx context.Context, event *observe.Event) (con
 }
 
 func describeEvent(event *observe.Event) []attribute.KeyValue {
-	return append(make([]attribute.KeyValue, 0, 8), // with room for the attributes that callers add
+	return append(make([]attribute.KeyValue, 0, 8), // leave room for the callers' attributes
 		semconv.MessagingMessageID(event.ID),
 		semconv.MessagingDestinationPartitionID(strconv.Itoa(event.Partition)),
 		attribute.Int64("rheo.event.sequence", event.Sequence),
@@ -91,7 +92,7 @@ func (o *Observer) endHandlerSpan(span trace.Span, result observe.Result) {
 	o.endSpan(span, handlerErrorType(result), result.Err)
 }
 
-// handlerErrorType returns a short name for what went wrong, or an empty text. An event that is released has not failed.
+// handlerErrorType returns the span's error type, or "" if the handler didn't fail. Releasing an event isn't a failure.
 func handlerErrorType(result observe.Result) string {
 	if result.Reason == "panic" {
 		return "panic"

@@ -7,23 +7,21 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Each measurement needs its set of attributes, such as stream=orders and group=billing. Building that set costs more
-// than the measurement. So this file builds each set once, and keeps it in a cache of limited size.
+// Building an attribute set, such as stream=orders and group=billing, costs more than recording a measurement with it.
+// This file therefore builds each set once and keeps it in a bounded cache.
 
-// outcomeKey is an attribute of metrics and of spans.
 const outcomeKey = attribute.Key("rheo.outcome")
 
-// labels are the attributes of a metric, without those from [Options]. An empty one is left out.
+// labels are a measurement's attributes, apart from those in [Options]. Empty labels are omitted.
 type labels struct{ stream, group, operation, outcome, reason, key, eventType, kind, cause, severity string }
 
-// labelOptions has the same attributes for each kind of measurement.
+// labelOptions holds one attribute set in the option type that each kind of instrument takes.
 type labelOptions struct {
 	add     []metric.AddOption
 	record  []metric.RecordOption
 	observe []metric.ObserveOption
 }
 
-// labelOptions returns the options for these labels. It makes them only once, because that takes longer than to measure.
 func (o *Observer) labelOptions(l labels) *labelOptions {
 	return o.attributes.get(l, o.newLabelOptions)
 }
@@ -48,16 +46,15 @@ func (o *Observer) newLabelOptions(l labels) *labelOptions {
 	}
 }
 
-// cache keeps the value that belongs to a key. It is safe for concurrent use.
+// cache is a bounded map that is safe for concurrent use.
 type cache[K comparable, V any] struct {
 	mu     sync.RWMutex
 	values map[K]V
 }
 
-// maxCached limits the size of a cache, because a program can ask for any number of streams that do not exist.
+// maxCached bounds a cache, because a program can ask for any number of streams that don't exist.
 const maxCached = 10_000
 
-// get calls newValue if the cache does not have the key.
 func (c *cache[K, V]) get(key K, newValue func(K) V) V {
 	c.mu.RLock()
 	value, ok := c.values[key]

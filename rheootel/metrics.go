@@ -11,10 +11,10 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// This file creates the counters and histograms, and updates them from what the observer receives: the end of an
-// operation, or a notice. The metrics that ask the store are in gauges.go.
+// This file creates the counters and histograms, and updates them when an operation ends or a notice arrives. The
+// metrics that query the store are in gauges.go.
 
-// metrics are the counters and histograms. Gauges has the rest. The page docs/reference/metrics.md explains each of them.
+// metrics are documented in docs/reference/metrics.md.
 type metrics struct {
 	eventsAppended, eventsAppendedTx, eventsDuplicate metric.Int64Counter
 	eventsFetched, eventsSettled, eventsDeadLettered  metric.Int64Counter
@@ -46,7 +46,7 @@ func newMetrics(meter metric.Meter) metrics {
 	}
 }
 
-// instrumentFactory creates instruments. If that fails, it reports the error to OpenTelemetry and returns an instrument that can be used.
+// instrumentFactory always returns a usable instrument, and reports any error to OpenTelemetry's error handler.
 type instrumentFactory struct{ meter metric.Meter }
 
 func (m instrumentFactory) newCounter(name, unit, description string) metric.Int64Counter {
@@ -59,7 +59,7 @@ func (m instrumentFactory) newUpDownCounter(name, unit, description string) metr
 	return checkMade[metric.Int64UpDownCounter](made, err, noop.Int64UpDownCounter{})
 }
 
-// newHistogram chooses limits from 10µs, for a store in memory, to a minute, for slow handlers.
+// newHistogram uses buckets from 10µs, for an in-memory store, up to a minute, for slow handlers.
 func (m instrumentFactory) newHistogram(name, description string) metric.Float64Histogram {
 	made, err := m.meter.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(description),
 		metric.WithExplicitBucketBoundaries(
@@ -77,7 +77,8 @@ func (m instrumentFactory) newSecondsGauge(name, description string) metric.Floa
 	return checkMade[metric.Float64ObservableGauge](made, err, noop.Float64ObservableGauge{})
 }
 
-// checkMade returns substitute if nothing was made. Instruments of the SDK are usable after most errors.
+// checkMade reports err, and falls back to substitute only if made is nil, because the SDK's instruments are usable
+// after most errors.
 func checkMade[I comparable](made I, err error, substitute I) I {
 	if err != nil {
 		otel.Handle(err)
@@ -89,14 +90,13 @@ func checkMade[I comparable](made I, err error, substitute I) I {
 	return made
 }
 
-// addCount adds n to a counter, if n is not 0.
 func (o *Observer) addCount(ctx context.Context, counter metric.Int64Counter, n int, l labels) {
 	if n > 0 {
 		counter.Add(ctx, int64(n), o.labelOptions(l).add...)
 	}
 }
 
-// recordAppend counts events in a transaction separately, because a rollback can take them back.
+// recordAppend counts events appended in a user's transaction separately, because they may still be rolled back.
 func (o *Observer) recordAppend(ctx context.Context, operation observe.Operation, result observe.Result) {
 	l := labels{stream: operation.Stream}
 	if operation.Name == observe.OperationAppendTx {
@@ -116,10 +116,9 @@ func (o *Observer) recordHandler(ctx context.Context, operation observe.Operatio
 	o.metrics.handlerDuration.Record(ctx, result.Duration.Seconds(), o.labelOptions(l).record...)
 }
 
-// outcomeLost is the outcome of an event whose lease was lost.
 const outcomeLost = "lost"
 
-// combineOutcomes returns the outcome that all events of a handler share, or "mixed".
+// combineOutcomes returns the outcome that all events of a handler call share, or "mixed".
 func combineOutcomes(outcomes []string) string {
 	for _, outcome := range outcomes {
 		if outcome != outcomes[0] {
@@ -132,8 +131,8 @@ func combineOutcomes(outcomes []string) string {
 	return outcomes[0]
 }
 
-// failureReasons point to trouble in the store rather than in the request. Their counter has no other label, so that
-// it stays within OpenTelemetry's cardinality limit however many groups there are.
+// failureReasons indicate a problem with the store rather than with the request. Their counter has no other label, so
+// that it stays within OpenTelemetry's cardinality limit however many groups there are.
 var failureReasons = []string{"unavailable", "ambiguous", "timeout", "failed"}
 
 func (o *Observer) recordStoreCall(ctx context.Context, operation observe.Operation, result observe.Result) {
@@ -163,15 +162,15 @@ func (o *Observer) recordStoreCall(ctx context.Context, operation observe.Operat
 	}
 }
 
-// isUnknownName reports whether the stream or the group may not exist. Such names are no labels, because there is no limit to how
-// many of them a program can ask for.
+// isUnknownName reports whether the stream or group may not exist. Such names aren't used as labels, because a program
+// can ask for an unbounded number of them.
 func isUnknownName(operation observe.Operation, result observe.Result) bool {
 	switch result.Reason {
 	case "not_found", "invalid":
 		return true
 	}
 	switch operation.Name {
-	case "store.streams", "store.streams_tx", "store.groups": // they leave out what does not exist
+	case "store.streams", "store.streams_tx", "store.groups": // these calls omit unknown names instead of failing
 		return result.Count == 0
 	}
 	return false
@@ -185,7 +184,7 @@ func (o *Observer) countSettled(ctx context.Context, operation observe.Operation
 		return
 	}
 	for rest := result.Outcomes; len(rest) > 0; {
-		n := 1 // events in a row with the same outcome
+		n := 1 // consecutive events with the same outcome
 		for n < len(rest) && rest[n] == rest[0] {
 			n++
 		}
@@ -220,8 +219,8 @@ func (o *Observer) Notice(ctx context.Context, notice observe.Notice) {
 	}
 }
 
-// startCounters makes counters of rare things visible with the value 0. Prometheus does not see the first increase of a counter
-// that appears with it, so an alert would miss it.
+// startCounters exports the counters of rare events with the value 0. Otherwise a counter would first appear with the
+// value 1, which Prometheus doesn't see as an increase, and an alert would miss it.
 func (o *Observer) startCounters(ctx context.Context, l labels) {
 	for _, counter := range []metric.Int64Counter{
 		o.metrics.leasesLost, o.metrics.eventsDeadLettered, o.metrics.handlerPanics, o.metrics.consumerOutages,

@@ -40,7 +40,7 @@ type Options struct {
 // Observer records traces and metrics. Create one with [New] and set it in rheo.Options. Several clients can share
 // it. It is safe for concurrent use.
 type Observer struct {
-	options    Options // with defaults
+	options    Options // with defaults applied
 	tracer     trace.Tracer
 	meter      metric.Meter
 	metrics    metrics
@@ -53,8 +53,8 @@ var (
 	_ observe.Injector = (*Observer)(nil)
 )
 
-// New returns an observer. If the MeterProvider refuses a metric, OpenTelemetry's error handler receives the error, and the other
-// metrics work.
+// New returns an observer. If the MeterProvider refuses a metric, the error goes to OpenTelemetry's error handler, and
+// the other metrics still work.
 func New(options *Options) *Observer {
 	var o Options
 	if options != nil {
@@ -120,7 +120,7 @@ func isAppend(operation string) bool {
 
 func isStoreCall(operation string) bool { return strings.HasPrefix(operation, "store.") }
 
-// Inject implements [observe.Injector]. It returns the metadata that carries the trace of the append to the handlers.
+// Inject implements [observe.Injector]. It returns the metadata that carries the append's trace to the handlers.
 func (o *Observer) Inject(ctx context.Context) map[string]string {
 	if !trace.SpanContextFromContext(ctx).IsValid() {
 		return nil

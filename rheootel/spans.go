@@ -12,30 +12,30 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// This file starts and ends spans with the names and attributes that OpenTelemetry's conventions for messaging ask for,
-// so that tools show them like those of any other queue. handler_spans.go connects the span of a handler to its append.
+// Spans follow OpenTelemetry's messaging conventions, so that tools display them like those of any other queue.
+// handler_spans.go connects a handler's span to its append.
 
-// spanKind is what many spans have in common.
+// spanKind is the cache key for a spanTemplate.
 type spanKind struct{ operation, stream, group string }
 
 func kindOf(operation observe.Operation) spanKind {
 	return spanKind{operation: operation.Name, stream: operation.Stream, group: operation.Group}
 }
 
-// spanTemplate has the name and the options of all spans of a kind. It is made once, because most spans may never be sampled.
+// spanTemplate holds the name and options for all spans of one kind. It is cached so that spans that aren't sampled
+// cost little.
 type spanTemplate struct {
 	name        string
 	options     []trace.SpanStartOption
 	rootOptions []trace.SpanStartOption // for the first span of a trace
 }
 
-// startSpan starts a span with the attributes of its kind, so that a sampler can use them.
+// startSpan passes the kind's attributes at the start of the span, so that a sampler can use them.
 func (o *Observer) startSpan(ctx context.Context, kind spanKind) (context.Context, trace.Span) {
 	template := o.templates.get(kind, newSpanTemplate)
 	return o.tracer.Start(ctx, template.name, template.options...)
 }
 
-// startTrace starts the first span of a new trace.
 func (o *Observer) startTrace(ctx context.Context, kind spanKind, links ...trace.Link) (context.Context, trace.Span) {
 	template := o.templates.get(kind, newSpanTemplate)
 	options := template.rootOptions
@@ -45,7 +45,6 @@ func (o *Observer) startTrace(ctx context.Context, kind spanKind, links ...trace
 	return o.tracer.Start(ctx, template.name, options...)
 }
 
-// newSpanTemplate follows OpenTelemetry's conventions for messaging.
 func newSpanTemplate(kind spanKind) *spanTemplate {
 	name := kind.operation
 	attributes := []attribute.KeyValue{semconv.MessagingSystemKey.String("rheo"), semconv.MessagingOperationName(kind.operation)}
@@ -73,14 +72,14 @@ func newSpanTemplate(kind spanKind) *spanTemplate {
 	return &spanTemplate{name: name, options: options, rootOptions: append(slices.Clip(options), trace.WithNewRoot())}
 }
 
-// setBatchSize sets the number of events. The conventions forbid it for a single one.
+// setBatchSize records the number of events, which the conventions forbid for a single event.
 func setBatchSize(span trace.Span, events int) {
 	if events > 1 && span.IsRecording() {
 		span.SetAttributes(semconv.MessagingBatchMessageCount(events))
 	}
 }
 
-// endSpan ends a span. ErrorType is a short name for the kind of error, or empty if all went well.
+// endSpan ends a span, and marks it as failed unless errorType is empty.
 func (o *Observer) endSpan(span trace.Span, errorType string, err error) {
 	if errorType != "" && span.IsRecording() {
 		description := errorType
