@@ -116,8 +116,6 @@ func useOwnSchema(tb testing.TB, config *pgxpool.Config) {
 		return err
 	}
 }
-
-// runStatements runs the statements on a new connection.
 func runStatements(ctx context.Context, config *pgxpool.Config, statements ...string) error {
 	connConfig := config.ConnConfig.Copy()
 	if config.BeforeConnect != nil { // the hook may supply the password

@@ -7,7 +7,7 @@ type alarm struct {
 	member *Member
 	ring   func()
 	at     time.Time
-	timer  *time.Timer // nil while the alarm is off
+	timer  *time.Timer
 }
 
 // ringBy sets the alarm, unless it is already set for an earlier time.

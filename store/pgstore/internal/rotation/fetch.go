@@ -2,15 +2,15 @@ package rotation
 
 import "time"
 
-// This file tracks a member's fetches to find out whether it is doing its share. The reason for not fetching doesn't
-// matter: the handlers may be busy, the circuit breaker open or the connection lost. If no fetch starts soon after a
-// call, the member forwards the call. The second time, it leaves the rotation, and rejoins only once a fetch has left
-// nothing behind. As a result, no reports are sent while all members are working through a backlog.
+// This file tracks a member's fetches to find out whether it is doing its share. If no fetch starts soon after a call,
+// whether because of busy handlers, an open circuit breaker or a lost connection, the member forwards the call. The
+// second time, it leaves the rotation, and rejoins only once a fetch has left nothing behind. As a result, no reports
+// are sent while all members are working through a backlog.
 
 const (
 	// patience is how soon a fetch must start after a call.
 	patience = 10 * time.Millisecond
-	// minBlockedDelay is the shortest delay before a member fetches again for a blocked event.
+	// minBlockedDelay is the initial backoff for Result.IsBlocked.
 	minBlockedDelay = 20 * time.Millisecond
 )
 
@@ -66,8 +66,7 @@ func (m *Member) endFetch(owed int, r Result) {
 	m.reportIfDue()
 }
 
-// awaitFetch sets the alarm that forwards the member's remaining work, or leaves the rotation, unless a fetch starts in
-// time.
+// awaitFetch makes the member forward its work or leave, unless a fetch starts in time.
 func (m *Member) awaitFetch() {
 	switch {
 	case m.running > 0:
@@ -111,8 +110,7 @@ func (m *Member) reportIfDue() {
 		m.reportAlarm.ringBy(dueAt)
 		return
 	}
-	// Offer half the room, as a compromise: the handlers may be busy when a call comes, but a smaller share would wake
-	// more members and waste CPU time.
+	// Offer only half, because the handlers may be busy when a call comes. Less would cause needless fetches.
 	m.share = max(m.room/2, 1)
 	m.room = 0
 	m.mustReport = false

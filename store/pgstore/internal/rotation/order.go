@@ -12,20 +12,18 @@ import (
 
 const (
 	goldenRatio = 0x9e3779b97f4a7c15 // as a fraction of the ring
-	// ticketsPerRing is the number of tickets after which the positions are reshuffled. The gaps between positions are
-	// uneven, and reshuffling evens out the work.
+	// ticketsPerRing is how often the unevenly spaced positions are reshuffled to even out the work.
 	ticketsPerRing = 16
 )
 
-// sortMembers returns the IDs of this member and its peers, in the order in which the ticket calls them.
+// sortMembers returns all members' IDs in the order that the ticket calls them.
 func (m *Member) sortMembers(ticket uint64) []uint64 {
 	ids := slices.AppendSeq([]uint64{m.self.ID}, maps.Keys(m.peers))
 	slices.SortFunc(ids, func(a, b uint64) int { return cmp.Compare(measureDistance(ticket, a), measureDistance(ticket, b)) })
 	return ids
 }
 
-// measureDistance returns how far along the ring a member is from the ticket's starting point. It must be the same in
-// all releases, or their processes would leave work to each other.
+// measureDistance must be the same in all releases, or their processes would leave work to each other.
 func measureDistance(ticket, id uint64) uint64 {
 	position := id ^ ticket/ticketsPerRing
 	for range 2 {

@@ -3,16 +3,16 @@
 //
 //	A notification calls only as many members as its events need. A member that can't do its share forwards the call.
 //
-// A member is a process that does one kind of work, such as fetching for a group, and calling a member means choosing
-// it to wake up. Each notification carries a number, its ticket, from which all members compute the same order. That
-// lets them agree on who is called without a round trip:
+// A member is a process doing one kind of work, such as fetching for a group. Calling a member wakes it. Each
+// notification carries a number, its ticket, from which all members compute the same order. They agree on who is called
+// without a round trip:
 //
 //	ticket 41, 1 event    order B C A    B fetches
 //	ticket 42, 7 events   order A B C    A and B fetch, because each has a share of 5
 //	ticket 43, 1 event    order C A B    C has no free handler and says so, which calls A or B
 //
-// Members learn about each other from reports. A member that has been called sends a report, at most once per second.
-// If that report is overdue, all the others forget the member and wake up.
+// Members learn about each other from reports, which a called member sends at most once per second. If a report is
+// overdue, the others forget that member and wake up.
 //
 // The relative order of two members doesn't depend on a third, so a process that knows too few members wakes too often
 // but never too rarely. The rule affects only latency and cost, because polling finds anything that it misses.
@@ -25,8 +25,7 @@ import (
 )
 
 const (
-	// reportInterval is the minimum time between a member's regular reports.
-	reportInterval = time.Second
+	reportInterval = time.Second // minimum time between regular reports
 	// Grace is how late a report may be.
 	Grace = 200 * time.Millisecond
 	// MaxDelay is the longest delay of [Member.CallLater].
@@ -36,8 +35,8 @@ const (
 // Report describes a member to the others. Processes of other releases read its JSON.
 type Report struct {
 	Share  int    `json:"share,omitempty"`  // events to assign to the member per call; 0 if it is leaving
-	Left   int    `json:"left,omitempty"`   // how many events the member is forwarding
-	Ticket uint64 `json:"ticket,omitempty"` // decides who is called for the forwarded events
+	Left   int    `json:"left,omitempty"`   // how many events it is forwarding
+	Ticket uint64 `json:"ticket,omitempty"` // picks who takes the forwarded events
 }
 
 // Process describes a member. Its functions must not block or call back into the Member.
@@ -55,7 +54,7 @@ type Member struct {
 	peers     map[uint64]*peer
 	isStopped bool
 
-	share      int // the share last reported; 0 if the others don't count on this member
+	share      int // as last reported; 0 if the others don't count on this member
 	room       int // the largest Result.Room since the last report
 	mustReport bool
 	reportedAt time.Time
@@ -64,10 +63,9 @@ type Member struct {
 	spare        int    // how many more events the last fetch could have taken
 	owed         int    // events that the member was called for, but hasn't started to fetch
 	running      int    // fetches in progress
-	ticket       uint64 // the last call's ticket
-	hasForwarded bool   // the member has forwarded a call, and hasn't started a fetch since
-	// blockedSince is when this member was last called, or zero if another member has been called since. It drives the
-	// backoff for Result.IsBlocked.
+	ticket       uint64 // from the last call
+	hasForwarded bool   // no fetch has started since a call was forwarded
+	// blockedSince is when this member was last called, or zero if another has been called since; see Result.IsBlocked.
 	blockedSince time.Time
 
 	wakeAlarm, forwardAlarm, leaveAlarm, reportAlarm, overdueAlarm alarm
@@ -76,7 +74,7 @@ type Member struct {
 type peer struct {
 	share   int
 	heardAt time.Time
-	dueAt   time.Time // the deadline for the peer's next report; zero unless it has been called
+	dueAt   time.Time // when its next report is due; zero unless it was called
 }
 
 // New returns a member that knows no peers yet, and therefore answers every call.
@@ -156,8 +154,8 @@ func (m *Member) IsFirst(ticket uint64) bool {
 	return m.sortMembers(ticket)[0] == m.self.ID
 }
 
-// Take offers the member events that this process learned of first. The member wakes for as many as it has room for,
-// and Take returns that number. Only the remaining events need a call.
+// Take wakes the member for as many locally produced events as it has room for, and returns that number. Only the rest
+// need a call.
 func (m *Member) Take(events int) (taken int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
