@@ -12,9 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file runs appends and acknowledgements in your transaction. An append only stages its events in the table
-// rheo_pending, so it locks no partition; tx_sequence.go moves them into the log after the commit. tx_ack.go has the
-// acknowledgements.
+// This file runs appends in the user's transaction, and tx_ack.go runs acknowledgements. An append only stages its
+// events in the pending table, so it locks no partition. tx_sequence.go moves them into the log after the commit.
 
 // SQLTx adapts a transaction on the store's database for use with [rheo.Stream.AppendTx] and [rheo.AckTx]. If you
 // have a [rheo.Transactor], prefer its Tx method, which does the same on every SQL store.
@@ -44,7 +43,7 @@ type SQLExecutor interface {
 
 type sqlTx struct {
 	tx   SQLExecutor
-	last *lastWrite // if it is set, an acknowledgement leaves its write here
+	last *lastWrite // if set, an acknowledgement defers its ledger write to here
 }
 
 // Bind implements [rheo.Tx].
@@ -56,10 +55,10 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err
 	}
-	// A library may prepare each text and keep it, as GORM does with PrepareStmt. Then the values must not be in the
-	// text.
+	// A wrapper may prepare and cache every distinct SQL text, as GORM does with PrepareStmt, so values must be passed
+	// as parameters unless this is a plain *sql.Tx.
 	_, isPlain := t.tx.(*sql.Tx)
-	const spareBytes = 256 << 10 // an event must also fit into the longer statement that moves it to the log
+	const spareBytes = 256 << 10 // an event must also fit in the longer statement that moves it to the log
 	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, usesParameters: !isPlain, spareBytes: spareBytes}
 	if isPlain {
 		q.tag = newTag()
@@ -67,9 +66,9 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return &txStore{own.mysql, q, t.last}, nil
 }
 
-// txStore is the store in your transaction. Only its own methods run there, and not those of mysqlStore. They use no
-// other connection, because your transaction may have the last one of the pool. They fill no cache, because your
-// transaction may see an old snapshot, and may roll back.
+// txStore is the store bound to a user's transaction. Only its own methods run in that transaction, not the embedded
+// ones. They never borrow from the pool, because the transaction may hold its last connection, and they never fill a
+// cache, because the transaction may see an old snapshot or roll back.
 type txStore struct {
 	*mysqlStore
 	tx   *session
@@ -94,7 +93,7 @@ func (t *txStore) readStreamInTx(ctx context.Context, name string) (*stream, err
 	return &stream{id: row.id, name: name, partitions: row.config.Partitions}, err
 }
 
-// Append implements [rheo.Store]. It locks only the rows that it inserts, so that no transaction waits for another one.
+// Append implements [rheo.Store]. It locks only the rows that it inserts, so transactions don't wait for each other.
 func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	if len(r.Expected) > 0 {
 		return nil, 0, fmt.Errorf("%w: an append in your transaction cannot expect a sequence, because events get theirs after the commit",
@@ -121,8 +120,8 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 			return nil, 0, err
 		}
 	}
-	// Duplicates are dropped later. If your transaction wrote nothing, its commit would not wait for a replica that
-	// lacks the first event.
+	// Stage duplicates too, and let the mover drop them. If the transaction wrote nothing, its commit wouldn't wait for
+	// a replica that still lacks the original event.
 	if err := s.insertEvents(ctx, t.tx, "insert-staged", staged); err != nil {
 		return nil, 0, err
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events in your transaction. If their leases have rows (lease_rows.go), it updates these with one
-// statement. Otherwise it locks and changes the ledger, which is right for any lease, but makes others wait.
+// This file acknowledges events in the user's transaction. If their leases have rows (lease_rows.go), one statement
+// updates those rows. Otherwise it locks and changes the ledger, which works for any lease but blocks other consumers.
 
-// errNeedsLedger means that the lease rows cannot decide about a request. They are unchanged.
+// errNeedsLedger means that the lease rows can't decide a request, and were left unchanged.
 var errNeedsLedger = errors.New("the acknowledgement needs the ledger")
 
 var errTxEnded = storeparts.MarkTxEnded(fmt.Errorf("%w: the server has already ended the transaction, either after a deadlock or "+
@@ -49,21 +49,19 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	return delivery.New(find).Settle(ctx, r)
 }
 
-// txAck is one call of AckTx.
 type txAck struct {
 	group   *group
 	tx      *session
-	state   int64      // which it gives the rows
-	items   []ackItem  // ascending
-	earlier []leaseRow // the events outside the call that must be finished first, ascending
-	hasRows bool       // all leases have one
+	state   int64      // the random state that marks rows as acknowledged by this call
+	items   []ackItem  // sorted by ID
+	earlier []leaseRow // events outside this call that must already be finished, sorted by ID
+	hasRows bool       // every lease has a lease row
 }
 
-// ackItem is one event of a call.
 type ackItem struct {
 	leaseRow
 	index int   // in the request
-	after int64 // the ID of the row of [store.Settlement].After, or 0
+	after int64 // the row ID for [store.Settlement].After, or 0
 }
 
 func newTxAck(g *group, tx *session, settlements []store.Settlement) *txAck {
@@ -111,7 +109,7 @@ func (a *txAck) updateRows(ctx context.Context) ([]error, error) {
 }
 
 func (a *txAck) sendUpdate(ctx context.Context) (updated int64, err error) {
-	if len(a.items) == 1 { // a join needs temporary tables
+	if len(a.items) == 1 { // avoid the join, which needs temporary tables
 		return a.tx.exec(ctx, "acknowledge-one", -a.group.id, a.items[0].id, a.items[0].claim, a.state)
 	}
 	m := a.tx.store
@@ -122,8 +120,8 @@ func (a *txAck) sendUpdate(ctx context.Context) (updated int64, err error) {
 	return a.tx.exec(ctx, "acknowledge-many", m.newStatement("given-lease-rows", -a.group.id, uniteRows(given)), a.state)
 }
 
-// checkEarlier returns errNeedsLedger unless the transaction sees that the earlier events are finished. Its snapshot may
-// be old, so only the locked ledger can show that one is open.
+// checkEarlier returns errNeedsLedger unless the transaction can see that all earlier events are finished. Its snapshot
+// may be old, so only the locked ledger can prove that an event is still open.
 func (a *txAck) checkEarlier(ctx context.Context) error {
 	if len(a.earlier) == 0 {
 		return nil
@@ -168,8 +166,8 @@ func (a *txAck) checkEarlier(ctx context.Context) error {
 	return nil
 }
 
-// explainRefusals returns the results after the update has left out rows. It undoes the update for the events that
-// follow a refused one.
+// explainRefusals works out each event's result after the update has skipped some rows. It undoes the update for events
+// that had to come after a refused one.
 func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 	wanted := make([]leaseRow, len(a.items))
 	for i, item := range a.items {
@@ -197,7 +195,8 @@ func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 	for _, item := range a.items {
 		row := stored[item.id]
 		switch {
-		case row.claim == item.claim && row.state == rowOpen: // the update has no other reason to leave it out
+		// The update skips an open row with the right claim only if the transaction has already ended.
+		case row.claim == item.claim && row.state == rowOpen:
 			return nil, errTxEnded
 		case row.claim == item.claim && row.state == rowGivenUp:
 			results[item.index] = storekit.ErrGivenUp
@@ -219,13 +218,13 @@ func (a *txAck) reopenRows(ctx context.Context, rows []leaseRow) error {
 	return err
 }
 
-// txStorage is a [delivery.Locker] in your transaction. The ledgers stay locked until that ends.
+// txStorage is a [delivery.Locker] in the user's transaction, which keeps the ledgers locked until it ends.
 type txStorage struct {
 	delivery.Storage
 	group   *group
 	tx      *session
 	last    *lastWrite
-	earlier []leaseRow // of the txAck
+	earlier []leaseRow // see txAck.earlier
 }
 
 // Lock implements [delivery.Locker].
