@@ -238,8 +238,8 @@ type sqliteStore struct {
 	catalog atomic.Pointer[catalog] // nil until the schema has been checked
 }
 
-// catalog caches the streams that the store has used. Only calls that would notice a deleted stream, such as appends
-// and fetches, rely on it; the others reread the stream's row.
+// catalog caches the streams that the store has used. Appends and the calls of package delivery rely on it, and notice
+// if another process has deleted a stream. Most other calls reread the stream's row.
 type catalog struct {
 	file    string           // the database's path, or "" if it is in memory
 	streams storeparts.Cache // name → *stream

@@ -15,16 +15,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Each commit waits for the disk, and SQLite allows one writer. If 100 goroutines each committed by themselves, they
-// would queue up for 100 flushes. So they pass their changes to one goroutine, which runs all that wait in one
-// transaction.
+// Every commit waits for the disk, and SQLite allows only one writer, so 100 goroutines that committed separately would
+// queue for 100 flushes. Instead they hand their changes to one goroutine, which runs all waiting changes in a single
+// transaction (group commit).
 
-// writer runs all changes of this process. Calls that arrive while a transaction is under way share the next one, and so the cost
-// of its commit. This file has the side of the callers, and writer_run.go the goroutine that writes.
+// writer is the queue of this process's changes. writer_run.go has the goroutine that runs them.
 //
-// It is not a [storekit.Combiner], because it has a better answer for a caller whose context is cancelled. A Combiner returns
-// [rheo.ErrAmbiguous] at once. But a transaction in a local file is short, so the writer waits until the commit begins, and then
-// a moment longer. In nearly all cases it can then say whether the change happened.
+// It isn't a [storekit.Combiner], which returns [rheo.ErrAmbiguous] as soon as a caller's context is cancelled. A
+// transaction on a local file is short, so the writer can afford to wait until the commit begins and a moment longer,
+// and can then nearly always tell whether the change took effect.
 type writer struct {
 	db    *sql.DB
 	texts statements
@@ -33,28 +32,27 @@ type writer struct {
 
 	mu      sync.Mutex
 	waiting []*writeCall
-	running bool          // whether there is a goroutine that writes
-	arrived chan struct{} // receives a value when a call arrives
+	running bool          // the writer's goroutine is running
+	arrived chan struct{} // signals a new call
 
-	isConnecting atomic.Bool // the goroutine that writes waits for a connection
+	isConnecting atomic.Bool // the writer's goroutine is waiting for a connection
 
-	// Only the goroutine that writes uses these.
+	// Only the writer's goroutine uses these fields.
 	ledgers  ledgerCache
-	lockedAt time.Time // when another process had the write lock last
+	lockedAt time.Time // when another connection was last seen holding the write lock
 	rests    rests
 }
 
-// writeCall is one call of write.
 type writeCall struct {
 	ctx    context.Context //nolint:containedctx // the context of the caller that waits
 	change func(ctx context.Context, tx *transaction) error
 	alone  bool          // the call needs a transaction of its own
-	batch  *batch        // nil while the call waits for the first time
-	done   chan struct{} // closed when err is set
+	batch  *batch        // nil until the call is first taken from the queue
+	done   chan struct{} // closed once err is final
 	err    error
 }
 
-// batch has the calls that share a transaction.
+// batch is the set of calls that share a transaction.
 type batch struct {
 	calls      []*writeCall
 	committing chan struct{} // closed when the commit begins
@@ -64,8 +62,8 @@ func newWriter(db *sql.DB, texts statements, life *storekit.Lifetime, files *dat
 	return &writer{db: db, texts: texts, life: life, files: files, ledgers: make(ledgerCache), arrived: make(chan struct{}, 1)}
 }
 
-// write calls change in a transaction, on another goroutine, and returns when the transaction is committed. If the transaction
-// was rolled back because of another call, write calls change again in a new one.
+// write runs change in a transaction on the writer's goroutine, and returns after the commit. If another call causes
+// the transaction to roll back, change runs again in a new one.
 func (w *writer) write(ctx context.Context, change func(ctx context.Context, tx *transaction) error) error {
 	if err := w.files.checkNotLost(); err != nil {
 		return err
@@ -109,7 +107,7 @@ func (w *writer) addCall(call *writeCall) {
 	}
 }
 
-// awaitCanceled returns the result of a call whose context has ended.
+// awaitCanceled determines the result of a call whose context was cancelled.
 func (w *writer) awaitCanceled(call *writeCall) error {
 	if w.removeWaiting(call) {
 		if full := dbpool.DescribeSQL(w.db).ExplainTimeout(call.ctx); full != nil && w.isConnecting.Load() {
@@ -133,7 +131,7 @@ func (w *writer) awaitCanceled(call *writeCall) error {
 	}
 }
 
-// removeWaiting removes a call from the queue. It returns false if the call is no longer there.
+// removeWaiting takes a call out of the queue, and reports whether it was still there.
 func (w *writer) removeWaiting(call *writeCall) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -151,7 +149,6 @@ func (w *writer) hasWaiting() bool {
 	return len(w.waiting) > 0
 }
 
-// takeBatch takes the calls for the next transaction from the queue.
 func (w *writer) takeBatch() *batch {
 	const maxCalls = 512
 	w.mu.Lock()
@@ -168,8 +165,8 @@ func (w *writer) takeBatch() *batch {
 	return b
 }
 
-// repeatAlone puts calls back to the head of the queue. Each then gets a transaction of its own. If the context of a call has
-// ended, the call does not run again, and nothing was changed.
+// repeatAlone puts calls back at the head of the queue, each to run in its own transaction. A call whose context was
+// cancelled fails instead, having changed nothing.
 func (w *writer) repeatAlone(calls []*writeCall) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -185,8 +182,8 @@ func (w *writer) repeatAlone(calls []*writeCall) {
 	w.waiting = append(again, w.waiting...)
 }
 
-// finish ends the call. If err is nil, the call keeps the error that its change has returned. Otherwise the transaction has failed, and
-// the change may have conflicted with something that was rolled back.
+// finish completes the call. A non-nil err means that the transaction failed, and replaces the change's own error,
+// which may have been a conflict with something that has now been rolled back.
 func (c *writeCall) finish(err error) {
 	if err != nil {
 		c.err = err
