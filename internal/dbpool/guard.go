@@ -5,17 +5,17 @@ import (
 	"errors"
 )
 
-// This file notices that a handler's transaction ended before Rheo ended it. transactor_misuse.go in package rheo
-// decides what then becomes of the events.
+// This file detects that a handler's transaction ended before Rheo could commit or roll it back. transactor_misuse.go
+// in package rheo decides what then happens to the events.
 
 // OpenTx is a transaction that Rheo has begun for a handler.
 type OpenTx struct {
 	Pool  *sql.DB // nil for other drivers
-	Store any     // the rheo.Store whose database the transaction is on, or nil if that is not known
+	Store any     // the rheo.Store on the transaction's database, or nil if unknown
 }
 
-// GuardedFunc runs a handler's transaction, and calls noteEnded if it finds that the handler has ended it. The argument
-// isAcked says that a commit by the handler would have included the acknowledgement, so that a retry is safe.
+// GuardedFunc runs a handler's transaction, and calls noteEnded if it finds that the handler has ended it. If isAcked
+// is true, a commit by the handler would have included the acknowledgement, which makes a retry safe.
 type GuardedFunc func(noteEnded func(isAcked bool)) error
 
 // RunGuarded calls run through h.Guard, and returns the result for the handler.
@@ -26,15 +26,15 @@ func (h Handler) RunGuarded(pool *sql.DB, run GuardedFunc) error {
 	return h.Guard(pool, run)
 }
 
-// MarkTxEnded marks an error that says that the server has ended a transaction which database/sql still considers open.
-// Every statement since then has committed by itself.
+// MarkTxEnded marks err as meaning that the server has ended a transaction that database/sql still considers open.
+// Every statement since then has been autocommitted.
 func MarkTxEnded(err error) error { return txEndedError{err} }
 
 type txEndedError struct{ error }
 
 func (e txEndedError) Unwrap() error { return e.error }
 
-// watchedTx records whether a transaction had already ended when Rheo came to end it.
+// watchedTx records whether a transaction had already ended when Rheo tried to commit or roll it back.
 type watchedTx struct {
 	Tx
 	hadEnded bool
@@ -48,7 +48,7 @@ func (w *watchedTx) noteResult(err error) error {
 	return err
 }
 
-// noteWork ignores sql.ErrTxDone, which the handler may have got from another transaction.
+// noteWork ignores sql.ErrTxDone, which the handler may have received from a different transaction.
 func (w *watchedTx) noteWork(err error) error {
 	w.hadEnded = errors.As(err, new(txEndedError))
 	return err

@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// A store calls Begin around each transaction of a handler. Every slot that Begin takes must be freed exactly once: by the function that it returns,
-// or by Begin itself if it fails (TestTimeoutsAndFailuresLoseNoSlot). The reports about waits, in advice.go, never change who gets a slot.
+// Every slot that Begin takes must be freed exactly once, either by the function that it returns or by Begin itself if
+// it fails (TestTimeoutsAndFailuresLoseNoSlot). The wait reports in advice.go never affect who gets a slot.
 
-// Handler says where the waits of a handler are reported.
+// Handler connects a handler's transaction to its consumer.
 type Handler struct {
 	Logger *slog.Logger
 	Meter  *Meter
-	// BeginQueueing stops the clock of HandlerTimeout until end is called. It may be nil.
+	// BeginQueueing pauses the HandlerTimeout clock until end is called. It may be nil.
 	BeginQueueing func() (end func())
 	// Guard keeps a handler that misuses its transaction from being retried. It may be nil.
 	Guard func(pool *sql.DB, run GuardedFunc) error
@@ -31,21 +31,21 @@ func (h Handler) beginQueueing() (end func()) {
 	return h.BeginQueueing()
 }
 
-// Limiter is a semaphore for the transactions of handlers on one pool. It has one slot fewer than the pool has connections, but at least one.
-// Handlers get their slots in the order in which they came.
+// Limiter is a FIFO semaphore for the handlers' transactions on one pool. It has one slot fewer than the pool has
+// connections, but at least one.
 type Limiter struct {
 	mu        sync.Mutex
-	poolSize  int             // as Pool.Size; that of database/sql can change
-	active    int             // how many slots are taken
-	waiting   []chan struct{} // each is closed when its handler has got a slot
-	grantedAt time.Time       // when a handler has last got a slot
+	poolSize  int             // the latest Pool.Size, which can change at run time
+	active    int             // slots in use
+	waiting   []chan struct{} // each is closed when its handler is granted a slot
+	grantedAt time.Time       // when a slot was last granted
 	advisor   advisor
 
 	turns atomic.Pointer[turns] // nil unless the database is SQLite
 }
 
-// Begin waits for a slot, and then calls beginTx, which takes a connection. If Begin returns no error, call release after the transaction has
-// ended. DescribePool returns the present state of the pool.
+// Begin waits for a slot and then calls beginTx, which takes a connection. If Begin succeeds, call release after the
+// transaction has ended.
 func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool, beginTx func() error) (release func(), err error) {
 	pool := describePool()
 	if granted, mustWait := l.requestSlot(pool); mustWait {
@@ -55,16 +55,19 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 		pool = describePool()
 	}
 	defer func() {
-		if release == nil { // beginTx has failed or panicked
+		if release == nil { // beginTx failed or panicked
 			l.freeSlot()
 		}
 	}()
-	if pool.isFull() { // otherwise a slow beginTx means a slow database, which HandlerTimeout must catch
+	// Pause HandlerTimeout only if the pool is full. Otherwise a slow beginTx means a slow database, which the timeout
+	// must catch.
+	if pool.isFull() {
 		defer h.beginQueueing()()
 	}
 	askedAt := time.Now()
 	err = beginTx()
-	if pool.isFull() { // other code uses the pool, too, so beginTx has waited in spite of the slot
+	// If other code had filled the pool, beginTx had to wait despite the slot.
+	if pool.isFull() {
 		l.reportWait(ctx, h, pool, askedAt)
 	}
 	if err != nil {
@@ -77,14 +80,14 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 	}, nil
 }
 
-// IsExhausted reports whether handlers have all slots. The watcher of sqlitestore then takes no connection.
+// IsExhausted reports whether all slots are taken, in which case sqlitestore's watcher gives up its connection.
 func (l *Limiter) IsExhausted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.hasFreeSlot()
 }
 
-// hasFreeSlot is always true for a pool without a limit. The caller holds the lock.
+// hasFreeSlot requires the caller to hold mu.
 func (l *Limiter) hasFreeSlot() bool {
 	if l.poolSize == 0 {
 		return true
@@ -97,7 +100,7 @@ func (l *Limiter) requestSlot(pool Pool) (granted chan struct{}, mustWait bool) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.poolSize = pool.Size
-	l.grantSlots() // if the pool has grown, the handlers that wait go first
+	l.grantSlots() // if the pool has grown, waiting handlers go first
 	if l.hasFreeSlot() {
 		l.active++
 		l.grantedAt = time.Now()
@@ -108,7 +111,8 @@ func (l *Limiter) requestSlot(pool Pool) (granted chan struct{}, mustWait bool) 
 	return granted, true
 }
 
-// awaitSlot also reports the wait while it lasts, so that the warning does not depend on its end. If it returns an error, the caller has no slot.
+// awaitSlot reports the wait periodically, so that the warning appears even if the wait never ends. If it returns an
+// error, the caller has no slot.
 func (l *Limiter) awaitSlot(ctx context.Context, h Handler, describePool func() Pool, granted chan struct{}) error {
 	defer h.beginQueueing()()
 	tick := time.NewTicker(notableWait)
@@ -135,7 +139,7 @@ func (l *Limiter) leaveQueue(granted chan struct{}) {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 		return
 	}
-	l.active-- // the handler has just got its slot, and no longer needs it
+	l.active-- // the slot was granted just as the handler gave up
 	l.grantSlots()
 }
 
@@ -146,7 +150,7 @@ func (l *Limiter) freeSlot() {
 	l.grantSlots()
 }
 
-// grantSlots gives the free slots to the handlers that wait. The caller holds the lock.
+// grantSlots hands free slots to waiting handlers. The caller holds mu.
 func (l *Limiter) grantSlots() {
 	for len(l.waiting) > 0 && l.hasFreeSlot() {
 		close(l.waiting[0])

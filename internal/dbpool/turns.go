@@ -16,16 +16,17 @@ import (
 // microseconds, so the application's writes would almost never find it free, and would fail with SQLITE_BUSY.
 //
 // The handlers on a SQLite pool therefore queue here, and while they are busy they leave regular gaps that are longer
-// than SQLite's longest sleep. The gaps follow the wall clock, so that all processes on the machine leave the same ones.
+// than SQLite's longest sleep. The gaps follow the wall clock, so that all processes on the machine leave the same
+// ones.
 
 const (
-	// longestSleep is the longest time between two tries of SQLite's busy handler.
+	// longestSleep is the longest pause between two attempts of SQLite's busy handler.
 	longestSleep = 100 * time.Millisecond
 	// One gap per period costs a backlog less than a fifth of its speed, and gives a write six chances within the usual
 	// busy timeout of five seconds.
 	gap    = 150 * time.Millisecond
 	period = 800 * time.Millisecond
-	// maxExtensions is how often a gap is extended because the application is still using it.
+	// maxExtensions is how many times a gap can be extended while the application is still writing.
 	maxExtensions = 4
 	// retryDelay is the wait after SQLITE_BUSY. A BEGIN that takes longer has probably waited for the lock.
 	retryDelay = 5 * time.Millisecond
@@ -49,7 +50,7 @@ func TakesTurns(db *sql.DB) bool { return LimiterOf(db).turns.Load() != nil }
 
 // turns is the queue of handlers on one pool. Waiting here is not reported, because a larger pool would not help.
 type turns struct {
-	current chan struct{} // is full during a turn, and guards the fields below
+	current chan struct{} // full while a handler has its turn; guards the fields below
 
 	periodStart time.Time
 	busy        time.Duration // how long handlers have held or awaited the lock in this period
@@ -59,7 +60,7 @@ type turns struct {
 // beginFunc begins a transaction. The caller must call release after it has ended.
 type beginFunc func() (tx Tx, release func(), err error)
 
-// run calls begin and then finish, which must end the transaction, when it is the handler's turn.
+// run waits for the handler's turn, and then calls begin and finish, which must end the transaction.
 func (t *turns) run(ctx context.Context, h Handler, begin beginFunc, finish func() error) error {
 	endQueueing := sync.OnceFunc(h.beginQueueing())
 	defer endQueueing()
@@ -79,8 +80,8 @@ func (t *turns) run(ctx context.Context, h Handler, begin beginFunc, finish func
 	return finish()
 }
 
-// takeLock begins a transaction outside a gap. It outlasts the busy timeout, so that a backlog in another process does
-// not cost the event an attempt.
+// takeLock begins a transaction outside a gap. It keeps retrying after the busy timeout, so that a backlog in another
+// process doesn't cost the event an attempt.
 func (t *turns) takeLock(ctx context.Context, begin beginFunc) (func(), error) {
 	extensionsLeft := 0
 	for ctx.Err() == nil {
@@ -122,8 +123,8 @@ func (t *turns) leaveGap(ctx context.Context, length time.Duration) {
 	t.busy += time.Since(start) / 2
 }
 
-// startPeriod moves on to the clock's period, and reports whether that must start with a gap. None is needed if the
-// handlers left the lock free half of the time anyway, so a light load is never delayed.
+// startPeriod advances to the current wall-clock period, and reports whether it must start with a gap. No gap is needed
+// if the handlers left the lock free for half of the previous period, so a light load is never delayed.
 func (t *turns) startPeriod() (needsGap bool) {
 	start := time.Now().Truncate(period)
 	if start.Equal(t.periodStart) {
