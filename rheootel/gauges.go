@@ -254,7 +254,8 @@ func (o *Observer) observeGroupHolds(to metric.Observer, g *gauges, info *rheo.G
 	for i := range info.Holds {
 		h := &info.Holds[i]
 		counts[processKind{h.Consumer, h.Kind}]++
-		counts[processKind{h.Consumer, rheo.HoldKey}] += int64(h.More) // the list is truncated at its end, where the keys are
+		// More counts the breakers that were cut from the end of the list, where those for keys are.
+		counts[processKind{h.Consumer, rheo.HoldKey}] += int64(h.More)
 		age = max(age, time.Since(h.Since))
 	}
 	for of, n := range counts {

@@ -69,6 +69,7 @@ func (o *Observer) observeLimits(to metric.Observer, g *gauges, group *rheo.Grou
 		to.ObserveInt64(g.limited, n, o.labelOptions(l).observe...)
 	}
 	for l, n := range ofKeys {
-		to.ObserveInt64(g.limitedKeys, n, o.newLabelOptions(l).observe...) // bypass the cache, which event keys would fill
+		// Bypass the attribute cache, which event keys would fill.
+		to.ObserveInt64(g.limitedKeys, n, o.newLabelOptions(l).observe...)
 	}
 }
