@@ -50,7 +50,7 @@ func NewClient(tb testing.TB, store rheo.Store, streams ...string) *rheo.Client 
 }
 
 // Events returns the stream's events that match the filter, ordered by partition and sequence number. An empty
-// filter matches all of them.
+// filter matches all of them. Like the other helpers, it doesn't see events whose transaction has not committed.
 func Events(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) []rheo.Event {
 	tb.Helper()
 	events, err := rheo.Collect(stream.Query(tb.Context(), filter, nil))
@@ -76,11 +76,19 @@ func RequireAppended(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) rhe
 	tb.Helper()
 	selected := Events(tb, stream, filter)
 	if len(selected) != 1 {
+		description := describeEvents(Events(tb, stream, rheo.Filter{}))
+		if len(selected) == 0 {
+			description += "\n" + uncommittedHint
+		}
 		tb.Fatalf("rheotest: the filter %s selects %d events of stream %q, want 1. %s",
-			rheo.JSON(filter), len(selected), stream.Name(), describeEvents(Events(tb, stream, rheo.Filter{})))
+			rheo.JSON(filter), len(selected), stream.Name(), description)
 	}
 	return selected[0]
 }
+
+const uncommittedHint = `Events from AppendTx appear only when their transaction commits. If the test
+runs inside a transaction that it rolls back, commit instead, and give the test
+its own database with pgstoretest, mysqlstoretest or sqlitestoretest.`
 
 func describeEvents(events []rheo.Event) string {
 	const maxListed = 20

@@ -167,6 +167,7 @@ func TestFailures(t *testing.T) {
 		"instead of t.Fatal":        func(r *fatalRecorder) { rheotest.Handle(r, exit, rheo.Event{}) },
 		"The stream is empty":       func(r *fatalRecorder) { require(r, "alice", 0) },
 		`key "alice", payload null`: func(r *fatalRecorder) { require(r, "bob", 1) },
+		"their transaction commits": func(r *fatalRecorder) { require(r, "bob", 1) },
 		"selects 2 events":          func(r *fatalRecorder) { require(r, "alice", 2) },
 		"and 3 more":                func(r *fatalRecorder) { require(r, "bob", 23) },
 	} {
