@@ -60,8 +60,7 @@ var actions = map[string]action{
 	},
 	discard: {
 		Name: discard, Verb: "Discard", Past: "discarded", Thing: "dead letter", IsFinal: true,
-		Explain: "%s will not handle these events. They stay in the stream, and other groups are not affected. " +
-			"To deliver them after all, replay them.",
+		Explain:  "%s will not handle these events. Other groups are not affected.",
 		concerns: (*Dashboard).searchedLetters,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
 			return g.Discard(ctx, asDeadLetters(failures)...)

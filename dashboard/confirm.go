@@ -60,8 +60,34 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	if page.Order != nil {
 		page.Button += " out of order"
 	}
+	if a.Name == discard {
+		replayable, err := v.describeReplayable(ctx, s.Stream, chosen)
+		if err != nil {
+			return nil, err
+		}
+		page.Text += " " + replayable
+	}
 	if a.Name == redrive && len(chosen) > 1 && len(s.Events) == 0 {
 		page.TryOne = redrive + "?" + s.only(chosen[0].place).query().Encode()
 	}
 	return page, nil
+}
+
+// describeReplayable says whether a replay can undo a discard, which it cannot once the events have left the log.
+func (v *view) describeReplayable(ctx context.Context, stream string, letters []failure) (string, error) {
+	info, err := v.client.Stream(stream).Info(ctx)
+	if err != nil {
+		return "", err
+	}
+	removed := 0
+	for i := range letters {
+		at := letters[i].place
+		if at.Partition < len(info.First) && at.Sequence < info.First[at.Partition] {
+			removed++
+		}
+	}
+	if removed > 0 {
+		return "Retention has removed " + formatNumber(removed) + " of these events from the stream, so you cannot replay them later.", nil
+	}
+	return "To deliver the events after all, replay them before retention removes them.", nil
 }

@@ -118,6 +118,18 @@ func TestSearchInSeveralGroups(t *testing.T) {
 	})
 }
 
+func TestDiscardSaysWhetherReplayCanUndoIt(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		orders := b.fillLetters().Stream()
+		question := "confirm?action=discard&stream=orders&group=billing&event=" + findAll(checkbox, b.see("letters?key=c-4"))[0]
+		b.see(question, "replay them before retention removes them")
+		must(b.client.EnsureStream(b.Context(), "orders", &rheo.StreamConfig{MaxAge: time.Hour}))
+		b.pass(2 * time.Hour)
+		must(orders.Trim(b.Context()))
+		b.see(question, "Retention has removed 1 of these events")
+	})
+}
+
 func TestSelectedDeadLetters(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		b.fillLetters()

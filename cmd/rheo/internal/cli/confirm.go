@@ -42,6 +42,18 @@ func (a *app) noteConsumers(groups ...rheo.GroupInfo) {
 		"delete when they restart. First deploy a version that does not use it.", which)
 }
 
+// noteUnfinished tells a person who is about to delete a stream how much work its groups have left.
+func (a *app) noteUnfinished(groups []rheo.GroupInfo) {
+	var unfinished, dead int64
+	for i := range groups {
+		unfinished += groups[i].Unfinished
+		dead += groups[i].DeadLetters
+	}
+	if unfinished+dead > 0 {
+		a.printNote("The stream's groups have %s and %s.", countOf(unfinished, "unfinished event"), countOf(dead, "dead letter"))
+	}
+}
+
 // confirm asks whether to go on. Warning says what the command will do. If there is nobody to ask, the flag --confirm is needed.
 func (a *app) confirm(ctx context.Context, warning string) error {
 	if !a.canAsk {

@@ -286,6 +286,9 @@ Consumers lose their leases on the group's in-flight events. Dead letters after
 the position are removed, because their events are delivered again. To redeliver
 only some events, use "rheo replay".
 
+To rebuild a table, pause the group and seek before you empty the table, because
+the question tells you if retention has removed events that you would need.
+
 ` + positionHelp
 
 func (a *app) newGroupSeekCommand() *cobra.Command {
@@ -296,14 +299,11 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 			if err != nil {
 				return usagef("the position %q %v", args[2], err)
 			}
-			if !confirmed {
-				warning := fmt.Sprintf("after this, group %s gets all events after the position again, and none before it", args[1])
-				if err := a.confirm(ctx, warning); err != nil {
-					return err
-				}
-			}
 			return a.withStore(ctx, func(c *connection) error {
 				group := c.Stream(args[0]).Group(args[1])
+				if err := a.confirmSeek(ctx, group, position, confirmed); err != nil {
+					return err
+				}
 				if err := group.Seek(ctx, position); err != nil {
 					return err
 				}
@@ -311,7 +311,6 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				a.noteRemovedAfter(ctx, group.Stream(), position)
 				return a.printResult(info, "moved group %s of stream %s: %s unfinished", args[1], args[0], countOf(info.Unfinished, "event"))
 			})
 		})
@@ -319,6 +318,36 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 	cmd.Example = `  rheo group seek quakes alarms 24h --confirm`
 	addConfirm(cmd, &confirmed)
 	return a.refuseEmptyFlags(cmd)
+}
+
+// confirmSeek says what a seek cannot redeliver and what it destroys, and then asks unless the seek is confirmed.
+func (a *app) confirmSeek(ctx context.Context, group *rheo.Group, position rheo.Position, confirmed bool) error {
+	info, err := group.Info(ctx)
+	if err != nil && !errors.Is(err, rheo.ErrRefused) { // a seek also repairs a group whose progress cannot be read
+		return err
+	}
+	a.noteRemovedAfter(ctx, group.Stream(), position)
+	if confirmed {
+		return nil
+	}
+	after, err := group.Stream().ResolvePosition(ctx, position)
+	if err != nil {
+		return err
+	}
+	var skips, redelivers bool
+	for i := range min(len(after), len(info.Partitions)) {
+		p := &info.Partitions[i]
+		skips = skips || p.Unfinished > 0 && after[i] > p.Frontier
+		redelivers = redelivers || after[i] < p.Last
+	}
+	if skips {
+		a.printNote("The group has %s, and will skip any that come before the position.", countOf(info.Unfinished, "unfinished event"))
+	}
+	if redelivers && info.DeadLetters > 0 {
+		a.printNote("The group has %s. Any that come after the position are redelivered, and their reasons are lost.",
+			countOf(info.DeadLetters, "dead letter"))
+	}
+	return a.confirm(ctx, fmt.Sprintf("after this, group %s gets all events after the position again, and none before it", group.Name()))
 }
 
 func (a *app) newGroupDeleteCommand() *cobra.Command {

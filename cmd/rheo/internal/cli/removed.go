@@ -63,3 +63,23 @@ func isBeforeLog(ctx context.Context, stream *rheo.Stream, position rheo.Positio
 	}
 	return false, err
 }
+
+// noteLastCopies warns if the events of some dead letters are no longer in the log, so that a replay cannot undo a
+// discard.
+func (a *app) noteLastCopies(ctx context.Context, group *rheo.Group, letters []rheo.Event) error {
+	info, err := group.Stream().Info(ctx)
+	if err != nil {
+		return err
+	}
+	removed := 0
+	for i := range letters {
+		e := &letters[i]
+		if e.Partition < len(info.First) && e.Sequence < info.First[e.Partition] {
+			removed++
+		}
+	}
+	if removed > 0 {
+		a.printNote("Retention has removed %d of these events from the stream, so you cannot replay them later.", removed)
+	}
+	return nil
+}

@@ -24,6 +24,9 @@ type repair struct {
 	warning string
 	// breaksOrder is true for a redrive. In an ordered group it then warns, and asks unless a script is running it.
 	breaksOrder bool
+	// noteRisks prints what else might change the mind of somebody who is about to be asked. Every repair with a
+	// warning has it.
+	noteRisks func(ctx context.Context, group *rheo.Group, events []rheo.Event) error
 	// result says what the command has done, with places for the events, the stream and the group.
 	result string
 	field  string // has the number of changed events in the JSON output
@@ -52,6 +55,9 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 				}
 			}
 			if r.warning != "" && len(events) > 0 && !confirmed {
+				if err := r.noteRisks(ctx, group, events); err != nil {
+					return err
+				}
 				if err := a.confirm(ctx, fmt.Sprintf(r.warning, countOf(len(events), r.thing), args[1])); err != nil {
 					return err
 				}
@@ -154,9 +160,11 @@ func (a *app) newRedriveCommand() *cobra.Command {
 	return cmd
 }
 
-const discardHelp = `Removes dead letters. Their events stay in the stream, and count as finished by
-the group. Without flags, it selects all of the group's dead letters. To preview
-the selection, use the same flags with "rheo dead-letters".
+const discardHelp = `Removes dead letters. Their events count as finished by the group, and you can
+replay them until retention removes them.
+
+Without flags, it selects all of the group's dead letters. To preview the
+selection, use the same flags with "rheo dead-letters".
 
 ` + filterHelp
 
@@ -164,8 +172,8 @@ func (a *app) newDiscardCommand() *cobra.Command {
 	var filter deadLetterFilter
 	cmd := a.newRepairCommand("discard", "Remove dead letters", &repair{
 		thing: "dead letter", result: "removed %s of stream %s from group %s", field: "discarded",
-		warning: "this removes %s of group %s, and their reasons are lost",
-		ids:     &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
+		warning: "this removes %s of group %s, and their reasons are lost", noteRisks: a.noteLastCopies,
+		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Discard(ctx, lettersOf(events)...)
 			return int64(n), err

@@ -220,6 +220,7 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 				a.noteConsumers(groups...)
 				a.logLevel = slog.LevelError // the library would repeat that
 				if !confirmed {
+					a.noteUnfinished(groups)
 					events := countOf(info.Events, "event")
 					if n := countScheduled(ctx, stream); n > 0 {
 						events += ", " + countOf(n, "scheduled event")
