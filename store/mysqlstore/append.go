@@ -22,9 +22,9 @@ type appendCall struct {
 	request store.AppendRequest
 	events  []*rheo.Event // copied, because the append may outlive the caller's context
 	// steps run in the append's transaction once the partitions are locked, even if every event is a duplicate.
-	steps  []step
-	yields bool       // fail with errStagedFirst if the stream has staged events
-	stored eventsByID // the result, shared by combined calls
+	steps         []step
+	failsIfStaged bool       // fail with errStagedFirst if the stream has staged events
+	stored        eventsByID // the result, shared by combined calls
 }
 
 // Append implements [rheo.Store]. Concurrent calls share a transaction.
@@ -131,20 +131,20 @@ func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (
 	return m.findScriptForm(ctx)
 }
 
-// repeats is how many appends check for staged events or duplicates up front after one append has run into some, since
-// the workload is likely to produce more.
-const repeats = 32
+// cautiousAppends is how many appends check for staged events or duplicates up front after one append has run into
+// some, since the workload is likely to produce more.
+const cautiousAppends = 32
 
 // appendAfterStaged appends the events after any that committed transactions have staged.
 func (m *mysqlStore) appendAfterStaged(ctx context.Context, s *stream, c *appendCall) error {
 	// Large events skip the optimistic attempt, because they are too expensive to send twice.
-	c.yields = s.moveStagedFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes
-	if c.yields {
+	c.failsIfStaged = s.moveStagedFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes
+	if c.failsIfStaged {
 		if err := m.appendMissing(ctx, s, c); !errors.Is(err, errStagedFirst) {
 			return err
 		}
-		s.moveStagedFirst.Store(repeats)
-		c.yields = false
+		s.moveStagedFirst.Store(cautiousAppends)
+		c.failsIfStaged = false
 	}
 	if err := s.mover.MoveAll(ctx); err != nil {
 		return err
@@ -162,16 +162,16 @@ func (m *mysqlStore) appendMissing(ctx context.Context, s *stream, c *appendCall
 		return err
 	}
 	mayCommit := func() error { return nil }
-	if c.yields && form == oneByOne {
-		mayCommit = m.lookForStaged(ctx, s)
+	if c.failsIfStaged && form == oneByOne {
+		mayCommit = m.startStagedCheck(ctx, s)
 		defer func() { _ = mayCommit() }() // wait for its goroutine
 	}
-	looks := s.checkDuplicatesFirst.Add(-1) >= 0
-	for known := -1; ; looks = true {
+	checksFirst := s.checkDuplicatesFirst.Add(-1) >= 0
+	for known := -1; ; checksFirst = true {
 		found := -1
 		err := m.withRetries(ctx, func(q *session) (err error) {
 			c.stored = make(eventsByID, len(c.events))
-			if looks {
+			if checksFirst {
 				c.stored, err = s.readStored(ctx, q, c.events)
 				if err != nil {
 					return err
@@ -188,11 +188,11 @@ func (m *mysqlStore) appendMissing(ctx context.Context, s *stream, c *appendCall
 			return s.writeAtOnce(ctx, q, form, c, added)
 		})
 		if errorCode(err) == codeDuplicate {
-			s.checkDuplicatesFirst.Store(repeats)
+			s.checkDuplicatesFirst.Store(cautiousAppends)
 		} else if !errors.Is(err, store.ErrOtherLast) {
 			return err
 		}
-		if looks && found <= known {
+		if checksFirst && found <= known {
 			return err
 		}
 		known = found

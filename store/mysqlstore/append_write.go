@@ -28,7 +28,7 @@ const maxScriptBytes = 7 << 20
 func (s *stream) writeAtOnce(ctx context.Context, q *session, form scriptForm, c *appendCall, added []*rheo.Event) error {
 	m := q.store
 	sc := script{level: c.level()}
-	if c.yields {
+	if c.failsIfStaged {
 		sc.before = []step{newCheck(m.newStatement("any-staged", s.id), 0, errStagedFirst)}
 	}
 	first := append([]step{m.newLock(s, partitionsOf(c.events), "")}, m.listChecks(s, c, added)...)

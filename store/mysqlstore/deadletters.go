@@ -39,15 +39,15 @@ func (m *mysqlStore) DeadLetters(ctx context.Context, stream, name string, after
 	if err != nil {
 		return nil, err
 	}
-	places := make([]place, len(letters))
+	positions := make([]position, len(letters))
 	for i := range letters {
-		places[i] = place{letters[i].Partition, letters[i].Sequence}
+		positions[i] = position{letters[i].Partition, letters[i].Sequence}
 	}
-	events, err := g.stream.readPlaces(ctx, m.pool, places)
+	events, err := g.stream.readPositions(ctx, m.pool, positions)
 	if err != nil {
 		return nil, err
 	}
-	for i, p := range places {
+	for i, p := range positions {
 		if e := events[p]; e != nil {
 			letters[i].Event = *e
 		}

@@ -65,7 +65,7 @@ func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	wantsMore := true
 	var e rheo.Event // Receive copies it
 	var size int64
-	passOn := func(rows *sql.Rows, _ *struct{}) error {
+	receiveRow := func(rows *sql.Rows, _ *struct{}) error {
 		if !wantsMore || room <= 0 {
 			return nil
 		}
@@ -87,7 +87,7 @@ func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 			if missing <= 0 || !wantsMore || room <= 0 {
 				break
 			}
-			if _, err := queryRows(ctx, s.session, passOn, statement, s.stream.id, condition, share); err != nil {
+			if _, err := queryRows(ctx, s.session, receiveRow, statement, s.stream.id, condition, share); err != nil {
 				return err
 			}
 		}

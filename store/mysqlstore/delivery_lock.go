@@ -164,11 +164,11 @@ func copyBounds(rows, source []delivery.Row) (hasAll bool) {
 // planLocked loads the dead letters that the query asks for, and runs the plan on the locked ledgers. The result is nil
 // if there is nothing to write.
 func (g *group) planLocked(ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan) (*delivery.Write, error) {
-	places, err := queryInRanges(ctx, tx, scanPlace, "dead-letters-in", g.id, groupRanges(q.Dead))
+	positions, err := queryInRanges(ctx, tx, scanPosition, "dead-letters-in", g.id, groupRanges(q.Dead))
 	if err != nil {
 		return nil, err
 	}
-	dead := rangesOf(places)
+	dead := rangesOf(positions)
 	for i := range s.Rows {
 		s.Rows[i].Dead = dead[s.Rows[i].Partition]
 	}

@@ -17,17 +17,17 @@ import (
 // This file converts events to and from rows, and looks them up by position or ID. It serves the log as well as staged
 // and scheduled events.
 
-type place struct {
+type position struct {
 	partition int
 	sequence  int64
 }
 
-func scanPlace(rows *sql.Rows, p *place) error { return rows.Scan(&p.partition, &p.sequence) }
+func scanPosition(rows *sql.Rows, p *position) error { return rows.Scan(&p.partition, &p.sequence) }
 
 // rangesOf merges positions into ranges. The positions must be ascending within each partition.
-func rangesOf(places []place) map[int][]store.Range {
+func rangesOf(positions []position) map[int][]store.Range {
 	ranges := make(map[int][]store.Range)
-	for _, p := range places {
+	for _, p := range positions {
 		ranges[p.partition] = store.ExtendRanges(ranges[p.partition], p.sequence)
 	}
 	return ranges
@@ -92,11 +92,11 @@ func eventSize(e *rheo.Event) int {
 	return size
 }
 
-// readPlaces reads events from the log or from their retained copies. The positions must be ascending within each
+// readPositions reads events from the log or from their retained copies. The positions must be ascending within each
 // partition.
-func (s *stream) readPlaces(ctx context.Context, q *session, places []place) (map[place]*rheo.Event, error) {
-	found := make(map[place]*rheo.Event, len(places))
-	missing := slices.Clone(places)
+func (s *stream) readPositions(ctx context.Context, q *session, positions []position) (map[position]*rheo.Event, error) {
+	found := make(map[position]*rheo.Event, len(positions))
+	missing := slices.Clone(positions)
 	// Read the log first, so as not to miss an event that Trim is moving to the kept table.
 	for _, statement := range []string{"read-events", "read-kept"} {
 		events, err := queryInRanges(ctx, q, s.scanEvent, statement, s.id, rangesOf(missing))
@@ -104,9 +104,9 @@ func (s *stream) readPlaces(ctx context.Context, q *session, places []place) (ma
 			return nil, err
 		}
 		for i := range events {
-			found[place{events[i].Partition, events[i].Sequence}] = &events[i]
+			found[position{events[i].Partition, events[i].Sequence}] = &events[i]
 		}
-		missing = slices.DeleteFunc(missing, func(p place) bool { return found[p] != nil })
+		missing = slices.DeleteFunc(missing, func(p position) bool { return found[p] != nil })
 	}
 	return found, nil
 }

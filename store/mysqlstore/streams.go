@@ -33,9 +33,9 @@ type stream struct {
 	appended     []atomic.Int64                    // see [delivery.Options]
 	// checkDuplicatesFirst is how many more appends will look up duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
-	moveStagedFirst      atomic.Int64          // how many more appends will move staged events before writing
-	appendsAlone         atomic.Int64          // consecutive appends with no other writer's events in between
-	lastKept             atomic.Pointer[place] // where the next removeKept resumes
+	moveStagedFirst      atomic.Int64             // how many more appends will move staged events before writing
+	appendsAlone         atomic.Int64             // consecutive appends with no other writer's events in between
+	lastKept             atomic.Pointer[position] // where the next removeKept resumes
 }
 
 type streamRow struct {

@@ -34,13 +34,13 @@ func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
 
 var errStagedFirst = errors.New("the stream may have staged events")
 
-// lookForStaged checks in the background whether the stream has staged events, so that an append without scripts can
+// startStagedCheck checks in the background whether the stream has staged events, so that an append without scripts can
 // start writing in the meantime. The append's own transaction can't run the check, because it would wait for open
 // transactions.
 //
 // The returned function waits for the answer, nil or errStagedFirst, and must be called at least once. The check
-// already has its connection when lookForStaged returns, so it is safe to wait while holding another.
-func (m *mysqlStore) lookForStaged(ctx context.Context, s *stream) func() error {
+// already has its connection when startStagedCheck returns, so it is safe to wait while holding another.
+func (m *mysqlStore) startStagedCheck(ctx context.Context, s *stream) func() error {
 	conn, err := m.db.Conn(ctx)
 	if err != nil {
 		return func() error { return errStagedFirst } // the mover will run into the error and report it
@@ -192,15 +192,15 @@ func (p *stagedMove) findNew(ctx context.Context, rows []stagedRow) (added []sta
 func (m *mysqlStore) listMoves(s *stream, removed, added []stagedRow) (steps []step) {
 	counts := make(map[int]int)
 	for some := range slices.Chunk(added, maxListed) {
-		places := make([]clause, len(some))
+		offsets := make([]clause, len(some))
 		for i, r := range some {
 			counts[r.partition]++
-			places[i] = newClause("WHEN $1 THEN $2", r.arrival, counts[r.partition])
+			offsets[i] = newClause("WHEN $1 THEN $2", r.arrival, counts[r.partition])
 		}
 		from := m.newStatement("moved-rows", s.id, commaList(arrivalsOf(some)))
-		steps = append(steps, step{statement: m.newStatement("move-events", s.id, joinList(" ", places), from)})
+		steps = append(steps, step{statement: m.newStatement("move-events", s.id, joinList(" ", offsets), from)})
 		if s.indexKeys {
-			steps = append(steps, step{statement: m.newStatement("move-keys", s.id, joinList(" ", places), from)})
+			steps = append(steps, step{statement: m.newStatement("move-keys", s.id, joinList(" ", offsets), from)})
 		}
 	}
 	if len(added) > 0 {

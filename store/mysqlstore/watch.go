@@ -28,15 +28,15 @@ type watcher struct {
 func (w *watcher) wakeStream(name string) { w.hubs.Stream(name).Wake() }
 
 // Notify implements [store.Notifier].
-func (m *mysqlStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
-	hints, unwatch := m.watcher.hubs.Stream(stream).Watch()
-	return hints, m.pollStream(stream, unwatch)
+func (m *mysqlStore) Notify(stream string) (notifications <-chan struct{}, stop func()) {
+	notifications, unwatch := m.watcher.hubs.Stream(stream).Watch()
+	return notifications, m.pollStream(stream, unwatch)
 }
 
 // NotifyGroup implements [store.GroupNotifier].
-func (m *mysqlStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
-	hints, unwatch := m.watcher.hubs.Stream(stream).WatchGroup(group, m.options.PollInterval)
-	return hints, m.pollStream(stream, unwatch)
+func (m *mysqlStore) NotifyGroup(stream, group string) (notifications <-chan struct{}, stop func()) {
+	notifications, unwatch := m.watcher.hubs.Stream(stream).WatchGroup(group, m.options.PollInterval)
+	return notifications, m.pollStream(stream, unwatch)
 }
 
 // pollStream adds a stream to the polled set until stop is called, which also calls unwatch.
@@ -134,20 +134,20 @@ func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters
 		return rows.Scan(&r.stream, &r.counters.otherChanges, &r.counters.events, &r.hasStaged)
 	}, "count-changes", commaList(streams))
 	for _, r := range rows {
-		hints := m.watcher.hubs.Stream(r.stream)
+		hub := m.watcher.hubs.Stream(r.stream)
 		before := counters[r.stream]
 		counters[r.stream] = r.counters
 		switch {
 		case r.counters.otherChanges != before.otherChanges || r.counters.events < before.events:
-			hints.Wake()
+			hub.Wake()
 		case r.counters.events > before.events:
-			hints.Hear(r.counters.events - before.events)
+			hub.Hear(r.counters.events - before.events)
 		}
-		if !hints.IsAwaited() {
+		if !hub.IsAwaited() {
 			continue
 		}
 		if r.hasStaged {
-			m.hintStaged(r.stream)
+			m.wakeMover(r.stream)
 		}
 		if r.hasStaged || r.counters != before {
 			changed = append(changed, r.stream)
@@ -156,7 +156,7 @@ func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters
 	return changed, err
 }
 
-func (m *mysqlStore) hintStaged(name string) {
+func (m *mysqlStore) wakeMover(name string) {
 	s := m.cachedStream(name)
 	if s == nil {
 		m.watcher.wakeStream(name) // the consumers' next call caches the stream and moves its events

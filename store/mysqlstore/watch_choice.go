@@ -9,9 +9,9 @@ import "time"
 const (
 	// busyTime is how long a stream counts as busy after a change.
 	busyTime = time.Second
-	// leastInLook is the minimum size of the rotating subset, so a process with up to ten streams always polls them
-	// all.
-	leastInLook = 10
+	// minStreamsPerPoll is the minimum size of the rotating subset, so a process with up to ten streams always polls
+	// them all.
+	minStreamsPerPoll = 10
 )
 
 // streamChooser picks the streams for each poll. The zero value is ready to use.
@@ -30,7 +30,7 @@ func (c *streamChooser) noteChange(stream string, now time.Time) {
 // choose returns the busy streams plus the next share of streams, which must be sorted. With a share of 0.1, ten polls
 // cover every stream.
 func (c *streamChooser) choose(streams []string, share float64, now time.Time) (chosen []string) {
-	count := max(leastInLook, int(share*float64(len(streams)))+1)
+	count := max(minStreamsPerPoll, int(share*float64(len(streams)))+1)
 	first := c.next % len(streams)
 	c.next = first + count
 	for i, name := range streams {

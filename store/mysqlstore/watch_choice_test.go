@@ -20,7 +20,7 @@ func TestLookHasBusyStreamsAndSomeOthers(t *testing.T) {
 	reached := make(map[string]bool)
 	for range 200 {
 		chosen := c.choose(streams, 0.001, now)
-		if len(chosen) > leastInLook+1 || !slices.Contains(chosen, busy) {
+		if len(chosen) > minStreamsPerPoll+1 || !slices.Contains(chosen, busy) {
 			t.Fatalf("a look has these streams: %v", chosen)
 		}
 		for _, name := range chosen {
