@@ -36,7 +36,7 @@ func (s *sqliteStore) Append(
 		if err := a.run(ctx, tx); err != nil {
 			return err
 		}
-		tx.afterCommit = append(tx.afterCommit, func() { s.watcher.sendHints(st.name, a.added) })
+		tx.afterCommit = append(tx.afterCommit, func() { s.watcher.wakeConsumers(st.name, a.added) })
 		return nil
 	})
 	if err != nil {

@@ -160,7 +160,7 @@ func (g *groupStorage) readSnapshot(ctx context.Context, tx *transaction, q *del
 // signalAvailable records that some of the stream's events are available again, and wakes consumers after the commit.
 func (s *sqliteStore) signalAvailable(tx *transaction, st *stream) {
 	tx.signals[st]++
-	tx.afterCommit = append(tx.afterCommit, func() { s.watcher.sendHints(st.name, 1) })
+	tx.afterCommit = append(tx.afterCommit, func() { s.watcher.wakeConsumers(st.name, 1) })
 }
 
 // Select implements [delivery.Storage].

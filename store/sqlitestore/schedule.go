@@ -102,7 +102,7 @@ func (s *sqliteStore) AppendScheduled(ctx context.Context, name string, events [
 		if err := a.run(ctx, tx); err != nil {
 			return err
 		}
-		tx.afterCommit = append(tx.afterCommit, func() { s.watcher.sendHints(st.name, a.added) })
+		tx.afterCommit = append(tx.afterCommit, func() { s.watcher.wakeConsumers(st.name, a.added) })
 		_, err = tx.write(ctx, "unschedule", numbers)
 		return err
 	})

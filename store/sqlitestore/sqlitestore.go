@@ -262,7 +262,7 @@ func (s *sqliteStore) Capabilities() store.Capabilities {
 }
 
 // Notify implements [store.Notifier].
-func (s *sqliteStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+func (s *sqliteStore) Notify(stream string) (notifications <-chan struct{}, stop func()) {
 	if s.err != nil {
 		return nil, func() {}
 	}

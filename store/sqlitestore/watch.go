@@ -46,7 +46,7 @@ type watchedStream struct {
 // arrived before it.
 const notRead = -1
 
-func (w *watcher) watchStream(name string) (hints <-chan struct{}, stop func()) {
+func (w *watcher) watchStream(name string) (notifications <-chan struct{}, stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.streams[name]
@@ -61,8 +61,8 @@ func (w *watcher) watchStream(name string) (hints <-chan struct{}, stop func()) 
 	}
 	s.watchers++
 	w.startPolling()
-	hints, unwatch := s.hub.Watch()
-	return hints, sync.OnceFunc(func() {
+	notifications, unwatch := s.hub.Watch()
+	return notifications, sync.OnceFunc(func() {
 		unwatch()
 		w.removeWatcher(name, s)
 	})
@@ -92,8 +92,8 @@ func (w *watcher) removeWatcher(name string, s *watchedStream) {
 	}
 }
 
-// sendHints wakes a stream's consumers after this process has raised its change counter by n.
-func (w *watcher) sendHints(name string, n int64) {
+// wakeConsumers wakes a stream's consumers after this process has raised its change counter by n.
+func (w *watcher) wakeConsumers(name string, n int64) {
 	if n == 0 {
 		return
 	}

@@ -120,8 +120,8 @@ func (w *writer) awaitCanceled(call *writeCall) error {
 		return call.err
 	case <-call.batch.committing:
 	}
-	const patience = 100 * time.Millisecond // most commits are much faster
-	timer := time.NewTimer(patience)
+	const maxWait = 100 * time.Millisecond // most commits are much faster
+	timer := time.NewTimer(maxWait)
 	defer timer.Stop()
 	select {
 	case <-call.done:

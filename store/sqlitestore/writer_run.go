@@ -110,8 +110,8 @@ func (w *writer) waitForCalls(ctx context.Context) bool {
 	if pool := w.db.Stats(); pool.MaxOpenConnections > 0 && pool.InUse >= pool.MaxOpenConnections {
 		return false
 	}
-	const patience = 10 * time.Millisecond
-	timer := time.NewTimer(patience)
+	const maxWait = 10 * time.Millisecond
+	timer := time.NewTimer(maxWait)
 	defer timer.Stop()
 	for {
 		select {
@@ -188,8 +188,8 @@ func (w *writer) yieldLock(ctx context.Context) {
 // noteWork counts a transaction towards the next rest. The application controls its own append rate, so a transaction
 // that touches no ledger counts only while another connection is known to be writing.
 func (w *writer) noteWork(tx *transaction, start time.Time) {
-	const memory = time.Second // how long after a lock conflict another writer is assumed to be active
-	if len(tx.ledgers) > 0 || start.Sub(w.lockedAt) < memory {
+	const conflictWindow = time.Second // how long after a lock conflict another writer is assumed to be active
+	if len(tx.ledgers) > 0 || start.Sub(w.lockedAt) < conflictWindow {
 		w.rests.addWork(start, time.Now())
 	}
 }
@@ -235,7 +235,7 @@ func isRefusal(err error) bool {
 
 // commit retries while the database is locked, because outside WAL mode, readers block a commit.
 func commit(ctx context.Context, s *session) error {
-	const patience = 30 * time.Second
+	const maxWait = 30 * time.Second
 	var wait lockWait
 	for start := time.Now(); ; {
 		_, err := s.tryExec(ctx, "commit")
@@ -244,7 +244,7 @@ func commit(ctx context.Context, s *session) error {
 			return nil
 		case !sqliteerr.IsLocked(err):
 			return explainCommit(err)
-		case time.Since(start) > patience:
+		case time.Since(start) > maxWait:
 			return explainError(ctx, err) // the transaction is still open and will be rolled back
 		}
 		_ = wait.sleep(ctx) // ctx is never cancelled here
