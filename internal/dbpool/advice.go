@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// If handlers keep waiting for connections, Rheo logs a warning with a pool size at which they wouldn't. This file
-// computes that size and rate-limits the warning. The advice must stay true, which TestAdviceEndsTheWait checks.
+// If handlers keep waiting for connections, Rheo logs a warning with a pool size at which they wouldn't.
+// TestAdviceEndsTheWait checks that this advice works.
 
 const (
 	// ownConnections is enough connections for Rheo's own calls.

@@ -150,7 +150,7 @@ func (l *Limiter) freeSlot() {
 	l.grantSlots()
 }
 
-// grantSlots hands free slots to waiting handlers. The caller holds mu.
+// grantSlots requires the caller to hold mu.
 func (l *Limiter) grantSlots() {
 	for len(l.waiting) > 0 && l.hasFreeSlot() {
 		close(l.waiting[0])

@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// One process's log isn't where an on-call engineer looks first, so each consumer also measures how long its handlers
-// wait for connections, and its heartbeat carries the result to every tool. The Limiter feeds the meter, which never
-// affects the handlers. Other releases read a Shortage from the stored heartbeats, so its JSON names must not change.
+// A warning in one process's log is easy to miss, so each consumer also measures its handlers' waits for connections,
+// and reports them in its heartbeat. Other releases read a Shortage from the stored heartbeats, so its JSON names must
+// not change.
 
 const (
-	// meterWindow is the length of a Meter's window. A Meter reports on the current and the previous window.
 	meterWindow = 15 * time.Second
 	// minWaitShare is the fraction of their time that handlers must spend waiting for connections before a larger pool
 	// is worth recommending.
@@ -31,7 +30,6 @@ type Meter struct {
 	current, previous window
 }
 
-// window totals the time that handlers spent waiting for connections and working with them.
 type window struct {
 	waited, worked time.Duration
 	worst          Shortage
@@ -73,7 +71,7 @@ func (m *Meter) addWork(worked time.Duration) {
 	m.current.worked += worked
 }
 
-// rotateWindows starts a new window if one is due. The caller holds mu.
+// rotateWindows requires the caller to hold mu.
 func (m *Meter) rotateWindows() {
 	age := time.Since(m.began)
 	if age < meterWindow {

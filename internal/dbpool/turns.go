@@ -57,7 +57,7 @@ type turns struct {
 	busyUntil   time.Time
 }
 
-// beginFunc begins a transaction. The caller must call release after it has ended.
+// The caller of a beginFunc must call release after the transaction ends.
 type beginFunc func() (tx Tx, release func(), err error)
 
 // run waits for the handler's turn, and then calls begin and finish, which must end the transaction.
@@ -145,7 +145,6 @@ func newLockWaitError(ctx context.Context) error {
 	return fmt.Errorf("the handler was still waiting for SQLite's write lock; keep all transactions short: %w", ctx.Err())
 }
 
-// sleep returns early if ctx is cancelled.
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

@@ -43,7 +43,7 @@ func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func()
 	})
 }
 
-// runWhenAdmitted begins a transaction once the handler may use the pool, and calls finish, which must end it.
+// runWhenAdmitted relies on finish to end the transaction.
 func runWhenAdmitted[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func() (T, error), finish func(T) error) error {
 	var tx T
 	limiter := LimiterOf(db)

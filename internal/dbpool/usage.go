@@ -29,8 +29,7 @@ func ReadSQLUsage(db *sql.DB) Usage {
 	return Usage{Pool: DescribeSQL(db), Waited: db.Stats().WaitDuration}
 }
 
-// UsageMeter compares successive readings of one pool. The zero value is ready to use, and it is safe for concurrent
-// use.
+// UsageMeter compares successive readings of one pool. It is safe for concurrent use.
 type UsageMeter struct {
 	mu       sync.Mutex
 	readAt   time.Time
