@@ -11,11 +11,11 @@ import (
 )
 
 // Two requests may read the same account, both see a balance of 100, and both withdraw 80. AppendExpecting lets only
-// one of them append. It takes three calls to the store:
+// one of them append. It makes three calls to the store:
 //
-//  1. Read where the partition of the key ends, say at sequence 500.
-//  2. Query whether the key has an event after the caller's last one, up to 500. If so, that is a conflict.
-//  3. Append, on the condition that the key has no event after 500. If the store refuses, begin again from there.
+//  1. Read the end of the key's partition, say sequence 500.
+//  2. Query for events with the key after the caller's last event, up to 500. Finding any is a conflict.
+//  3. Append, on condition that the key has no event after 500. If the store refuses, repeat from sequence 500.
 
 // AppendExpecting appends events with the given key, provided that nobody else has appended to that key since you
 // read it. Use it for optimistic concurrency control on an event-sourced entity, such as an account: read its
@@ -47,8 +47,8 @@ func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, ev
 	return stored, s.wrapError("append to", err)
 }
 
-// appendExpecting compares the events of the key up to the end of the partition, and appends if the key has no event after that end. So
-// the store has to look only at the few events that have arrived meanwhile.
+// appendExpecting searches for conflicts before it appends, so that the store's atomic check only has to cover the few
+// events that arrived in the meantime.
 func (s *Stream) appendExpecting(
 	ctx context.Context, key string, last int64, events []Event, metadata map[string]string,
 ) (stored []Event, duplicates int, err error) {
@@ -72,7 +72,7 @@ func (s *Stream) appendExpecting(
 		}
 		r := store.AppendRequest{Stream: s.name, Partitions: info.Config.Partitions, Expected: map[int]int64{partition: end}, OnlyKey: key}
 		stored, duplicates, err = s.storeEvents(ctx, s.client.store, r, partition, events, metadata)
-		if errors.Is(err, ErrNotFound) && !isRepeated { // the store has remembered a deleted stream
+		if errors.Is(err, ErrNotFound) && !isRepeated { // the store may have cached a deleted stream
 			isRepeated = true
 			events = stored
 			continue
@@ -80,13 +80,13 @@ func (s *Stream) appendExpecting(
 		if !errors.Is(err, store.ErrOtherLast) {
 			return stored, duplicates, err
 		}
-		// they have IDs now
+		// Retry with the same IDs, searching only the events that arrived since.
 		seen = end
 		events = stored
 	}
 }
 
-// readKey returns the first events of a key that have a sequence after one and up to another.
+// readKey returns up to one batch of the key's events with sequence numbers in (after, end].
 func (s *Stream) readKey(ctx context.Context, partition int, key string, after, end int64) ([]Event, error) {
 	if after >= end {
 		return nil, nil
@@ -98,8 +98,8 @@ func (s *Stream) readKey(ctx context.Context, partition int, key string, after, 
 	}}, QueryOptions{Limit: store.MaxBatch}))
 }
 
-// isRepetition reports whether the later events of the key are the caller's own. That happens if it repeats a call
-// whose answer was lost.
+// isRepetition reports whether the key's later events are the caller's own, which happens when the caller retries after
+// a lost reply.
 func isRepetition(later, events []Event) bool {
 	return slices.EqualFunc(later, events, func(a, b Event) bool { return a.ID == b.ID })
 }

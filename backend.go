@@ -14,24 +14,23 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A store has the methods of Store, and any of about twenty optional interfaces. A backend has those that the client
-// uses, so that no caller has to ask what the store can do, or remember the observer:
+// A store implements Store and any of about twenty optional interfaces. A backend wraps all of them in one type, so
+// that callers don't have to check what the store supports or notify the observer:
 //
-//   - Each call with a context is reported, such as "store.fetch took 3 ms and returned 100 events". So no store
-//     needs code for metrics or traces.
-//   - If the store lacks a method, the backend has a fallback, or returns ErrUnsupported.
+//   - Every call that takes a context is reported to the observer, so stores need no metrics or tracing code.
+//   - If the store lacks a method, the backend provides a fallback or returns ErrUnsupported.
 //
-// Only the files backend*.go may use the field direct. backend_test.go checks that, and that the observer hears when a
-// method fails.
+// Only the backend*.go files may use the field direct. backend_test.go enforces that, and checks that failed calls
+// reach the observer.
 
-// backend is the only way from a client to its store.
+// backend is a client's only access to its store.
 type backend struct {
 	direct   storeInterfaces
-	observer observe.Observer // nil if there is none
-	inTx     bool             // the calls run in a transaction of the user
+	observer observe.Observer // may be nil
+	inTx     bool             // calls run in the user's transaction
 }
 
-// storeInterfaces has the store of the user, and its optional interfaces. Those that it lacks are nil.
+// storeInterfaces holds the user's store and its optional interfaces, which are nil if not implemented.
 type storeInterfaces struct {
 	store Store
 
@@ -76,15 +75,16 @@ func newBackend(s Store, observer observe.Observer) *backend {
 	found.scheduler, _ = wrapped.As[Scheduler](s)
 	found.searcher, _ = wrapped.As[Searcher](s)
 	found.surveyor, _ = wrapped.As[Surveyor](s)
-	found.quiet, _ = found.due.(store.QuietFinder) // it replaces calls of FindDue, so both must come from one layer
+	// FindQuiet replaces calls to FindDue, so both must come from the same layer of a wrapped store.
+	found.quiet, _ = found.due.(store.QuietFinder)
 	return &backend{direct: found, observer: observer}
 }
 
-// bind returns a backend whose calls run in the transaction. It has only the methods that [Tx] names.
+// bind returns a backend whose calls run in tx. Only the methods listed in [Tx] may be called on it.
 func (b *backend) bind(tx Tx) (*backend, error) {
 	var bound Store
 	var err error
-	for layer := range wrapped.Layers(b.direct.store) { // the transactions of our stores accept no wrapper
+	for layer := range wrapped.Layers(b.direct.store) { // our own transactions bind only to an unwrapped store
 		bound, err = tx.Bind(layer)
 		if !errors.Is(err, ErrUnsupported) {
 			break
@@ -98,10 +98,10 @@ func (b *backend) bind(tx Tx) (*backend, error) {
 	return &backend{direct: found, observer: b.observer, inTx: true}, nil
 }
 
-// innermost returns the store without its wrappers, for the store's own package.
+// innermost strips all wrappers, so that the store's own package can recognize its type.
 func (b *backend) innermost() Store { return wrapped.Innermost(b.direct.store) }
 
-// These are for callers that choose another algorithm, or save work, if the store lacks an interface.
+// These methods let callers pick another algorithm, or skip work, when the store lacks an interface.
 func (b *backend) canSchedule() bool  { return b.direct.scheduler != nil }
 func (b *backend) canFindDue() bool   { return b.direct.due != nil }
 func (b *backend) canFindQuiet() bool { return b.direct.quiet != nil }
@@ -118,13 +118,13 @@ func (b *backend) PoolUsage() dbpool.Usage {
 
 func (b *backend) storeType() string { return fmt.Sprintf("%T", b.direct.store) }
 
-// unsupported returns the error for a call that has no fallback.
 func (b *backend) unsupported(action string) error {
 	return fmt.Errorf("%w: the store %s cannot %s; if it wraps another store, give it an Unwrap() rheo.Store method",
 		ErrUnsupported, b.storeType(), action)
 }
 
-// ignoreUnsupported is for a store that has a method, and passes it on to a process that lacks it, as filestore can.
+// ignoreUnsupported is needed because a store can implement a method but forward it to a process that doesn't support
+// it, as filestore may.
 func ignoreUnsupported(err error) error {
 	if errors.Is(err, ErrUnsupported) {
 		return nil
@@ -132,8 +132,8 @@ func ignoreUnsupported(err error) error {
 	return err
 }
 
-// observeCall makes a call between Start and End of the observer. The function describe adds to the result what the
-// call returned; it may be nil.
+// observeCall runs call between the observer's Start and End. If describe is not nil, it adds details of the returned
+// value to the observer's result.
 func observeCall[R any](
 	ctx context.Context, b *backend, operation observe.Operation,
 	call func(ctx context.Context) (R, error), describe func(returned R, result *observe.Result),
@@ -158,7 +158,7 @@ func observeCall[R any](
 	return returned, err
 }
 
-// observe is observeCall for a call whose result the observer does not get.
+// observe is observeCall for calls that return only an error.
 func (b *backend) observe(ctx context.Context, operation observe.Operation, call func(context.Context) error) error {
 	_, err := observeCall(ctx, b, operation, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, call(ctx)
@@ -166,13 +166,11 @@ func (b *backend) observe(ctx context.Context, operation observe.Operation, call
 	return err
 }
 
-// describeCount sets the number of elements that a call returned.
 func describeCount[T any](returned []T, result *observe.Result) { result.Count = len(returned) }
 
-// describeNumber sets the number of events that a call has changed.
 func describeNumber[N int | int64](n N, result *observe.Result) { result.Count = int(n) }
 
-// describeErrors counts the leases of a call that were still held, and those that were lost.
+// describeErrors counts how many of a call's leases were still valid and how many were lost.
 func describeErrors(returned []error, result *observe.Result) {
 	for _, err := range returned {
 		if err == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the methods of the small optional interfaces for a backend, with their fallbacks.
+// This file wraps the smaller optional store interfaces and provides their fallbacks.
 
 // Notify returns a nil channel if the store sends no notifications.
 func (b *backend) Notify(stream string) (hints <-chan struct{}, stop func()) {
@@ -186,7 +186,6 @@ func (b *backend) describeGroupsOfEach(ctx context.Context, names []string) (all
 	return all, nil
 }
 
-// checkLimitKeeper returns ErrUnsupported if the store is no [store.LimitKeeper].
 func (b *backend) checkLimitKeeper() error {
 	if b.direct.limits == nil {
 		return b.unsupported("keep rates and pauses of keys")

@@ -9,9 +9,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the methods of a backend for scheduled events.
-
-// checkScheduler returns ErrUnsupported if the store is no [Scheduler].
 func (b *backend) checkScheduler() error {
 	if !b.canSchedule() {
 		return b.unsupported("keep scheduled events")
@@ -43,8 +40,8 @@ func (b *backend) Unschedule(ctx context.Context, r store.ScheduleRequest, event
 	}, describeCount)
 }
 
-// AppendScheduled reports the number of appended events as its Count. Package rheootel recognizes the name of the
-// operation, and adds that Count to its metric of appended events.
+// AppendScheduled reports the number of appended events as its Count, which package rheootel adds to its metric of
+// appended events when it sees this operation's name.
 func (b *backend) AppendScheduled(ctx context.Context, stream string, events []ScheduledEvent) (int, error) {
 	if err := b.checkScheduler(); err != nil {
 		return 0, err

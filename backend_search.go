@@ -8,8 +8,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the methods of a backend for searches.
-
 // OpenLog returns nil if the store has no [SearchLog].
 func (b *backend) OpenLog(ctx context.Context, stream string) (SearchLog, error) {
 	if b.direct.searcher == nil {
@@ -35,7 +33,8 @@ type backendLog struct {
 func (l backendLog) StreamID() string      { return l.direct.StreamID() }
 func (l backendLog) MeasuresCheaply() bool { return l.direct.MeasuresCheaply() }
 
-// ReadMarks lets a search go on without marks if the database refuses to read them, as for a role without the right.
+// ReadMarks returns no marks if the database refuses access to them, so that a role without that privilege can still
+// search.
 func (l backendLog) ReadMarks(ctx context.Context, blocks []store.Block) ([]store.TimeMark, error) {
 	operation := observe.Operation{Name: "store.read_marks", Stream: l.stream}
 	found, err := observeCall(ctx, l.backend, operation, func(ctx context.Context) ([]store.TimeMark, error) {

@@ -9,9 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the methods of Store for a backend. Each tells the observer, and passes the call on.
+// This file forwards the methods of Store and reports each call to the observer.
 //
-// The names of the operations are public, and must stay: rheootel switches on them, and other packages repeat them.
+// Don't change the operation names. They are public, and rheootel and other packages match on them.
 
 func (b *backend) Capabilities() store.Capabilities { return b.direct.store.Capabilities() }
 

@@ -13,23 +13,23 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A run is a consumer or receiver at work. A client knows its runs, so that they can share their background work
-// (maintenance.go) and report an outage of the store once. The first run starts that work, and the last one stops it.
+// A run is a running consumer or receiver. The client tracks its runs so that they can share background tasks
+// (maintenance.go) and report a store outage only once. The first run starts those tasks, and the last one stops them.
 
-// clientRuns changes only in this file. Reports, such as [Client.Ready], read it under its lock.
+// clientRuns is modified only in this file. Readers elsewhere, such as [Client.Ready], must hold mu.
 type clientRuns struct {
 	mu          sync.Mutex
 	running     map[*consumer.Run]struct{}
-	failed      map[store.GroupName]error // of each group whose last consumer has ended with an error
-	maintenance *maintenance.Tasks        // nil if nothing runs
+	failed      map[store.GroupName]error // groups whose last consumer stopped with an error
+	maintenance *maintenance.Tasks        // nil while nothing is running
 }
 
 func newClientRuns() clientRuns {
 	return clientRuns{running: make(map[*consumer.Run]struct{}), failed: make(map[store.GroupName]error)}
 }
 
-// addRun registers a consumer or receiver that begins to run. It refuses a second consumer of a group, because more Concurrency
-// does the same for less.
+// addRun registers a consumer or receiver that is starting. It refuses a second consumer for the same group, because
+// raising Concurrency achieves the same more cheaply.
 func (c *Client) addRun(ctx context.Context, r *consumer.Run) error {
 	c.runs.mu.Lock()
 	defer c.runs.mu.Unlock()
@@ -44,19 +44,20 @@ func (c *Client) addRun(ctx context.Context, r *consumer.Run) error {
 		c.runs.maintenance = c.startMaintenance(context.WithoutCancel(ctx))
 	}
 	c.runs.maintenance.NoteNewRun()
-	// All clients of the process share a second list of runs, to stop fetching while a possible poison message runs
-	// alone.
+	// Also register the run process-wide, so that all clients can stop fetching while a suspected poison message is
+	// handled in isolation.
 	c.consumers.Add(r)
 	return nil
 }
 
 func (c *Client) removeRun(r *consumer.Run) {
-	isStoreDown := c.consumers.HasOutage() // before forgetRun, which also forgets the outages of r
+	isStoreDown := c.consumers.HasOutage() // check first, because forgetRun also clears r's outages
 	if last := c.forgetRun(r); last != nil {
 		last.Stop()
 	}
 	if r.IsDrain() && (r.HasWorked() || !isStoreDown) {
-		hasReachedStore := c.recordDrain(r) // an outage also counts for some seconds after a dead connection
+		// HasOutage stays true for a few seconds after a dropped connection, so the store may be reachable after all.
+		hasReachedStore := c.recordDrain(r)
 		isStoreDown = isStoreDown && !hasReachedStore
 	}
 	if !isStoreDown {
@@ -64,7 +65,7 @@ func (c *Client) removeRun(r *consumer.Run) {
 	}
 }
 
-// forgetRun returns the maintenance if nothing else runs.
+// forgetRun unregisters r. If r was the last run, it returns the background tasks for the caller to stop.
 func (c *Client) forgetRun(r *consumer.Run) (unused *maintenance.Tasks) {
 	c.runs.mu.Lock()
 	defer c.runs.mu.Unlock()
@@ -77,7 +78,7 @@ func (c *Client) forgetRun(r *consumer.Run) (unused *maintenance.Tasks) {
 	return unused
 }
 
-// noteEnd remembers for Ready that a run has ended with an error.
+// noteEnd records a run's failure so that Ready can report it.
 func (c *Client) noteEnd(r *consumer.Run, err error) {
 	wasDeleted := errors.Is(err, ErrNotFound) && r.HasFoundGroup()
 	if err == nil || wasDeleted || r.IsDrain() {
@@ -88,7 +89,6 @@ func (c *Client) noteEnd(r *consumer.Run, err error) {
 	c.runs.failed[r.Name] = checkHealth(r)
 }
 
-// listRunning returns the groups that have a consumer or a receiver in this process.
 func (c *Client) listRunning() []store.GroupName { return maintenance.GroupsOf(c.listRuns()) }
 
 func (c *Client) listRuns() []*consumer.Run {

@@ -12,9 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Programs call EnsureStream and EnsureGroup at each start, so a deploy can change a setting without anybody noticing.
-// This file logs each change, such as "MaxAge from 30d to 7d". If the change can lose events, the line is a warning and
-// says how.
+// Programs call EnsureStream and EnsureGroup on every start, so a deploy can change a setting unnoticed. This file logs
+// each change, such as "MaxAge from 30d to 7d". A change that can lose events is logged as a warning that explains how.
 
 // ConfigChange records a change to the configuration of a stream or group.
 type ConfigChange struct {
@@ -37,24 +36,24 @@ type SettingChange struct {
 // String returns a description such as "MaxAge from 7d to 30d".
 func (c SettingChange) String() string { return c.Name + " from " + c.Old + " to " + c.New }
 
-// maxRevision is the largest whole number that all readers of JSON keep exactly.
+// maxRevision is the largest integer that every JSON parser preserves exactly.
 const maxRevision = 1<<53 - 1
 
-// configCall is a call to the store that may change a configuration C, which is StreamConfig or GroupConfig.
+// configCall is a store call that may change a StreamConfig or GroupConfig.
 type configCall[C any] struct {
 	client *Client
-	logger *slog.Logger // knows the names of the stream and the group
+	logger *slog.Logger // includes the stream and group names
 	call   func(context.Context) error
 	// read returns the stored configuration.
 	read func(context.Context) (C, error)
-	// findLosses returns how the change can lose events, by the name of the setting.
+	// findLosses maps each setting whose change can lose events to an explanation.
 	findLosses func(before, after *C) map[string]string
 }
 
-// run makes the call, and logs each setting that it changes. The result is nil if it is not known.
+// run makes the call and logs each setting that it changed. The result is nil if the changes are unknown.
 //
-// The stores of this repository report their atomic step to the trace. For any other store, run compares the configuration before and after
-// the call. Then several processes that start together may all log the same change.
+// Our own stores record the configuration before and after their atomic update in a changes.Trace. With other stores,
+// run reads the configuration before and after the call, so processes that start together may all log the same change.
 func (c configCall[C]) run(ctx context.Context) (*changes.Result[C], error) {
 	var compared *changes.Result[C]
 	if !c.client.store.Capabilities().RecordsChanges {
@@ -67,7 +66,7 @@ func (c configCall[C]) run(ctx context.Context) (*changes.Result[C], error) {
 	trace := &changes.Trace[C]{Author: changes.Author{Process: c.client.process, Time: time.Now()}}
 	err := c.call(trace.AddTo(ctx))
 	result := trace.Result()
-	if result != nil && errors.Is(err, ErrAmbiguous) { // the next try will find nothing to change, and log nothing
+	if result != nil && errors.Is(err, ErrAmbiguous) { // log now, because a retry may find nothing left to change
 		c.logChanges(ctx, "setting may have changed", result)
 	}
 	if err != nil {
@@ -130,16 +129,16 @@ func findGroupLosses(before, after *GroupConfig) map[string]string {
 	return losses
 }
 
-// isLowerLimit compares two limits. 0 and -1 mean that there is none.
+// isLowerLimit reports whether a limit has become stricter. Both 0 and -1 mean unlimited.
 func isLowerLimit[T ~int | ~int64](before, after T) bool {
 	return after > 0 && (before <= 0 || after < before)
 }
 
-// revisions has the Revision that a program has passed, and the one that the store has after the call.
+// revisions pairs the Revision that the program passed with the one stored after the call.
 type revisions struct{ wanted, stored int }
 
-// logIgnored warns of the settings that a program with a Revision has asked for, and has not got. HidesEvents is true if the stored filter
-// may exclude events that the wanted one selects.
+// logIgnored warns about settings that were not applied because the program's Revision is too low. The caller sets
+// hidesEvents if the stored filter may exclude events that the program's filter selects.
 func logIgnored(ctx context.Context, logger *slog.Logger, r revisions, differences []changes.Setting, hidesEvents bool) {
 	if r.wanted == 0 {
 		return
@@ -164,13 +163,13 @@ func logIgnored(ctx context.Context, logger *slog.Logger, r revisions, differenc
 	}
 }
 
-// logUnset reports the stored settings that a program does not have. A setting that is removed from the code stays in the store, and so does
-// one that an operator has added. A filter of that kind gets a warning, because it hides events.
+// logUnset reports stored settings that the program doesn't specify, either because they were removed from its code or
+// because an operator added them. If the filter is one of them, that is a warning, because it hides events.
 func logUnset(ctx context.Context, logger *slog.Logger, unset []changes.Setting) {
 	var others []string
 	for _, s := range unset {
 		switch s.Name {
-		case "Partitions", "IndexKeys", "Start", "Revision": // they cannot change, or have no effect
+		case "Partitions", "IndexKeys", "Start", "Revision": // immutable, or without any effect
 		case "Filter":
 			logger.LogAttrs(ctx, slog.LevelWarn, "the stored filter excludes events, and this program has no filter; "+
 				"to get all events, set the filter sequence > 0 and raise Revision, or else put the stored filter into the program",
@@ -184,18 +183,18 @@ func logUnset(ctx context.Context, logger *slog.Logger, unset []changes.Setting)
 	}
 }
 
-// Creating or deleting a group by mistake is expensive: a new group handles the whole stream again, and may send a year
-// of emails. Neither can be refused, so both leave a line in the log with the numbers that show the mistake.
+// Creating or deleting a group by mistake is expensive: a new group handles the whole stream again, and may resend a
+// year of emails. We can't refuse either call, so both log numbers that make the mistake visible.
 
-// logCreation says how many events a new group will handle, and how many it has come too late for. After has the sequences after which it
-// begins. A group that was created by mistake, for example by a restart after it was deleted, handles all these events again.
+// logCreation logs how many events a new group will handle, and how many were trimmed before it could read them. For
+// each partition p, the group starts after sequence number after[p].
 func (g *Group) logCreation(ctx context.Context, start Position, stream *StreamInfo, after []int64) {
 	_, startsAtTime := start.parseTime()
 	var events, removed int64
 	for p, cursor := range after {
 		lastRemoved := stream.First[p] - 1
 		if startsAtTime && cursor == lastRemoved {
-			cursor = 0 // nobody knows the times of the removed events, so all of them count
+			cursor = 0 // the timestamps of trimmed events are unknown, so count them all
 		}
 		events += max(0, stream.Last[p]-max(cursor, lastRemoved))
 		removed += max(0, lastRemoved-cursor)
@@ -208,8 +207,8 @@ func (g *Group) logCreation(ctx context.Context, start Position, stream *StreamI
 	g.newLogger().LogAttrs(ctx, slog.LevelInfo, "group created", attrs...)
 }
 
-// warnOfConsumers logs each of the named groups that has consumers, or each of all groups if there are no names. Call it before they are
-// deleted. It returns an error only if the store cannot be reached, because a damaged group must not keep you from deleting it.
+// warnOfConsumers logs each group that is about to be deleted while it has consumers. Without names, it checks all
+// groups. It fails only if the store is unreachable, because a damaged group must remain deletable.
 func (s *Stream) warnOfConsumers(ctx context.Context, message string, names ...string) error {
 	askedAt := time.Now()
 	groups, err := s.client.store.Groups(store.AllowPending(ctx), s.name, names...)

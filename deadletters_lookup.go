@@ -5,15 +5,17 @@ import (
 	"iter"
 )
 
-// Dead letters have no index by ID or key. To find one among 100,000, Rheo first asks where its event is: in the log, or among the copies that
-// retention has kept. Then it reads only the dead letter at that place.
+// Dead letters are not indexed by ID or key. To avoid scanning them all, a search by ID first finds the event's offset,
+// in the log or among the retained copies, and then reads only the dead letter at that offset.
 
-// findPlacesByID returns the places of the events with the IDs of the filter, if it has a few.
+// findPlacesByID returns the offsets of the events with the filter's IDs. If there are too many IDs or the store can't
+// look them up, isKnown is false and the caller has to scan instead.
 func (s *Stream) findPlacesByID(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
 	if !s.client.store.canFindKept() || len(filter.IDs) == 0 || len(filter.IDs) > maxLookups {
 		return nil, false, nil
 	}
-	for event, err := range s.query(ctx, Filter{IDs: filter.IDs}, QueryOptions{}) { // first, because Trim moves events from the log to the copies
+	// Query the log first, because a concurrent trim moves events from the log to the retained copies.
+	for event, err := range s.query(ctx, Filter{IDs: filter.IDs}, QueryOptions{}) {
 		if err != nil {
 			return nil, false, err
 		}
@@ -23,7 +25,7 @@ func (s *Stream) findPlacesByID(ctx context.Context, filter *Filter) (places []p
 	return append(places, kept...), isKnown, err
 }
 
-// deadLettersAt returns the dead letters at the places, in the order of the log. It sorts the places.
+// deadLettersAt yields the dead letters at the offsets, in log order. It sorts the slice in place.
 func (g *Group) deadLettersAt(ctx context.Context, places []place) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		for _, p := range sortPlaces(places) {

@@ -10,8 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Work can be cancelled between two steps, while it waits for a retry, or after its process was killed. No handler learns of that. But
-// each of these ends in a dead letter, which is stored only when the handler has stopped. So the dead letters are the list of what to clean up.
+// No handler finds out when an event is given up between two steps, while it waits for a retry, or after its process
+// was killed. All of these cases end in a dead letter, though, which is stored only once the handler has stopped. That
+// makes the dead-letter queue a reliable list of what needs cleaning up.
 
 // WatchDeadLetters calls handle for each of the group's existing dead letters, and then for each new one within
 // about five seconds. Use it to clean up after work that was cancelled or failed permanently. Run it alongside the
@@ -54,29 +55,28 @@ func (g *Group) WatchDeadLetters(ctx context.Context, handle func(ctx context.Co
 	}
 }
 
-// letterWatch is the state of one call of [Group.WatchDeadLetters].
 type letterWatch struct {
 	group     *Group
 	handle    func(context.Context, DeadLetter) error
 	handled   map[letterID]bool
-	summary   letterSummary // at the last complete read
-	nextRead  time.Time     // even if the summary stays the same
-	failures  int           // reads in a row in which handle has failed
-	isFailing bool          // the store has failed at the last poll
+	summary   letterSummary // as of the last complete read
+	nextRead  time.Time     // when to reread even if the summary is unchanged
+	failures  int           // consecutive reads in which handle failed
+	isFailing bool          // the last poll could not read the store
 }
 
-// letterID has the time, because an event can become a dead letter again after a redrive.
+// letterID includes the failure time, because a redriven event can become a dead letter again.
 type letterID struct {
 	place
 	failedAt int64
 }
 
-// letterSummary nearly always changes if the dead letters do; see [GroupInfo].LastFailedAt.
+// letterSummary is a cheap way to detect changes to the dead letters. It can miss some; see [GroupInfo].LastFailedAt.
 type letterSummary struct {
 	count, lastFailedAt int64
 }
 
-// poll reads the dead letters if they have changed, or if a read is due.
+// poll rereads the dead letters if the summary has changed or nextRead has been reached.
 func (w *letterWatch) poll(ctx context.Context) error {
 	const longestWait = 10 * time.Minute
 	limited, end := context.WithTimeout(store.AllowPending(ctx), timing.MaxCallTime)
@@ -102,7 +102,7 @@ func (w *letterWatch) poll(ctx context.Context) error {
 	return nil
 }
 
-// handleNew passes on the dead letters that were not handled yet, and forgets the dead letters that are gone.
+// handleNew calls handle for each dead letter not yet handled, and forgets dead letters that no longer exist.
 func (w *letterWatch) handleNew(ctx context.Context) (hasFailed bool, err error) {
 	existing := make(map[letterID]bool)
 	for letter, err := range w.group.deadLetters(ctx, Filter{}) {

@@ -116,13 +116,14 @@
 // recipes for fan-out, fan-in, sagas, projections and backfills, upcasting, and erasure under the GDPR.
 package rheo
 
-// Terms in the source:
+// Terms used in the source of this package:
 //
-//   - The place of an event is its partition and sequence number.
-//   - An event is pending while a group has started but not finished it. store.AllowPending uses the word in
-//     another sense, for events that have just been committed and have no sequence number yet.
-//   - A kept event is the copy that a store retains when retention removes a pending event or a dead letter.
+//   - An event's offset is its partition and sequence number.
+//   - An event is pending, or open, while a group has started but not finished it. store.AllowPending uses the word
+//     differently, for committed events that have no sequence number yet.
+//   - A group's cursor is the last event that it has reached. Its frontier is the committed offset, up to which every
+//     event is finished.
+//   - A kept event is the copy that a store retains when it trims a pending event or a dead letter from the log.
 //   - A hold is an open circuit breaker.
-//   - A look is one poll for the events that a group has finished.
-//   - A trace consists of the events with an ID or key (its matches), the events that led to them (causes) and
-//     those that followed from them (effects). Event.CausedBy makes these links.
+//   - A trace consists of the events with an ID or key (its matches), the events that led to them (causes) and those
+//     that followed from them (effects). Event.CausedBy creates these links.

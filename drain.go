@@ -13,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has Drain, and its calls to the store before and after the events are handled. Package internal/consumer
-// decides when a drain ends.
+// This file contains Drain and the store calls before and after it handles events. Package internal/consumer decides
+// when a drain is complete.
 
 // DrainResult reports what [Consumer.Drain] did and what remains to be done.
 type DrainResult struct {
@@ -65,12 +65,12 @@ func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	}
 	result, err := c.drainEvents(ctx)
 	calls := &consumer.DrainCalls{Logger: c.group.newLogger()}
-	if err == nil { // before the trim, because a short call finds a dead connection sooner
+	if err == nil { // count before trimming, because a short call detects a dead connection sooner
 		result.Waiting, err = c.countWaiting(ctx, calls)
 	}
 	if err == nil && ctx.Err() == nil {
 		err = calls.Repeat(ctx, c.group.stream.trimWithTimeouts)
-		if ctx.Err() != nil { // the next run removes the rest
+		if ctx.Err() != nil { // the next drain will finish the trim
 			err = nil
 		}
 	}
@@ -91,7 +91,8 @@ func (c *Consumer) drainEvents(ctx context.Context) (DrainResult, error) {
 	return DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError}, err
 }
 
-// prepareDrain does what the maintenance may have no time for in a short run, and returns the backlog.
+// prepareDrain appends due events and sends a keep-alive, because a short drain may end before the background tasks get
+// to them. It returns the backlog to be drained.
 func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (backlog consumer.Backlog, err error) {
 	if err := g.stream.appendDueForDrain(ctx, calls); err != nil && !errors.Is(err, ErrUnsupported) {
 		return backlog, err
@@ -106,7 +107,8 @@ func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (b
 		if err != nil && !errors.Is(err, ErrUnsupported) {
 			return err
 		}
-		return g.stream.client.store.KeepAlive(ctx, []store.GroupName{g.storeName()}) // or retention may take it for abandoned
+		// Without a keep-alive, retention could consider the group abandoned.
+		return g.stream.client.store.KeepAlive(ctx, []store.GroupName{g.storeName()})
 	})
 	backlog.Ends = make([]int64, len(info.Partitions))
 	backlog.Leftovers = make(map[int]int64)
@@ -114,7 +116,7 @@ func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (b
 		p := &info.Partitions[i]
 		backlog.Ends[p.Partition] = p.Last
 		if p.Retrying > 0 {
-			backlog.Leftovers[p.Partition] = cursorOf(p) // events of earlier fetches wait up to this sequence
+			backlog.Leftovers[p.Partition] = cursorOf(p) // no previously fetched event lies beyond the cursor
 		}
 	}
 	for _, l := range limits {
@@ -125,7 +127,7 @@ func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (b
 	return backlog, err
 }
 
-// drainLimitKeys is the number of waiting keys among which a drain looks for throttles of earlier runs.
+// drainLimitKeys is how many waiting keys a drain checks for throttles left by earlier runs.
 const drainLimitKeys = 1000
 
 // appendDueForDrain is like AppendDue, with a timeout and retries for each step.
@@ -156,9 +158,9 @@ func (s *Stream) trimWithTimeouts(ctx context.Context) error {
 	}
 }
 
-// countWaiting also works after ctx is cancelled, for 5 more seconds.
+// countWaiting keeps working for 5 seconds after ctx is cancelled, so that an interrupted drain can report the count.
 func (c *Consumer) countWaiting(ctx context.Context, calls *consumer.DrainCalls) (waiting int64, err error) {
-	// Drain and docs/reference/deployment.md promise 17 seconds: these 5, the 9 of Run, and the 3 of recordDrain.
+	// Drain and docs/reference/deployment.md promise a 17-second shutdown: 5 here, 9 in Run and 3 in recordDrain.
 	const lastTime = 5 * time.Second
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

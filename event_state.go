@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file has the states that a trace shows, and their texts. trace_state.go decides which one an event has.
+// This file defines the states that a trace shows. trace_state.go decides which state an event is in.
 
 // EventState describes the status of an event in one group.
 type EventState struct {

@@ -14,9 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A Filter is what users write, with Go values of any type. Stores get a list of predicates with few types and no
-// mistakes. This file checks and converts one into the other. For example, Condition{"payload.customer.country", "=",
-// "DE"} becomes the field "payload", the path [customer country], and the values ["DE"].
+// A Filter can contain Go values of any type. This file validates it and converts it to the predicates that stores
+// receive, which use only a few types. For example, Condition{"payload.customer.country", "=", "DE"} becomes the field
+// "payload", the path [customer country], and the values ["DE"].
 
 // Filter selects events. An event must match every field that is set. The zero value selects all events.
 //
@@ -56,7 +56,7 @@ type Condition struct {
 
 // UnmarshalJSON implements [json.Unmarshaler]. It decodes numbers without losing precision.
 func (c *Condition) UnmarshalJSON(text []byte) error {
-	type plain Condition // without this method
+	type plain Condition // has no UnmarshalJSON, which avoids infinite recursion
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	return decoder.Decode((*plain)(c))
@@ -66,7 +66,6 @@ func (f *Filter) isEmpty() bool {
 	return len(f.IDs) == 0 && len(f.Keys) == 0 && len(f.Types) == 0 && f.Since.IsZero() && f.Before.IsZero() && len(f.Where) == 0
 }
 
-// filterList is one of the lists of a filter.
 type filterList struct {
 	name, field string
 	values      []string
@@ -78,7 +77,7 @@ func (f *Filter) listValues() []filterList {
 
 const emptyList = "is an empty list, so nothing was done; to leave it out, set it to nil"
 
-// checkLists refuses a list that is empty but not nil. Its author means no event, and the list would select all.
+// checkLists rejects a list that is empty but not nil, because the caller means no events but would select them all.
 func (f *Filter) checkLists() error {
 	for _, list := range f.listValues() {
 		if list.values != nil && len(list.values) == 0 {
@@ -88,7 +87,8 @@ func (f *Filter) checkLists() error {
 	return nil
 }
 
-// checkSelection refuses what is probably a mistake in a filter whose events will be changed. Advice is for those who mean all events.
+// checkSelection rejects likely mistakes in a filter for a destructive call. If the filter is empty, the error includes
+// advice on what to do instead.
 func (f *Filter) checkSelection(advice string) error {
 	const emptyString = `has an empty string, so nothing was done; if you mean it, use the condition %s = ""`
 	if err := f.checkLists(); err != nil {
@@ -119,8 +119,8 @@ func (f *Filter) checkSelection(advice string) error {
 	return nil
 }
 
-// parse returns the filter in the form that stores get, or what is wrong with it.
-// Stores keep a hash of the result (digestFilter in settings and redisstore), so its order and form must stay.
+// parse validates the filter and converts it to predicates. The order and form of the result must not change, because
+// stores persist a hash of it (digestFilter in settings and redisstore).
 func (f *Filter) parse() ([]store.Predicate, error) {
 	var where []store.Predicate
 	for _, list := range f.listValues() {
@@ -158,7 +158,6 @@ func (f *Filter) Matcher() (func(e *Event) bool, error) {
 	return func(e *Event) bool { return meetsAll(where, e) }, nil
 }
 
-// meetsAll reports whether the event meets all predicates.
 func meetsAll(where []store.Predicate, e *Event) bool {
 	return match.All(where, (*match.Event)(e))
 }
@@ -202,7 +201,6 @@ func (c *Condition) parse() (store.Predicate, error) {
 	return p, nil
 }
 
-// listValues returns the elements of the slice that "in" compares with.
 func (c *Condition) listValues() ([]any, error) {
 	list := reflect.ValueOf(c.Value)
 	if list.Kind() != reflect.Slice {
@@ -215,7 +213,7 @@ func (c *Condition) listValues() ([]any, error) {
 	return values, nil
 }
 
-// parseField splits the name of a field into the event's own field and the path inside it.
+// parseField splits a name such as "payload.total" into the event's field and the path within it.
 func parseField(name string) (field string, path []string, err error) {
 	if err := checkText("field", name, store.MaxKeyBytes); err != nil {
 		return "", nil, err
@@ -234,7 +232,7 @@ func parseField(name string) (field string, path []string, err error) {
 		name, "payload."+name, "metadata."+name)
 }
 
-// splitPath cuts at each dot that has no backslash before it.
+// splitPath splits at dots, except those escaped with a backslash.
 func splitPath(path string) ([]string, error) {
 	var names []string
 	var name strings.Builder
@@ -257,7 +255,7 @@ func splitPath(path string) ([]string, error) {
 	return names, nil
 }
 
-// parseValue returns a value in the form that [store.Predicate] has.
+// parseValue converts a value to one of the types that [store.Predicate] allows.
 func (c *Condition) parseValue(field string, value any) (any, error) {
 	about := "condition on " + c.Field
 	if field == "timestamp" {
@@ -291,7 +289,7 @@ func parseTimestamp(about string, value any) (any, error) {
 	return nil, invalidf(about, "needs a time or a string in RFC 3339, not %T", value)
 }
 
-// maxFilterText is the largest size of a text value, in bytes.
+// maxFilterText limits a string in a condition, in bytes.
 const maxFilterText = 1 << 20
 
 func parseScalar(about string, value any) (any, error) {
@@ -327,10 +325,9 @@ func parseNumber(about string, n json.Number) (any, error) {
 	return n, nil
 }
 
-// jsonNumber returns n as a value of a [store.Predicate].
 func jsonNumber[N int | int64](n N) json.Number { return json.Number(strconv.FormatInt(int64(n), 10)) }
 
-// covers reports whether f surely selects all events that other selects.
+// covers reports whether f is certain to select every event that other selects.
 func (f *Filter) covers(other *Filter) bool {
 	wide, wideErr := f.parse()
 	narrow, narrowErr := other.parse()

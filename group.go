@@ -12,15 +12,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has a group's settings, the description of its progress, and the calls that create, change and delete it. A
-// Group is little more than a pair of names: its state is in the store. Its other calls have a file for each subject.
+// This file creates, configures, describes and deletes groups. A Group is little more than a pair of names, because its
+// state lives in the store.
 
 // Group is a named, durable reader of one stream. The store remembers which events the group has finished. Get one from
 // [Stream.Group] or [Stream.EnsureGroup], and run a [Consumer] to handle its events.
 type Group struct {
 	stream    *Stream
 	name      string
-	ownFilter *[]store.Predicate // of the call of EnsureGroup that has returned it; a pointer keeps Group comparable
+	ownFilter *[]store.Predicate // the filter passed to EnsureGroup; a pointer keeps Group comparable
 }
 
 // GroupConfig configures a group. It is saved in the store and applies to all processes; per-process settings are
@@ -75,9 +75,9 @@ type GroupConfig struct {
 	// or skipped. You can replace a filter but not remove it, so use the condition sequence > 0 to receive
 	// everything again. Default: all events.
 	//
-	// Handlers receive only the events that their own program asked for. If the stored filter is wider, the extra events
-	// are left to the group's other processes, like events of an unknown type in [Route]. However, a filter set by an
-	// operator (see [Options].IsOperator) applies to all programs.
+	// Handlers receive only the events that their own program asked for. If the stored filter is wider, the extra
+	// events are left to the group's other processes, like events of an unknown type in [Route]. However, a filter set
+	// by an operator (see [Options].IsOperator) applies to all programs.
 	Filter Filter `json:"filter,omitzero"`
 	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
@@ -243,8 +243,8 @@ func (g *Group) Name() string { return g.name }
 // Stream returns the stream that the group reads.
 func (g *Group) Stream() *Stream { return g.stream }
 
-// ensureExists creates the group, or merges config into the stored one. It also gives the filter to the consumers of
-// this client (own_filter.go). The role and the start reach the group's document through ctx.
+// ensureExists creates the group, or merges config into the stored configuration. It also remembers the filter for this
+// client's consumers (own_filter.go). The client's role and the start position are passed to the store in ctx.
 func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	var c GroupConfig
 	if config != nil {
@@ -257,13 +257,13 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		return err
 	}
 	if c.StrictOrder {
-		c.MaxAttempts = -1 // stores and earlier releases obey only this field
+		c.MaxAttempts = -1 // stores and older releases ignore StrictOrder, but obey MaxAttempts
 	}
 	own := c.Filter
 	start := c.Start
 	if start != Beginning || !c.Filter.isEmpty() {
 		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
-			start = Beginning // the group exists, so there is no need to look for the position
+			start = Beginning // the group exists, so don't spend time resolving the position
 			if err := g.keepTypesOfPeers(ctx, &info.Config, &c); err != nil {
 				return err
 			}
@@ -283,7 +283,8 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
-	g.rememberFilter(&own) // first, because running consumers get the further events at once
+	// Remember the filter first, because running consumers receive the additional events as soon as it is stored.
+	g.rememberFilter(&own)
 	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
 		ctx = changes.WithRole(ctx, g.stream.client.role)
 		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, c, after)
@@ -292,7 +293,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		return err
 	}
 	if result.IsNew && c.Filter.isEmpty() {
-		g.stream.client.ownFilters.forgetGroup(g.storeName()) // of an earlier group with this name
+		g.stream.client.ownFilters.forgetGroup(g.storeName()) // the filter belonged to a deleted group
 	}
 	if result.IsNew {
 		g.logCreation(ctx, start, &stream, after)
@@ -302,15 +303,15 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	hidesEvents := !result.After.Filter.covers(&c.Filter)
 	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))
-	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // logIgnored covers the other revisions
+	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // with a revision, logIgnored warns instead
 		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; "+
 			"upgrade the store, or the process that owns its directory, and restart this one")
 	}
-	// A repeated call sees no change, so an error above must not skip this.
+	// Do this even after an error above, because a retried call would no longer see the rate change.
 	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), err)
 }
 
-// changeConfig makes a call that may change the configuration, and logs what it changes.
+// changeConfig runs call and logs the settings that it changed.
 func (g *Group) changeConfig(ctx context.Context, call func(context.Context) error) (*changes.Result[GroupConfig], error) {
 	read := func(ctx context.Context) (GroupConfig, error) {
 		info, err := g.readInfo(ctx)
@@ -319,7 +320,7 @@ func (g *Group) changeConfig(ctx context.Context, call func(context.Context) err
 	return configCall[GroupConfig]{client: g.stream.client, logger: g.newLogger(), call: call, read: read, findLosses: findGroupLosses}.run(ctx)
 }
 
-// listIgnored returns the settings of wanted that the group does not have, and that a higher Revision would change.
+// listIgnored returns the wanted settings that were not applied, but would be with a higher Revision.
 func listIgnored(stored, wanted GroupConfig) []changes.Setting {
 	wanted.Start = stored.Start
 	if wanted.MaxRetryDelay != 0 {
@@ -331,7 +332,7 @@ func listIgnored(stored, wanted GroupConfig) []changes.Setting {
 	return changes.ListWanted(stored, wanted)
 }
 
-// listUnset returns the stored settings that wanted leaves out, unless they have their defaults.
+// listUnset returns the stored non-default settings that the program did not specify.
 func listUnset(stored, wanted GroupConfig) []changes.Setting {
 	defaults := GroupConfig{
 		Ordering: OrderingNone, MaxAttempts: changes.DefaultMaxAttempts, MinRetryDelay: changes.DefaultMinRetryDelay,
@@ -466,7 +467,6 @@ func (g *Group) readInfo(ctx context.Context) (GroupInfo, error) {
 	return infos[0], nil
 }
 
-// checkCall returns why no call can be made on the group, if so.
 func (g *Group) checkCall(ctx context.Context) error {
 	if err := g.stream.checkCall(ctx); err != nil {
 		return err
@@ -474,7 +474,6 @@ func (g *Group) checkCall(ctx context.Context) error {
 	return checkName("group name", g.name)
 }
 
-// wrapError adds to an error what the call was for.
 func (g *Group) wrapError(operation string, err error) error {
 	if err == nil {
 		return nil

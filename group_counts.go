@@ -10,16 +10,16 @@ import (
 )
 
 // Each unfinished event is in exactly one of five counts: NotReached, Ready, InFlight, WaitingForTime and
-// WaitingForKey. Retrying overlaps them, and Behind is a part of Retrying.
+// WaitingForKey. Retrying overlaps them, and Behind is part of Retrying.
 //
-// A store can tell most of the five apart by its own state. But whether an event
-// without a delay is ready or waits for its key depends on the keys of all events before it, and reading these would cost as much as the
-// backlog is long. So a store may mark a partition as Estimated, and this file corrects the estimate by the settings of the group.
-// The correction assumes that the keys are busy, so a store that has found idle keys also sets EstimatedByKey.
+// Stores know most of these counts. However, whether an event is ready or is waiting for its key depends on the keys of
+// all earlier events, and reading those means scanning the backlog. A store may therefore mark a partition as
+// Estimated, and this file refines the estimate from the group's settings. That refinement assumes that the keys are
+// busy, so a store that has found idle keys also sets EstimatedByKey to turn it off.
 //
-// The lag views of PostgreSQL and MySQL repeat these rules. TestLagViewHasTheCountsOfInfo compares them.
+// The lag views of PostgreSQL and MySQL duplicate these rules, and TestLagViewHasTheCountsOfInfo compares them.
 
-// completeGroups adds what a store keeps apart from its groups: their processes and throttles. It follows completeCounts.
+// completeGroups adds each group's processes and throttle, which are stored separately. Call completeCounts first.
 func (c *Client) completeGroups(ctx context.Context, infos []GroupInfo, askedAt time.Time) error {
 	if err := c.addProcesses(ctx, infos, askedAt); err != nil {
 		return err
@@ -32,8 +32,8 @@ func (c *Client) completeGroups(ctx context.Context, infos []GroupInfo, askedAt 
 	return nil
 }
 
-// addThrottle sets ThrottledUntil to the end of the whole group's throttle, or to zero. The store has put
-// Limits.WaitsUntil there, which may also be the end of the wait of a single key.
+// addThrottle sets ThrottledUntil to the end of the group-wide throttle, or to zero. The store has filled the field
+// with Limits.WaitsUntil, which may instead be the end of a single key's wait.
 func (c *Client) addThrottle(ctx context.Context, info *GroupInfo) error {
 	if info.ThrottledUntil.IsZero() {
 		return nil
@@ -41,7 +41,8 @@ func (c *Client) addThrottle(ctx context.Context, info *GroupInfo) error {
 	info.ThrottledUntil = time.Time{}
 	read, err := c.Stream(info.Stream).Group(info.Name).newLimitRecords(info.ID).Read(ctx, rates.Group)
 	if errors.Is(err, ErrUnsupported) || errors.Is(err, ErrRefused) || errors.Is(err, ErrNotFound) {
-		return nil // for example, the role of a monitor may not read the records, or somebody has just deleted the group
+		// A monitoring role may lack access to the records, or the group may just have been deleted.
+		return nil
 	}
 	if err != nil {
 		return err
@@ -54,7 +55,7 @@ func (c *Client) addThrottle(ctx context.Context, info *GroupInfo) error {
 	return nil
 }
 
-// completeCounts finishes the counts of groups that a store has described, and sums them up.
+// completeCounts fills in the per-partition counts that the store left out, and computes each group's totals.
 func completeCounts(groups []GroupInfo) {
 	for i := range groups {
 		groups[i].completeCounts()
@@ -93,7 +94,7 @@ func (info *GroupInfo) completeCounts() {
 	}
 }
 
-// deriveCounts is for a store that reports only Unfinished, InFlight and Retrying, and perhaps Behind.
+// deriveCounts is the fallback for stores that report only Unfinished, InFlight, Retrying and perhaps Behind.
 func (p *PartitionInfo) deriveCounts() {
 	p.NotReached = p.Unfinished - p.InFlight - p.Retrying
 	p.Ready = p.Behind
@@ -102,8 +103,8 @@ func (p *PartitionInfo) deriveCounts() {
 	p.Estimated = p.Retrying > 0
 }
 
-// estimateKeyWaits moves events between Ready and WaitingForKey. The store has counted an event without a delay as ready, unless it is in a
-// queue of its key that does not have its turn.
+// estimateKeyWaits moves events between Ready and WaitingForKey. The store has counted every undelayed event as ready,
+// except those in a per-key queue that is waiting its turn.
 func (info *GroupInfo) estimateKeyWaits(p *PartitionInfo) {
 	c := &info.Config
 	isBusy := p.InFlight+p.WaitingForTime > 0
@@ -116,13 +117,14 @@ func (info *GroupInfo) estimateKeyWaits(p *PartitionInfo) {
 	case !info.HasLimits:
 		p.WaitingForKey = 0
 		p.Estimated = p.WaitingForTime > 0 || c.Ordering == OrderingKey || c.MaxPerKey > 0
-	case c.Rate.Events > 0 && c.RatePerKey.Events <= 0 && p.Ready > 0: // a rate keeps all events in such queues
+	// With a group-wide rate, all events wait in per-key queues even if their key is free.
+	case c.Rate.Events > 0 && c.RatePerKey.Events <= 0 && p.Ready > 0:
 		p.WaitingForKey = 0
 	}
 	p.Ready = open - p.WaitingForKey
 }
 
-// countClaimable returns how many events of a partition one more consumer could lease.
+// countClaimable returns how many of a partition's events an additional consumer could lease.
 func (info *GroupInfo) countClaimable(p *PartitionInfo) int64 {
 	switch {
 	case info.Paused != "":
@@ -135,5 +137,5 @@ func (info *GroupInfo) countClaimable(p *PartitionInfo) int64 {
 	return p.NotReached + p.Ready
 }
 
-// cursorOf returns the last sequence that the group has had. All later events are unfinished, and neither in flight nor waiting.
+// cursorOf returns the last sequence number that the group has reached in the partition.
 func cursorOf(p *PartitionInfo) int64 { return p.Last - (p.Unfinished - p.InFlight - p.Retrying) }

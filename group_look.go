@@ -8,28 +8,27 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A look finds out which of some events a group has finished, for Wait and for a trace. It only reads, with the calls
-// that every store has. The frontier is not enough, because one failing event stops it. But an event is also finished
-// if the group has had it, and it is not pending:
+// Wait and Trace use this file to find out which of a set of events a group has finished, using only reads that every
+// store supports. Comparing with the frontier (the committed offset) is not enough, because one failing event holds it
+// back. An event past the frontier is finished if the cursor has reached it and it is not pending:
 //
 //	sequence  1 ... 40 │ 41    │ 42 ... 90 │ 91 ...
 //	          finished │ retry │ finished  │ not delivered yet
 //	       frontier 40 ┘         cursor 90 ┘
 
-// groupLook is the result of one look.
+// groupLook is the state of a set of events in one group.
 type groupLook struct {
 	groupProgress
 	finished    map[place]bool
-	deadLetters map[place]DeadLetter // of the finished events
+	deadLetters map[place]DeadLetter // a subset of the finished events
 }
 
-// groupProgress says what a group has done with some events.
 type groupProgress struct {
 	info    GroupInfo
 	pending map[place]store.PendingEvent
 }
 
-// listFinished returns those of the places that are finished. They must be among the places that the progress was read for.
+// listFinished returns the offsets whose events are finished. Pass only offsets that were given to readProgress.
 func (p *groupProgress) listFinished(places []place) []place {
 	return slices.DeleteFunc(slices.Clone(places), func(at place) bool {
 		_, isPending := p.pending[at]
@@ -37,10 +36,10 @@ func (p *groupProgress) listFinished(places []place) []place {
 	})
 }
 
-// readLook finds out which of the sorted places are finished, and which of these are dead letters.
+// readLook finds out which events at the sorted offsets are finished, and which of those are dead letters.
 //
-// The calls see different moments. If somebody redrives a dead letter or moves the group back between two of them, an open event seems to be
-// finished. So an event counts only if it is finished both before and after its dead letter is looked for.
+// The reads are not atomic, so a redrive or a seek between them could make a pending event look finished. To rule that
+// out, an event must be finished both before and after we search for its dead letter.
 func (g *Group) readLook(ctx context.Context, info *GroupInfo, places []place) (*groupLook, error) {
 	before, err := g.readProgress(ctx, info, places)
 	if err != nil {
@@ -72,14 +71,14 @@ func (g *Group) readLook(ctx context.Context, info *GroupInfo, places []place) (
 	return look, nil
 }
 
-// readProgress adds to a description of the group which of the sorted places are pending. It asks only for those between the frontier and the cursor.
-// kept.go also calls it, without the second check of readLook.
+// readProgress finds out which events at the sorted offsets are pending. It queries only offsets between the frontier
+// and the cursor. Unlike readLook, it does not guard against a concurrent redrive or seek.
 func (g *Group) readProgress(ctx context.Context, info *GroupInfo, places []place) (groupProgress, error) {
 	unsure := slices.DeleteFunc(slices.Clone(places), func(at place) bool {
 		p := &info.Partitions[at.partition]
 		return at.sequence <= p.Frontier || at.sequence > cursorOf(p)
 	})
-	const pendingPerPlace = 10 // a page also has the pending events that lie between the places
+	const pendingPerPlace = 10 // a page also includes unrelated pending events in between
 	limit := min(pendingPerPlace*len(unsure), store.MaxBatch)
 	readPage := func(after place) ([]store.PendingEvent, error) {
 		return g.stream.client.store.Pending(ctx, store.PendingRequest{
@@ -90,9 +89,9 @@ func (g *Group) readProgress(ctx context.Context, info *GroupInfo, places []plac
 	return groupProgress{info: *info, pending: pending}, err
 }
 
-// findDeadLetters returns the dead letters at the sorted places.
+// findDeadLetters requires sorted offsets.
 func (g *Group) findDeadLetters(ctx context.Context, places []place) (map[place]DeadLetter, error) {
-	limit := min(len(places), 20) // dead letters come with their payloads
+	limit := min(len(places), 20) // small, because dead letters include their payloads
 	readPage := func(after place) ([]DeadLetter, error) {
 		last := DeadLetter{Event: Event{Partition: after.partition, Sequence: after.sequence}}
 		return g.readDeadLetters(ctx, &last, limit)

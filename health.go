@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer"
 )
 
-// This file says whether the consumers and receivers of this process work. It does not ask the store.
+// Health is reported from this process's memory, without calling the store.
 
 // Health is the status of a consumer or receiver in this process.
 type Health struct {
@@ -76,7 +76,7 @@ func (c *Client) Consumers() []Health {
 	return all
 }
 
-// describeHealth returns the health of a consumer or receiver of the group. Its run is nil while it does not run.
+// describeHealth accepts a nil r for a consumer or receiver that is not running.
 func describeHealth(g *Group, h *consumer.Health, r *consumer.Run) Health {
 	s := h.Status(r)
 	described := Health{Err: s.Err, Since: s.Since, InFlight: s.InFlight, HandlerTime: s.HandlerTime}

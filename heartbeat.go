@@ -13,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file describes the groups that this process runs for its heartbeat, and adds the processes of all machines to a
-// GroupInfo. Package internal/heartbeat has the record and its rules.
+// This file supplies the content of this process's heartbeat, and turns the heartbeats of all processes into
+// GroupInfo.Processes. Package internal/heartbeat defines the record and its rules.
 
 // ProcessInfo describes a process that runs a consumer or a receiver of a group.
 type ProcessInfo struct {
@@ -113,13 +113,14 @@ type FullPool struct {
 	Setting string `json:"setting"`
 }
 
-// describeWork describes the handlers of each group that this process runs.
 func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 	byGroup := make(map[store.GroupName]heartbeat.Work)
 	shortage := c.pool.Shortage(c.store.PoolUsage())
 	for _, r := range c.listRuns() {
 		work, isShared := byGroup[r.Name]
-		if !isShared { // a group has at most one consumer here, and its receivers fetch from all partitions
+		// A process has at most one consumer per group, so a second run implies a receiver, and receivers fetch from
+		// all partitions.
+		if !isShared {
 			work.Partitions = strings.Trim(fmt.Sprint(r.Group.(consumedGroup).partitions), "[]")
 		} else {
 			work.Partitions = ""
@@ -134,7 +135,7 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 	return byGroup
 }
 
-// reportActivity describes the calls of each group that has had some in the last ten minutes.
+// reportActivity describes the handler calls of each group that was active in the last ten minutes.
 func (c *Client) reportActivity() map[store.GroupName]*activity.Report {
 	byGroup := make(map[store.GroupName]*activity.Report)
 	for _, r := range c.listRuns() {
@@ -150,7 +151,8 @@ func (c *Client) reportActivity() map[store.GroupName]*activity.Report {
 	return byGroup
 }
 
-// saveLastHeartbeat tells the store that a consumer has stopped. If that fails, the heartbeat expires.
+// saveLastHeartbeat tells the store that a consumer has stopped. Errors are ignored, because the heartbeat expires
+// anyway.
 func (c *Client) saveLastHeartbeat() {
 	const longestWait = time.Second
 	ctx, cancel := context.WithTimeout(context.Background(), longestWait) //nolint:forbidigo // the context of the consumer has ended
@@ -158,7 +160,8 @@ func (c *Client) saveLastHeartbeat() {
 	_ = c.heartbeats.SaveChanges(ctx)
 }
 
-// addProcesses adds the heartbeats to groups that the store has described. AskedAt is when that call began, by the clock of this process.
+// addProcesses adds each group's processes from the heartbeats. askedAt is the local time at which the caller started
+// reading infos.
 func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo, askedAt time.Time) error {
 	if len(infos) == 0 {
 		return nil
@@ -181,13 +184,13 @@ func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo, askedAt ti
 	return nil
 }
 
-// lacksHeartbeats reports whether a read failed because the store keeps no heartbeats, or the client's role may not read
-// them.
+// lacksHeartbeats reports whether err means that the store has no heartbeats or denies access to them.
 func lacksHeartbeats(err error) bool {
 	return errors.Is(err, ErrUnsupported) || errors.Is(err, ErrRefused)
 }
 
-// setProcesses replaces what the store has concluded from KeepAlive. The store has described the group at describedAt or later.
+// setProcesses fills in Processes, and corrects HasConsumers and Idle, which the store derived from KeepAlive calls.
+// The store produced info no earlier than describedAt.
 func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now time.Time) {
 	for _, p := range group.Processes {
 		info.Processes = append(info.Processes, ProcessInfo{

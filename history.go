@@ -9,17 +9,18 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file keeps the store.History of a group, from which a trace learns that an event may have been skipped or
-// discarded. The history may name too many events, but never too few. So a seek or a repair notes its events first,
-// and a seek clears what it has opened again afterwards. A wider filter is noted before it is stored, because a
-// repeated call sees no change, and again afterwards, for the events that the group has passed in between.
+// This file maintains a group's store.History, which tells a trace that an event may have been skipped or discarded.
+// The history may list too many events but never too few, even after a crash. A seek or repair therefore records its
+// events before it acts, and a seek clears the records of reopened events only afterwards. A widened filter is recorded
+// twice: before it is stored, because a retried call would see no change, and afterwards, to cover the events that the
+// group skipped in between.
 
 // changeHistory does nothing if the store keeps no history.
 func (g *Group) changeHistory(ctx context.Context, change store.HistoryChange) error {
 	return g.stream.client.store.ChangeHistory(ctx, g.stream.name, g.name, change)
 }
 
-// noteRepair is called before each step of a repair.
+// noteRepair records discarded and replayed events. Call it before each batch of a repair.
 func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, ranges map[int][]store.Range) error {
 	spans := make(map[int]store.Span, len(ranges))
 	for partition, list := range ranges {
@@ -34,8 +35,8 @@ func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, range
 	return nil
 }
 
-// noteWantedFilter is noteFilterChange for a configuration that is not stored yet. The note is true even if the store
-// then keeps its filter.
+// noteWantedFilter is like noteFilterChange, but runs before the new filter is stored. The record stays correct even if
+// the store ends up keeping the old filter.
 func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *GroupConfig) error {
 	if wanted.Filter.isEmpty() || !selectsMore(&info.Config.Filter, &wanted.Filter) {
 		return nil
@@ -43,7 +44,7 @@ func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *G
 	return g.notePassed(ctx, info, &info.Config.Filter)
 }
 
-// noteFilterChange notes the events that the group has passed, if its new filter selects some that the old one did not.
+// noteFilterChange records the events that the old filter may have skipped, if the new filter selects more.
 func (g *Group) noteFilterChange(ctx context.Context, before, after *Filter) error {
 	if !selectsMore(before, after) {
 		return nil
@@ -59,7 +60,7 @@ func selectsMore(before, after *Filter) bool {
 	return !reflect.DeepEqual(before, after) && !before.covers(after)
 }
 
-// notePassed notes that up to its cursors, the group may have skipped the events that the filter excludes.
+// notePassed records that the filter may have made the group skip events up to its current cursors.
 func (g *Group) notePassed(ctx context.Context, info *GroupInfo, filter *Filter) error {
 	skipped := make(map[int]store.Span)
 	for partition := range info.Partitions {
@@ -80,7 +81,7 @@ func mayHaveSkipped(history *store.History, e *Event) bool {
 			continue
 		}
 		filter := decodeFilter(cause)
-		if filter == nil || e.Payload == nil { // a filter cannot be checked against an event that retention has removed
+		if filter == nil || e.Payload == nil { // a trimmed event has no payload, and can't be checked
 			return true
 		}
 		where, err := filter.parse()

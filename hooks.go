@@ -6,8 +6,7 @@ import (
 	"github.com/rheo-go/rheo/internal/testhook"
 )
 
-// This file gives other packages of Rheo what this one does not export. Packages storehook and testhook describe each
-// hook.
+// This file exposes unexported functions to Rheo's other packages. The hooks are documented in storehook and testhook.
 
 func init() {
 	storehook.CommitsAfter = func(delivery any) int64 { return delivery.(*Delivery).held.CommitsAfter() }
@@ -15,7 +14,7 @@ func init() {
 	storehook.ListOpenTxs = listOpenTxs
 	storehook.StoreOf = func(delivery any) (any, error) { return delivery.(*Delivery).findStore() }
 	storehook.ResultAfterRollback = resultAfterRollback
-	// The compiler does not check these signatures. diagnosis/reader.go asserts them, and panics if they differ.
+	// The compiler can't check these signatures. diagnosis/reader.go type-asserts them, and panics on a mismatch.
 	storehook.SamplePending = (*Group).samplePending
 	storehook.SampleDeadLetters = (*Group).sampleDeadLetters
 	storehook.NextScheduled = (*Client).findNextScheduled

@@ -11,11 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// If a trim removes an event that is open or a dead letter in a group, the store keeps a copy beside the log.
-// Store.Read returns it, and Store.Query does not. This file finds these copies for the calls that must not miss them.
-// trim.go has them removed when they are finished.
+// When a trim removes an event that is pending or a dead letter in some group, the store retains a copy, called a kept
+// event. Store.Read returns these copies but Store.Query does not, so this file finds them for the calls that must not
+// miss any. trim.go removes them once no group needs them.
 
-// countKept returns the number of copies. IsKnown is false if the store cannot count them.
+// countKept returns the number of retained copies, if the store can count them.
 func (s *Stream) countKept(ctx context.Context) (n int64, isKnown bool, err error) {
 	n, err = s.client.store.CountKept(ctx, s.name)
 	if errors.Is(err, ErrUnsupported) {
@@ -40,7 +40,7 @@ func (s *Stream) KeptEvents(ctx context.Context, filter Filter) iter.Seq2[Event,
 	}
 }
 
-// readKept is keptEvents for the log as it is when the iteration begins.
+// readKept is like keptEvents, but reads the stream's bounds itself when the iteration starts.
 func (s *Stream) readKept(ctx context.Context, filter Filter) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		info, err := s.readInfo(store.AllowPending(ctx), s.client.store)
@@ -52,7 +52,7 @@ func (s *Stream) readKept(ctx context.Context, filter Filter) iter.Seq2[Event, e
 	}
 }
 
-// keptEvents returns the selected copies, in the order of the log.
+// keptEvents yields the matching retained copies in log order.
 func (s *Stream) keptEvents(ctx context.Context, info *StreamInfo, filter Filter) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		where, err := filter.parse()
@@ -84,13 +84,13 @@ func (s *Stream) keptEvents(ctx context.Context, info *StreamInfo, filter Filter
 	}
 }
 
-// keptRange is a part of a partition that may have copies.
+// keptRange is a range of sequence numbers, (after, last], that may contain retained copies.
 type keptRange struct {
 	partition   int
 	after, last int64
 }
 
-// locateKept returns where the selected copies can be, in the order of the log. Where is the parsed filter.
+// locateKept returns the ranges that may contain matching copies, in log order. The predicates are the parsed filter.
 func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filter, where []store.Predicate) ([]keptRange, error) {
 	var ranges []keptRange
 	for _, b := range search.SelectBlocks(&store.QueryRequest{Where: where}, len(info.First)) {
@@ -110,7 +110,7 @@ func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filte
 		}
 		return ranges, err
 	}
-	if len(ranges) == 1 { // to read it costs no more than to count
+	if len(ranges) == 1 { // counting first would cost as much as reading the one range
 		return ranges, nil
 	}
 	n, isCounted, err := s.countKept(ctx)
@@ -120,8 +120,9 @@ func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filte
 	return ranges, nil
 }
 
-// findKeptToReplay returns the places of the selected copies that are open in the group, and of copies that may be its
-// dead letters and meet its filter, which is own.
+// findKeptToReplay returns the offsets of the retained copies that match a replay's filter. The first list has the
+// events that are pending in this group. The second has possible dead letters, which must also match the group's own
+// filter.
 func (g *Group) findKeptToReplay(
 	ctx context.Context, group *GroupInfo, filter Filter, own []store.Predicate,
 ) (open, dead []place, err error) {
@@ -153,8 +154,9 @@ func (g *Group) findKeptToReplay(
 	return open, slices.DeleteFunc(dead, isOpen), err
 }
 
-// moveBeforeKept takes the sequences that resolveTime has found in the log. Where the log has no earlier event, it moves them before the first
-// copy with the timestamp t or a later one.
+// moveBeforeKept corrects the result of resolveTime, which searches only the log. If a partition's position is at the
+// very start of its log, retained copies may also be recent enough, so the position moves back to just before the first
+// copy with a timestamp at or after t.
 func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []int64, t time.Time) error {
 	for event, err := range s.keptEvents(ctx, info, Filter{}) {
 		if err != nil {
@@ -168,13 +170,14 @@ func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []i
 	return nil
 }
 
-// maxLookups is the number of places up to which Rheo reads copies or dead letters one by one.
+// maxLookups is the most retained copies or dead letters that we read one by one instead of scanning.
 const maxLookups = 50
 
-// findKept returns the places of the copies that may meet the filter. If the store cannot say, or if they are many, isKnown is false.
-// If they are many, it still returns some, which a trace uses.
+// findKept looks up the offsets of retained copies by the filter's IDs or keys. The result isKnown is false if the
+// store can't answer, or if there are more than maxLookups copies. In the latter case the partial list is still
+// returned, because traces use it.
 func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
-	const maxValues = 1000 // a database limits the values in one statement
+	const maxValues = 1000 // databases limit the parameters per statement
 	r := store.KeptRequest{Stream: s.name, IDs: filter.IDs, Limit: maxLookups + 1}
 	if len(r.IDs) == 0 {
 		r.Keys = filter.Keys

@@ -9,17 +9,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads single events, by their ID or by their place. It changes nothing.
+// This file reads individual events by ID or by offset.
 //
-// To find an ID, begin with readByID or readByIDOrKept. They use Scheduler.FindIDs, which is fast, but only a store
-// that can schedule has it. searchLogFor finds what they miss, and may read the whole log. findPlace does both for one
-// event. findLogged is FindIDs alone, for scheduled and recurring events.
+// To find an ID, start with readByID or readByIDOrKept. They use the fast Scheduler.FindIDs if the store has it, but
+// can miss old IDs. searchLogFor finds those too, at the risk of scanning the whole log. findPlace tries both ways for
+// one event, and findLogged calls only FindIDs, for scheduled and recurring events.
 
-// idsPerCall is low enough for the number of values that a database allows in one statement.
+// idsPerCall stays below every database's limit on parameters per statement.
 const idsPerCall = 1000
 
-// readByID returns the events that the stream has with these IDs, and perhaps others. Those without a sequence yet have -1.
-// The caller passes at most idsPerCall.
+// readByID returns the events with these IDs, and possibly others. An event that is committed but not yet numbered has
+// a Sequence of -1. Pass at most idsPerCall IDs.
 func (s *Stream) readByID(ctx context.Context, wanted []eventID) ([]Event, error) {
 	var all []string
 	byPartition := make(map[int][]string)
@@ -36,8 +36,7 @@ func (s *Stream) readByID(ctx context.Context, wanted []eventID) ([]Event, error
 	return s.client.store.FindIDs(ctx, s.name, byPartition)
 }
 
-// readByIDOrKept is readByID, but also looks among the copies of retention (kept.go) for the IDs that the log does not
-// have.
+// readByIDOrKept is like readByID, but searches the retained copies (kept.go) for IDs that are not in the log.
 func (s *Stream) readByIDOrKept(ctx context.Context, wanted []eventID) ([]Event, error) {
 	events, err := s.readByID(ctx, wanted)
 	if err != nil {
@@ -56,18 +55,19 @@ func (s *Stream) readByIDOrKept(ctx context.Context, wanted []eventID) ([]Event,
 	if len(missing.IDs) == 0 {
 		return events, nil
 	}
-	kept, err := Collect(s.readKept(ctx, missing)) // after the log, because a trim moves events from there to the copies
-	return append(kept, events...), err            // if an ID was used again, the later event counts
+	// Read the copies after the log, because a concurrent trim moves events from the log to the copies.
+	kept, err := Collect(s.readKept(ctx, missing))
+	return append(kept, events...), err // the log's events come last, so that they win if an ID was reused
 }
 
-// keyedID names an event without its sequence. The key lets a search use an index.
+// keyedID adds the event's key, which lets a search use the key index.
 type keyedID struct {
 	eventID
 	key string
 }
 
-// searchLogFor returns the places of the events, or [ErrNotFound] unless the log has all. If it has an ID twice, the
-// later event counts. An event without a key may be in any partition, because a scheduled one goes to that of its name.
+// searchLogFor returns the events' offsets, or [ErrNotFound] if any is missing. If an ID occurs twice, the later event
+// wins. An event without a key is accepted from any partition, because scheduled events are partitioned by name.
 func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventID]place, error) {
 	var filter Filter
 	missing := make(map[eventID]bool)
@@ -80,7 +80,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 			keyless[e.id] = e.eventID
 		}
 	}
-	if len(keyless) > 0 { // no index has the events without a key
+	if len(keyless) > 0 { // events without a key are not in the key index
 		filter.Keys = nil
 	}
 	places := make(map[eventID]place)
@@ -109,7 +109,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 	return places, nil
 }
 
-// checkFindable returns an error unless the event has a sequence or an ID. In a user's event, 0 means no sequence.
+// checkFindable requires either a sequence number or an ID. In an event from the user, a Sequence of 0 means unset.
 func (s *Stream) checkFindable(e *Event) error {
 	switch {
 	case e.Stream != "" && e.Stream != s.name:
@@ -127,7 +127,8 @@ func (s *Stream) checkFindable(e *Event) error {
 	return checkText("key", e.Key, store.MaxKeyBytes)
 }
 
-// findPlace searches the log if the lookup gives no sequence, for example because the store has forgotten an old ID.
+// findPlace looks the event up by ID, and falls back to scanning the log, because the store may have forgotten an old
+// ID.
 func (s *Stream) findPlace(ctx context.Context, event *Event, partitions int) (place, error) {
 	wanted := eventID{partitionOf(cmp.Or(event.Key, event.ID), partitions), event.ID}
 	events, err := s.readByIDOrKept(ctx, []eventID{wanted})
@@ -143,7 +144,7 @@ func (s *Stream) findPlace(ctx context.Context, event *Event, partitions int) (p
 	return places[wanted], err
 }
 
-// readAt returns nil if the event was erased, or removed and no group needs it.
+// readAt returns nil if the event was erased, or was trimmed without leaving a retained copy.
 func (s *Stream) readAt(ctx context.Context, at place) (*Event, error) {
 	events, err := s.client.store.Read(ctx, store.ReadRequest{Stream: s.name, Partition: at.partition, After: at.sequence - 1, Limit: 1})
 	if err != nil || len(events) == 0 || events[0].Sequence != at.sequence {
@@ -152,7 +153,7 @@ func (s *Stream) readAt(ctx context.Context, at place) (*Event, error) {
 	return &events[0], nil
 }
 
-// findLogged returns the events of the log that have the same IDs.
+// findLogged returns the events in the log that share an ID with one of the scheduled events.
 func (s *Stream) findLogged(ctx context.Context, in *backend, events []ScheduledEvent) (map[eventID]Event, error) {
 	if len(events) == 0 {
 		return nil, nil //nolint:nilnil // a nil map can be read

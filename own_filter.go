@@ -10,10 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The stored filter of a group may come from another version of the program. So a client remembers the filters that
-// its own program has passed to EnsureGroup. internal/consumer/unwanted.go keeps other events from the handlers.
+// A group's stored filter may come from another version of the program. The client therefore remembers the filters that
+// its own program passed to EnsureGroup, and internal/consumer/unwanted.go keeps all other events away from the
+// handlers.
 
-// ownFilters has the last filter that a client has asked for in each group.
+// ownFilters holds the filter that the client last requested for each group.
 type ownFilters struct {
 	byGroup sync.Map // store.GroupName → ownFilter
 }
@@ -23,7 +24,7 @@ type ownFilter struct {
 	encoded string // the Filter as JSON, for the heartbeat
 }
 
-// find returns the zero value if the program has named no filter.
+// find returns the zero value if the program has not set a filter.
 func (f *ownFilters) find(name store.GroupName) ownFilter {
 	found, _ := f.byGroup.Load(name)
 	filter, _ := found.(ownFilter)
@@ -40,7 +41,8 @@ func (f *ownFilters) forgetStream(stream string) {
 	}
 }
 
-// rememberFilter takes the checked filter of a call of EnsureGroup. An empty one changes nothing, as in the store.
+// rememberFilter records the validated filter from an EnsureGroup call. As in the store, an empty filter changes
+// nothing.
 func (g *Group) rememberFilter(filter *Filter) {
 	where, _ := filter.parse()
 	if len(where) > 0 {
@@ -49,8 +51,8 @@ func (g *Group) rememberFilter(filter *Filter) {
 	}
 }
 
-// listOwnFilters returns the filter with which the program has got g, and the last one that it has asked for. So a
-// program can widen the filter of a consumer that runs. The list is empty if it has named none.
+// listOwnFilters returns up to two filters: the one with which the program obtained g, and the one that it most
+// recently passed to EnsureGroup. Including the latter lets a program widen the filter of a running consumer.
 func (g *Group) listOwnFilters() (filters [][]store.Predicate) {
 	if g.ownFilter != nil {
 		filters = append(filters, *g.ownFilter)
@@ -70,7 +72,6 @@ func (g *Group) asksForType(e *Event) bool {
 	})
 }
 
-// listFilters returns the program's filter for each running group that has one, as JSON.
 func (c *Client) listFilters() map[store.GroupName]string {
 	filters := make(map[store.GroupName]string)
 	for _, name := range c.listRunning() {
@@ -82,7 +83,7 @@ func (c *Client) listFilters() map[store.GroupName]string {
 	return filters
 }
 
-// decodeFilter returns nil unless encoded is a filter as JSON.
+// decodeFilter returns nil if encoded is not a filter in JSON.
 func decodeFilter(encoded string) *Filter {
 	var filter Filter
 	if json.Unmarshal([]byte(encoded), &filter) != nil {

@@ -2,24 +2,23 @@ package rheo
 
 import "github.com/rheo-go/rheo/store"
 
-// pageSize chooses how many events to ask the store for. A page ends at [store.MaxPageBytes] anyway, but a database may send the rest in vain.
-// So the first page is short, and each later one fits the size of the events before it.
+// pageSize decides how many events to request at a time. Pages are cut off at [store.MaxPageBytes], but the database
+// may still transfer the excess, so we start small and size each page by the average event in the previous one.
 type pageSize struct{ count, most int }
 
 const (
 	firstPageSize      = 64
 	firstExactPageSize = 16
 	maxPageSize        = 500
-	// maxPageSizeByTime is larger, because such a page reads at least one block of events in each partition.
+	// maxPageSizeByTime is larger, because a page sorted by time reads at least one block from every partition.
 	maxPageSizeByTime = 4000
 )
 
 func newPageSize(most int) pageSize { return pageSize{count: firstPageSize, most: most} }
 
-// newExactPageSize is for pages that a store cannot end early. So the first one is even shorter.
+// newExactPageSize starts even smaller, for reads that the store is not allowed to cut short.
 func newExactPageSize(most int) pageSize { return pageSize{count: firstExactPageSize, most: most} }
 
-// adaptTo chooses the size of the page after this one.
 func (p *pageSize) adaptTo(page []Event) {
 	bytes := 0
 	for i := range page {
@@ -28,8 +27,8 @@ func (p *pageSize) adaptTo(page []Event) {
 	p.adaptToBytes(len(page), bytes)
 }
 
-// adaptToBytes chooses the size of the page after one with so many events and bytes. It has at least two events, because Tail reads one of
-// them twice.
+// adaptToBytes sizes the next page from the totals of the previous one. The minimum is two events, because Tail rereads
+// one event on each page and would otherwise never advance.
 func (p *pageSize) adaptToBytes(events, bytes int) {
 	if events > 0 {
 		mean := bytes/events + 1
@@ -37,14 +36,14 @@ func (p *pageSize) adaptToBytes(events, bytes int) {
 	}
 }
 
-// cutPage ends a page after limit events, or with the event that reaches [store.MaxPageBytes] unless that is the first one. It reports whether
-// the page is full.
+// cutPage truncates events to limit, or after the event that reaches [store.MaxPageBytes]. The byte limit never cuts a
+// page to fewer than two events.
 func cutPage(events []Event, limit int) (page []Event, isFull bool) {
 	bytes := 0
 	for i := range events {
 		bytes += sizeOf(&events[i])
 		if i+1 == limit || i > 0 && bytes >= store.MaxPageBytes {
-			clear(events[i+1:]) // the array would keep their payloads
+			clear(events[i+1:]) // let the dropped payloads be garbage collected
 			return events[:i+1], true
 		}
 	}

@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A pause is an operator's command that stops a group in all processes, for example while the bank is down. It is kept
-// in the store, whose fetches then return nothing. A circuit breaker that defers failing events is something
-// else; see [Hold].
+// An operator pauses a group to stop it in all processes, for example while a dependency is down. The store records the
+// pause and returns empty fetches. This is unrelated to the circuit breaker, which defers failing events; see [Hold].
 
 // Pause stops delivery to this group in all processes, for example while you repair a service that the handler
 // depends on. Consumers stay up and running handlers continue, but no handler starts more than 5 seconds after
@@ -59,9 +58,10 @@ func checkPause(reason string, until time.Time) error {
 	return checkText("reason", reason, store.MaxReasonBytes)
 }
 
-// The pause of one key is not atomic. First the key's record (limits.go) gets the end of the pause. Then the group gets
-// an announcement, which comes with each fetch, and tells consumers that they must look at the records. The store may
-// still skip the key because of an earlier wait, so each call that can shorten its wait also calls openKeys.
+// Pausing a key takes several steps. We first write the end of the pause to the key's record (limits.go), and then set
+// an announcement on the group, which every fetch returns and which tells consumers to check the records. Since the
+// store may still be skipping the key because of an earlier wait, every call that can shorten a wait also calls
+// openKeys.
 
 // PauseKey stops the delivery of one key's events in all processes, for example to suspend one customer while the
 // others continue. The events wait in the store without using up attempts. Running handlers continue, but none
@@ -92,7 +92,7 @@ func (g *Group) pauseKey(ctx context.Context, key, reason string, until time.Tim
 		return err
 	}
 	err := records.AnnounceWait(ctx, end)
-	if err == nil && !until.IsZero() { // it may replace a longer pause
+	if err == nil && !until.IsZero() { // this pause may replace a longer one
 		err = g.openKeys(ctx, []string{key})
 	}
 	return markAmbiguous(err, true)
@@ -128,7 +128,7 @@ func endWaits(_ rates.Scope, s *rates.State, _ rates.Time) {
 	s.PauseReason = ""
 }
 
-// endThrottle ends a [Throttle] of the whole group.
+// endThrottle lifts a group-wide [Throttle].
 func (g *Group) endThrottle(ctx context.Context) error {
 	err := g.newLimitRecords(anyGroupID).Edit(ctx, endWaits, rates.Group)
 	if errors.Is(err, ErrUnsupported) {

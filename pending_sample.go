@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// One store call lists the states of thousands of pending events, but their IDs and keys are in the log, where they may
-// be far apart. Monitoring cannot afford a read for each event, so it only reads a few ranges of the log.
+// One store call lists the states of thousands of pending events, but their IDs and keys may be scattered across the
+// log. Monitoring can't afford a read per event, so it reads only a few ranges.
 
 // SamplePending is a version of [Group.Pending] for status pages. It returns the first 10,000 pending events without
 // their payloads and metadata, and makes at most 11 store calls, no matter how widely the events are scattered across
@@ -23,7 +23,7 @@ func (g *Group) SamplePending(ctx context.Context) ([]PendingEvent, error) {
 	return g.samplePending(ctx, store.PendingRequest{Limit: store.MaxBatch}, reads)
 }
 
-// samplePending fills in the group of the request, and reads the log at most the given number of times.
+// samplePending sets the stream and group in r, and reads the log at most the given number of times.
 func (g *Group) samplePending(ctx context.Context, r store.PendingRequest, reads int) ([]PendingEvent, error) {
 	const action = "read the pending events of"
 	if err := g.checkCall(ctx); err != nil {
@@ -81,7 +81,6 @@ func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, rea
 	return sample, nil
 }
 
-// findMostAttempts returns the index of the first event with the highest number of attempts.
 func findMostAttempts(events []store.PendingEvent) (index int) {
 	for i := range events {
 		if events[i].Attempts > events[index].Attempts {

@@ -7,9 +7,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the two ways to name an event of a stream, by its place and by its ID, and helpers for lists of places.
-
-// place names an event within a stream.
+// place identifies an event within a stream.
 type place struct {
 	partition int
 	sequence  int64
@@ -19,13 +17,13 @@ func comparePlaces(a, b place) int {
 	return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.sequence, b.sequence))
 }
 
-// sortPlaces sorts the places in the order of the log, and returns them without repeats.
+// sortPlaces sorts the slice in place into log order, and returns it without duplicates.
 func sortPlaces(places []place) []place {
 	slices.SortFunc(places, comparePlaces)
 	return slices.Compact(places)
 }
 
-// rangesOf returns the places as ranges of each partition. It sorts the places.
+// rangesOf merges the offsets into ranges per partition. It sorts the slice in place.
 func rangesOf(places []place) map[int][]store.Range {
 	ranges := make(map[int][]store.Range)
 	for _, p := range sortPlaces(places) {
@@ -34,8 +32,8 @@ func rangesOf(places []place) map[int][]store.Range {
 	return ranges
 }
 
-// findInPages returns the elements of a sorted list that are at the sorted places. Each page begins at the first place that no earlier page has
-// reached, so a long list is not read as a whole. A page with fewer than limit elements is the end of the list.
+// findInPages looks up sorted offsets in a sorted, paginated list. Each page starts at the next offset still wanted,
+// which skips the stretches in between. A page with fewer than limit elements ends the list.
 func findInPages[T any](places []place, limit int, readPage func(after place) ([]T, error), placeOf func(*T) place) (map[place]T, error) {
 	found := make(map[place]T)
 	for len(places) > 0 {
@@ -59,7 +57,7 @@ func findInPages[T any](places []place, limit int, readPage func(after place) ([
 	return found, nil
 }
 
-// eventID names an event by its ID. Once the store has forgotten the ID, a later event can have it, too.
+// eventID identifies an event by its ID. A later event can reuse the ID once the store has forgotten it.
 type eventID struct {
 	partition int
 	id        string

@@ -11,11 +11,12 @@ import (
 	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
-// A position is a text in one of four forms: empty, "end", a time, or a sequence for each partition. ResolvePosition turns
-// each of them into the last form. "12.7" in a stream with two partitions means after event 12 of the first and after
-// event 7 of the second.
+// A position is a string in one of four forms: empty, "end", a time, or one sequence number per partition.
+// ResolvePosition converts any of them to sequence numbers. For example, "12.7" means after event 12 of the first
+// partition and after event 7 of the second.
 //
-// Users store these texts. The command rheo repeats the last form: cli/flags.go matches it, and cli/wait.go builds it.
+// Users store these strings, so the formats can't change. The rheo command also parses the last form in cli/flags.go,
+// and builds it in cli/wait.go.
 
 // Position is a point in a stream. It is a string, so you can save it in a file, a column or a cookie.
 // [Stream.Tail] sets it to a sequence number per partition followed by the stream's ID, as in "12.7@3k9x0c1mz8w2p".
@@ -36,7 +37,7 @@ const (
 // PositionAt returns the position just before each partition's first event with a timestamp at or after t. Reading
 // from there returns all subsequent events, even those with earlier timestamps.
 func PositionAt(t time.Time) Position {
-	return Position(storedTime(t).Format(time.RFC3339Nano)) // events have whole microseconds, too
+	return Position(storedTime(t).Format(time.RFC3339Nano)) // same precision as event timestamps
 }
 
 func (p Position) parseTime() (t time.Time, isTime bool) {
@@ -48,7 +49,6 @@ func (p Position) hasOnlySequences() bool {
 	return p != Beginning && strings.Trim(string(p), "0123456789.") == ""
 }
 
-// positionAfter returns the position after the given sequence of each partition.
 func positionAfter(sequences []int64, streamID string) Position {
 	text := make([]byte, 0, 8*len(sequences)+1+len(streamID))
 	for i, sequence := range sequences {
@@ -73,7 +73,6 @@ func (s *Stream) ResolvePosition(ctx context.Context, p Position) ([]int64, erro
 	return sequences, s.wrapError("resolve a position of", err)
 }
 
-// resolvePosition returns, for each partition, the sequence after which the position lies.
 func (s *Stream) resolvePosition(ctx context.Context, p Position) ([]int64, error) {
 	info, err := s.readInfo(ctx, s.client.store)
 	if err != nil {
@@ -82,7 +81,7 @@ func (s *Stream) resolvePosition(ctx context.Context, p Position) ([]int64, erro
 	return s.resolveIn(ctx, &info, p)
 }
 
-// resolveIn is like resolvePosition, for a stream that was just described.
+// resolveIn is like resolvePosition, for callers that have just read the stream's info.
 func (s *Stream) resolveIn(ctx context.Context, info *StreamInfo, p Position) ([]int64, error) {
 	switch p {
 	case Beginning:
@@ -118,8 +117,8 @@ func (s *Stream) resolveIn(ctx context.Context, info *StreamInfo, p Position) ([
 	return after, nil
 }
 
-// resolveTime finds the first event of each partition with this timestamp or a later one. If a partition has none, the position
-// is after its last event.
+// resolveTime returns, for each partition, the sequence number just before the first event with a timestamp at or after
+// t, or the partition's end if there is no such event.
 func (s *Stream) resolveTime(ctx context.Context, info *StreamInfo, t time.Time) ([]int64, error) {
 	if err := checkTimestamp(t); err != nil {
 		return nil, err

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// This file computes the times for Stream.Repeat. All processes must arrive at exactly the same times, because the ID
-// of each event is made from its time. So Every(time.Hour) means each full hour, and not an hour after the process has
+// This file computes the times for Stream.Repeat. All processes must get exactly the same times, because each event's
+// ID is derived from its time. That is why Every(time.Hour) fires on the hour, and not an hour after the process
 // started.
 
 // Recurrence is the schedule of a recurring event. Get one from [Every], [Daily], [Weekly] or [Monthly], or use a
@@ -60,12 +60,13 @@ func Monthly(day, hour, minute int, zone *time.Location) Recurrence {
 	return c
 }
 
-// calendar is a time of day on some dates. A date is written as its midnight in UTC, where all days have 24 hours.
+// calendar fires at a time of day on selected dates. Dates are represented as midnight UTC, where every day has 24
+// hours.
 type calendar struct {
 	timeOfDay time.Duration
 	zone      *time.Location
 	includes  func(date time.Time) bool
-	err       error // what is wrong with the arguments
+	err       error // from validating the arguments
 }
 
 const oneDay = 24 * time.Hour
@@ -94,8 +95,8 @@ func (c *calendar) Next(t time.Time) time.Time {
 	}
 }
 
-// timeOn returns the time on this date, or zero if the zone has skipped the whole date. It does not ask [time.Date], which leaves open
-// what becomes of a time that the clock skips or repeats.
+// timeOn returns when the schedule fires on date, or zero if the zone skipped that whole date. It avoids [time.Date],
+// whose result is unspecified for a time that the clocks skip or repeat.
 func (c *calendar) timeOn(date time.Time) time.Time {
 	onClock := date.Add(c.timeOfDay)
 	oldOffset := c.offsetAt(onClock.Add(-oneDay))
@@ -103,13 +104,13 @@ func (c *calendar) timeOn(date time.Time) time.Time {
 	byOldOffset := onClock.Add(-oldOffset)
 	byNewOffset := onClock.Add(-newOffset)
 	switch {
-	case c.offsetAt(byOldOffset) == oldOffset: // the usual case, and the first of two
+	case c.offsetAt(byOldOffset) == oldOffset: // the usual case, or the first occurrence of a repeated time
 		return byOldOffset
-	case c.offsetAt(byNewOffset) == newOffset: // the clock was changed before this time
+	case c.offsetAt(byNewOffset) == newOffset: // the clocks changed shortly before
 		return byNewOffset
-	case c.dateOf(byOldOffset).Equal(date): // 2:30 is skipped, and this is 3:30
+	case c.dateOf(byOldOffset).Equal(date): // 2:30 was skipped, so use 3:30
 		return byOldOffset
-	case c.dateOf(byNewOffset).Equal(date): // 23:30 is skipped, and this is 22:30
+	case c.dateOf(byNewOffset).Equal(date): // 23:30 was skipped, so use 22:30
 		return byNewOffset
 	}
 	return time.Time{}
@@ -120,15 +121,14 @@ func (c *calendar) dateOf(t time.Time) time.Time {
 	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 }
 
-// offsetAt returns how far the zone is ahead of UTC.
 func (c *calendar) offsetAt(t time.Time) time.Duration {
 	_, seconds := t.In(c.zone).Zone()
 	return time.Duration(seconds) * time.Second
 }
 
-// agreeOnTimes returns times that are the same in all processes, although they ask at different moments.
-// A schedule that counts from its argument, such as cron's "@every 5m", gives another answer when asked a nanosecond
-// before its next time. It is replaced by [Every] with the same period.
+// agreeOnTimes returns a schedule whose times don't depend on when a process asks. A relative schedule such as cron's
+// "@every 5m" is replaced by [Every] with the same period. We detect one by asking again a nanosecond before its next
+// time, and getting a different answer.
 func agreeOnTimes(times Recurrence) (Recurrence, error) {
 	if times == nil {
 		return nil, invalidf("times", "must not be nil")
@@ -148,11 +148,12 @@ func agreeOnTimes(times Recurrence) (Recurrence, error) {
 	return Every(period), nil
 }
 
-// lacksZone reports whether the times depend on the zone of the argument of Next, as those of a cron schedule without a zone do.
+// lacksZone reports whether Next depends on its argument's time zone, as a cron schedule without a zone does.
 func lacksZone(times Recurrence) bool {
-	other := time.FixedZone("", -7*60*60) // differs from UTC also for "every 2 hours", but not for "every hour"
+	// With an odd number of hours, "every 2 hours" differs from UTC but "every hour" doesn't.
+	other := time.FixedZone("", -7*60*60)
 	now := time.Now()
-	for days := range 7 { // for "every hour on Mondays", not each day shows a difference
+	for days := range 7 { // a schedule such as "every hour on Mondays" differs only on some days
 		t := now.AddDate(0, 0, days)
 		if !times.Next(t.UTC()).Equal(times.Next(t.In(other))) {
 			return true

@@ -19,9 +19,9 @@ import (
 // During a deploy, an old process may fetch an event that only a new one understands. The old process refuses the event
 // if its filter excludes it, if it has no handler for the type, or if it cannot decode the payload.
 //
-// Each process lists the types that it has refused in its heartbeat. As long as some other process of the group has not
-// refused the type, a refusal releases the event without using an attempt. Once all of them have, or the only one that
-// had not has stopped, a refusal is a failed attempt, and the event ends as a dead letter.
+// Each process lists the types that it has refused in its heartbeat. While some other process of the group has not
+// refused the type, a refusal releases the event without using an attempt. Once every running process has refused it, a
+// refusal counts as a failed attempt, and the event ends up as a dead letter.
 
 // errUnwanted is the stored reason for an event that the program's filter excludes. Other processes recognize the text
 // before the colon.
@@ -47,7 +47,7 @@ func refuse(d *Delivery, refusal heartbeat.Refusal, reason error) error {
 	isUnlimited := false
 	if d.held != nil {
 		isUnlimited = consumer.RunOf(d.held).MaxAttempts() < 0
-		attempt -= d.held.Event.Attempt - d.held.AttemptOfStep() // a test may have changed d.Attempt
+		attempt -= d.held.Event.Attempt - d.held.AttemptOfStep() // an adjustment, because a test may have set d.Attempt
 	}
 	if !isUnlimited && attempt >= attempts && (d.LastError == "" || mentions(d.LastError, reason)) {
 		reason = Reject(reason)
@@ -55,8 +55,8 @@ func refuse(d *Delivery, refusal heartbeat.Refusal, reason error) error {
 	return &refusalError{Refusal: refusal, err: reason}
 }
 
-// mentions reports whether a stored reason has the beginning of err. Middleware may have added to the text, and the
-// store may have truncated it.
+// mentions reports whether a stored reason contains err's message up to the first colon. An exact comparison would fail
+// if middleware added to the text or the store truncated it.
 func mentions(reason string, err error) bool {
 	cause, _, _ := strings.Cut(err.Error(), ":") // such as "cannot decode the payload as main.Order"
 	return strings.Contains(reason, cause)
@@ -111,7 +111,7 @@ func leaveBatchToPeers(ctx context.Context, batch []*lease.Lease, result error) 
 	return results
 }
 
-// refusals remembers what a client has refused. It is safe for concurrent use.
+// refusals tracks the event types that a client has refused. It is safe for concurrent use.
 type refusals struct {
 	mu         sync.Mutex
 	byGroup    map[store.GroupName]heartbeat.Refusals

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// There are two ways to deliver events again. Replay opens the selected events, and leaves the rest of the group's
-// progress as it is. Seek forgets that progress, and continues from a position.
+// There are two ways to redeliver events. Replay reopens the selected events and leaves the rest of the group's
+// progress alone, whereas Seek discards the progress and continues from a position.
 
 // Replay redelivers the matching events to this group, whether they succeeded, failed or became dead letters. Other
 // groups are unaffected. Use it after you have fixed a bug. To preview the events, pass the same filter to
@@ -46,7 +46,8 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err != nil {
 		return 0, err
 	}
-	redriven, err := g.repairInSteps(ctx, store.Redrive, func(yield func(place, error) bool) { // it changes only dead letters
+	// Some of these events may not be dead letters, which is harmless because Redrive ignores them.
+	redriven, err := g.repairInSteps(ctx, store.Redrive, func(yield func(place, error) bool) {
 		for _, at := range dead {
 			if !yield(at, nil) {
 				return
@@ -94,7 +95,8 @@ func (g *Group) seekPosition(ctx context.Context, to Position) error {
 		return err
 	}
 	if t, isTime := to.parseTime(); isTime {
-		latest, err := g.stream.readInfo(ctx, g.stream.client.store) // a trim may have moved events from the log to the copies meanwhile
+		// Reread the bounds, because a trim may have moved events from the log to the retained copies in the meantime.
+		latest, err := g.stream.readInfo(ctx, g.stream.client.store)
 		if err != nil {
 			return err
 		}
@@ -108,10 +110,11 @@ func (g *Group) seekPosition(ctx context.Context, to Position) error {
 	return g.seekAndNote(ctx, after)
 }
 
-// seekAndNote moves the group, and notes the events that it skips. A seek also repairs a group whose progress cannot be read.
+// seekAndNote moves the group and records the skipped events. It tolerates unreadable progress, because seeking is how
+// a damaged group is repaired.
 //
-// A trace reads these notes (history.go) to tell skipped events from handled ones. They must never name too few, even
-// after a crash. So Skipped is written before the seek, and RestartedAfter, which clears notes, after it.
+// Traces use the records (history.go) to tell skipped events from handled ones, so they must never list too few, even
+// after a crash. We therefore write Skipped before the seek, and RestartedAfter, which clears records, after it.
 func (g *Group) seekAndNote(ctx context.Context, after []int64) error {
 	info, err := g.readInfo(ctx)
 	if err != nil && !errors.Is(err, ErrRefused) {

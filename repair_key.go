@@ -9,8 +9,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file retries or gives up all waiting events of one key.
-
 // RetryKeyNow is like [Group.RetryNow] for a single key, and also lifts any [Throttle] on that key. It returns the
 // number of events that were waiting for a retry or for the throttle. The group's rate limits still apply, and a
 // paused key stays paused; see [Group.ResumeKey].
@@ -42,7 +40,6 @@ func (g *Group) retryKeyNow(ctx context.Context, key string) (int64, error) {
 	return retried, markAmbiguous(err, true)
 }
 
-// endKeyThrottle ends a [Throttle] of a key, and reports whether there was one.
 func (g *Group) endKeyThrottle(ctx context.Context, key string) (wasThrottled bool, err error) {
 	endThrottle := func(_ rates.Scope, s *rates.State, now rates.Time) {
 		wasThrottled = s.ThrottledUntil > now
@@ -73,7 +70,7 @@ func (g *Group) GiveUpKey(ctx context.Context, key string) (int64, error) {
 	return n, g.wrapError("give up a key of", err)
 }
 
-// findWaiting yields the places of the selected pending events of a key that no consumer has.
+// findWaiting yields the offsets of the key's pending events that are not in flight and that isSelected accepts.
 func (g *Group) findWaiting(ctx context.Context, key string, isSelected func(*PendingEvent) bool) iter.Seq2[place, error] {
 	return func(yield func(place, error) bool) {
 		for event, err := range g.pendingEvents(ctx, 0) {

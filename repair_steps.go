@@ -7,11 +7,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A replay or a redrive can select millions of events that lie far apart. In one request they would stop the group's consumers for long,
-// and would not fit into its ledger. So they go to the store in steps, and the store makes room before each. For example, a redrive
-// of 2,500 dead letters makes three requests. The steps follow the order of the log, so a group with an ordering gets the events in order.
+// A replay or redrive can select millions of scattered events. A single request would stall the group's consumers and
+// overflow its ledger (the stored list of unfinished events), so we send batches, called steps, and the store makes
+// room before each one. Steps follow the log's order, so that an ordered group receives the events in order.
 
-// repairStep is the number of events in a step. A replay counts ranges instead, because a range of any length costs it the same.
+// repairStep is the number of events per step. For a replay it counts ranges, whose cost doesn't depend on their
+// length.
 const repairStep = 1000
 
 type progressKey struct{}
@@ -24,12 +25,13 @@ func WithProgress(ctx context.Context, report func(changed int64)) context.Conte
 	return context.WithValue(ctx, progressKey{}, report)
 }
 
-// repairInSteps changes the events at the places, which are ascending in each partition. It returns how many it has changed, also with an error.
+// repairInSteps applies action to the events at the offsets, which must ascend within each partition. It returns the
+// number changed, even on an error.
 func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, places iter.Seq2[place, error]) (changed int64, err error) {
 	return g.continueRepair(ctx, 0, action, places)
 }
 
-// continueRepair is repairInSteps for a call that has changed some events already.
+// continueRepair is like repairInSteps, but counts on from the events that the caller has already changed.
 func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, places iter.Seq2[place, error]) (int64, error) {
 	report, _ := ctx.Value(progressKey{}).(func(int64))
 	for ranges, err := range splitIntoSteps(action, places) {
@@ -51,7 +53,6 @@ func (g *Group) continueRepair(ctx context.Context, changed int64, action store.
 	return changed, nil
 }
 
-// splitIntoSteps yields the ranges of each step.
 func splitIntoSteps(action store.RepairAction, places iter.Seq2[place, error]) iter.Seq2[map[int][]store.Range, error] {
 	return func(yield func(map[int][]store.Range, error) bool) {
 		ranges := make(map[int][]store.Range)
@@ -82,7 +83,7 @@ func splitIntoSteps(action store.RepairAction, places iter.Seq2[place, error]) i
 	}
 }
 
-// repairEvents changes events by hand. It ignores those to which the action does not apply.
+// repairEvents applies action to offsets in any order, ignoring events to which the action doesn't apply.
 func (g *Group) repairEvents(ctx context.Context, action store.RepairAction, places []place) (int, error) {
 	if err := g.checkCall(ctx); err != nil || len(places) == 0 {
 		return 0, err

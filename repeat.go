@@ -41,29 +41,32 @@ func (s *Stream) Repeat(ctx context.Context, name string, times Recurrence, even
 	return s.wrapError("repeat an event in", err)
 }
 
-// repetition is a call of Repeat. Its times are those of the store's clock.
+// repetition is the state of one call to Repeat. Each occurrence is identified by its time on the store's clock. When
+// that time arrives, the occurrence is queued in r.open, and it moves to r.logged once its event is in the log. We keep
+// checking the logged occurrences, so that we can append them again if a failover loses them.
 type repetition struct {
 	stream   *Stream
 	name     string
 	times    Recurrence
 	event    Event
 	logger   *slog.Logger
-	calledAt time.Time // by the clock of this machine
+	calledAt time.Time // by the local clock
 
 	streamID  string
-	partition int          // of all events of the call
-	passed    time.Time    // all times up to here have been added to open
-	open      []time.Time  // the times that have passed, and whose events this process has not seen in the log yet
-	logged    []loggedTime // the latest times whose events it has seen there
-	earliest  int64        // the next sequence before the last time came; once retention is past it, no open time is appended
+	partition int          // shared by all occurrences
+	passed    time.Time    // occurrences up to this time have been queued
+	open      []time.Time  // due occurrences not yet seen in the log
+	logged    []loggedTime // the latest occurrences seen in the log
+	// earliest is the lowest sequence number that an open occurrence can have. Once the log is trimmed past it, we
+	// can't tell whether another process appended the occurrence, so we skip it rather than risk a duplicate.
+	earliest int64
 
-	scheduled    time.Time // the time of the event that this process has left waiting
-	mayBeOverdue bool      // the waiting event may be one of a missed time, so it must be appended before it is replaced
-	warnedAt     time.Time // when the log last said that the waiting event was replaced
+	scheduled    time.Time // the occurrence that this process last scheduled
+	mayBeOverdue bool      // the scheduled event may be a missed occurrence, so append it before replacing it
+	warnedAt     time.Time // when we last warned that the scheduled event was replaced
 	hasEnded     bool
 }
 
-// loggedTime is a time, and the sequence of its event.
 type loggedTime struct {
 	at       time.Time
 	sequence int64
@@ -71,8 +74,8 @@ type loggedTime struct {
 
 const (
 	timesPerAppend = 100
-	maxLoggedTimes = 1000 // so many events come again after the database has gone back
-	checkedTimes   = 10   // so many of them are looked up to notice that
+	maxLoggedTimes = 1000 // how many lost occurrences we can append again after a failover
+	checkedTimes   = 10   // how many of the latest occurrences we check to detect such a loss
 )
 
 func newRepetition(s *Stream, name string, times Recurrence, event Event) (*repetition, error) {
@@ -98,7 +101,7 @@ func (r *repetition) run(ctx context.Context) error {
 		switch {
 		case err == nil:
 			hasWorked = true
-		case errors.Is(err, ErrConflict): // another version has just appended a time, with different content
+		case errors.Is(err, ErrConflict): // another version just appended this occurrence with different content
 			err = nil
 			wait = maintenance.MinDueWait
 		case errkind.IsTemporary(err), hasWorked && errors.Is(err, ErrRefused):
@@ -112,11 +115,11 @@ func (r *repetition) run(ctx context.Context) error {
 	return nil
 }
 
-// runOnce appends the times that have passed, and schedules the next one. It returns how long to wait before the next call.
+// runOnce appends the due occurrences, schedules the next one, and returns how long to sleep.
 func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
 	defer cancel()
-	// The stream is read before the clock, so its events were there before each time that is still to come.
+	// Read the stream before the clock, so that every event counted in info precedes all future occurrences.
 	info, err := r.stream.readInfo(store.AllowPending(ctx), r.stream.client.store)
 	if err != nil {
 		return 0, err
@@ -139,40 +142,42 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	}
 	switch {
 	case next.IsZero():
-		_, err := r.stream.AppendDue(ctx) // leaves nothing waiting
+		_, err := r.stream.AppendDue(ctx) // the schedule has ended, so leave no scheduled event behind
 		r.hasEnded = err == nil
 		return 0, err
-	case !next.After(due.now): // more times have passed than one append takes
+	case !next.After(due.now): // more occurrences are due than fit in one append
 		return 0, nil
 	}
 	r.earliest = info.Last[r.partition] + 1
 	nextOnMachine := readAt.Add(next.Sub(due.now))
-	// A backlog of due events, or a transaction that has locked the waiting event, must not delay the next time.
+	// Time out so that a backlog of due events, or a lock on the scheduled event, can't delay the next occurrence.
 	limited, cancelLimited := context.WithTimeout(ctx, max(time.Until(nextOnMachine), maintenance.IdleDueWait))
 	defer cancelLimited()
 	err = r.keepScheduled(limited, next)
 	if errors.Is(limited.Err(), context.DeadlineExceeded) {
-		return 0, nil // the next call tries again
+		return 0, nil // the next call retries
 	}
 	return waitBefore(time.Until(nextOnMachine)), err
 }
 
-// waitBefore returns how long to wait if the next time is so far away.
+// waitBefore returns how long to sleep, given the time left until the next occurrence.
 func waitBefore(left time.Duration) time.Duration {
-	// One more look shortly before the time keeps repetition.earliest recent, however short the retention is.
+	// Wake up once more just before the occurrence to refresh repetition.earliest, in case retention is very short.
 	const lead = 400 * time.Millisecond
 	if left > 2*lead {
 		left -= lead
 	}
-	return min(left, time.Hour) // the clocks may drift apart, and this machine may be suspended
+	return min(left, time.Hour) // the clocks may drift apart, or this machine may be suspended
 }
 
-// noteStart sets where the call begins: at the first answer of the store, and again if the name has been given to a new stream.
+// noteStart initializes the state after the store's first reply, and resets the log-related part if the stream has been
+// recreated.
 func (r *repetition) noteStart(info *StreamInfo, now time.Time) {
 	r.partition = partitionOfNamed(r.event.Key, r.name, info.Config.Partitions)
 	switch {
 	case r.passed.IsZero():
-		r.passed = now.Add(-time.Since(r.calledAt).Truncate(time.Second)) // the store may have been down at first
+		// Count from the call to Repeat, because the store may have been unreachable at first.
+		r.passed = now.Add(-time.Since(r.calledAt).Truncate(time.Second))
 	case info.ID == r.streamID:
 		return
 	}
@@ -181,7 +186,8 @@ func (r *repetition) noteStart(info *StreamInfo, now time.Time) {
 	r.logged = nil
 }
 
-// openPassedTimes adds the times up to now to the open ones. It returns the first time that it has not added, or zero if there is none.
+// openPassedTimes adds the due occurrences to r.open, stopping when the queue reaches timesPerAppend. It returns the
+// first occurrence not queued, or zero if the schedule has ended.
 func (r *repetition) openPassedTimes(now time.Time) (next time.Time, err error) {
 	for {
 		next = r.times.Next(r.passed.UTC())
@@ -198,7 +204,8 @@ func (r *repetition) openPassedTimes(now time.Time) (next time.Time, err error) 
 	}
 }
 
-// appendOpenTimes appends the events that the log lacks. First is the sequence of the first event that retention has left.
+// appendOpenTimes appends the open occurrences that are missing from the log. The parameter first is the sequence
+// number of the partition's oldest remaining event.
 func (r *repetition) appendOpenTimes(ctx context.Context, first int64) error {
 	for len(r.open) > 0 {
 		times := r.open[:min(len(r.open), timesPerAppend)]
@@ -236,7 +243,8 @@ func (r *repetition) appendOpenTimes(ctx context.Context, first int64) error {
 	return nil
 }
 
-// reopenLostTimes opens the times again whose events the database has lost by going back. Last is the sequence of the last event.
+// reopenLostTimes queues occurrences again if the database has lost their events, as in a failover. The parameter last
+// is the partition's last sequence number.
 func (r *repetition) reopenLostTimes(ctx context.Context, last int64) error {
 	older := r.logged[:max(0, len(r.logged)-checkedTimes)]
 	kept, lost, err := r.checkLogged(ctx, r.logged[len(older):], last)
@@ -259,8 +267,8 @@ func (r *repetition) reopenLostTimes(ctx context.Context, last int64) error {
 	return nil
 }
 
-// checkLogged sorts the times by whether their events are still in their place, or lost. It leaves out a time if the log has only
-// forgotten its ID, for example by retention.
+// checkLogged splits the occurrences into those still at their sequence number and those lost. An occurrence whose ID
+// the store has merely forgotten, for example through retention, is in neither list.
 func (r *repetition) checkLogged(
 	ctx context.Context, logged []loggedTime, last int64,
 ) (kept []loggedTime, lost []time.Time, err error) {
@@ -299,7 +307,7 @@ func (r *repetition) checkLogged(
 	return kept, lost, nil
 }
 
-// keepScheduled makes sure that the event of the next time waits in the store.
+// keepScheduled makes sure that the next occurrence is stored as a scheduled event.
 func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 	if next.Equal(r.scheduled) {
 		waits, err := r.stillWaits(ctx)
@@ -308,7 +316,7 @@ func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 		}
 	}
 	if r.mayBeOverdue {
-		// A store cannot find a scheduled event by its name, so this appends all that are due.
+		// Stores can't look up a scheduled event by name, so append everything that is due.
 		if _, err := r.stream.AppendDue(ctx); err != nil {
 			return err
 		}
@@ -316,7 +324,7 @@ func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 	}
 	waiting := ScheduledEvent{At: next, Name: r.name, Event: r.eventAt(next)}
 	scheduled, err := r.stream.scheduleIn(ctx, r.stream.client.store, []ScheduledEvent{waiting})
-	if errors.Is(err, ErrConflict) { // the log has this time already
+	if errors.Is(err, ErrConflict) { // the occurrence is already in the log
 		return nil
 	}
 	if err == nil && scheduled[0].Sequence == 0 {
@@ -325,9 +333,11 @@ func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 	return err
 }
 
-// stillWaits reports whether the store still has the event that this process has scheduled. If another one has replaced it, it logs that.
+// stillWaits reports whether the event that this process scheduled is still stored, and warns if it was replaced or
+// cancelled.
 func (r *repetition) stillWaits(ctx context.Context) (bool, error) {
-	const limit = 20 // thousands of keys may wait for the same time, and each of them has a Repeat that reads this page
+	// Keep the page small, because thousands of keys may be due at the same time, each with a Repeat that reads it.
+	const limit = 20
 	page, err := r.stream.client.store.Scheduled(ctx, store.ScheduledRequest{
 		Stream: r.stream.name, AfterTime: storedTime(r.scheduled), Until: r.scheduled.Add(time.Microsecond), Limit: limit, Bytes: scheduledPageBytes,
 	})
@@ -341,7 +351,7 @@ func (r *repetition) stillWaits(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	due, err := r.stream.findDue(ctx)
-	if err == nil && due.now.Before(r.scheduled) { // otherwise it may just have been appended
+	if err == nil && due.now.Before(r.scheduled) { // otherwise the event may simply have been appended
 		r.logger.WarnContext(ctx, "the waiting event of Repeat was replaced or cancelled; if another version has a different schedule, each gets its own events",
 			slog.Time("next", r.scheduled))
 		r.warnedAt = time.Now()
@@ -349,8 +359,8 @@ func (r *repetition) stillWaits(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// findSequences returns the sequences of the events that the log has of these times, by their IDs.
-// A missing event has no entry. A committed event without a sequence yet has -1.
+// findSequences returns the sequence numbers of the occurrences that are in the log, by event ID. An event that is
+// committed but not yet numbered maps to -1.
 func (r *repetition) findSequences(ctx context.Context, times []time.Time) (map[string]int64, error) {
 	events := make([]ScheduledEvent, len(times))
 	for i, at := range times {
@@ -371,13 +381,14 @@ func (r *repetition) eventAt(at time.Time) Event {
 	return e
 }
 
-// idAt returns the ID of the event of a time. Processes of all releases must agree on it.
+// idAt returns an occurrence's event ID. The format must not change, because all releases have to agree on it.
 func (r *repetition) idAt(at time.Time) string {
 	suffix := "/" + at.UTC().Format(time.RFC3339Nano)
 	if r.event.Key == "" {
 		return r.name + suffix
 	}
-	// The key itself may be too long for an ID, and Erase would leave it there. The hash also covers a name that must be cut.
+	// Hash the key, because it may be too long for an ID, and Erase doesn't remove IDs. The hash includes the name,
+	// which may get truncated below.
 	hash := sha256.Sum256([]byte(r.name + "\x00" + r.event.Key))
 	suffix += fmt.Sprintf("/%x", hash[:12])
 	name := r.name[:min(len(r.name), store.MaxNameBytes-len(suffix))]

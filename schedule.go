@@ -12,13 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A scheduled event, such as a reminder in three days, waits beside the log and has no sequence until it is due. This
-// file stores, replaces, cancels and lists such events. schedule_due.go appends them when their time has come.
+// A scheduled event, such as a reminder in three days, is stored outside the log and has no sequence number until it is
+// due. This file stores, replaces, cancels and lists such events, and schedule_due.go appends them.
 //
-// A waiting event is found by its key and name, and not by its ID. The log accepts an ID only once, but the customer
-// "alice" may get the event with the name "reminder" again and again.
+// Scheduled events are identified by key and name rather than by ID, because the log accepts an ID only once, whereas
+// the customer "alice" may get a "reminder" again and again.
 //
-// The SQL function append of pgstore repeats the defaults, the checks and the choice of the partition.
+// The defaults, validation and partitioning are duplicated in pgstore's SQL function append.
 
 // ScheduledEvent is an event that will be appended when it is due. Until then it is stored outside the log,
 // invisible to groups, queries and retention. A zero Timestamp is set to the time of the append.
@@ -62,7 +62,7 @@ func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]Sche
 		notePublishedOutside(ctx, err)
 	}
 	if err != nil && scheduled == nil {
-		scheduled = slices.Clone(events) // an empty result would lose them when the caller repeats the call
+		scheduled = slices.Clone(events) // callers retry with the result, so it must not be empty
 	}
 	return scheduled, s.wrapError("schedule in", err)
 }
@@ -116,7 +116,8 @@ func (s *Stream) scheduleEvents(ctx context.Context, in *backend, partitions int
 	return prepared, nil
 }
 
-// prepareScheduled completes and checks the events. It also returns those whose ID the caller has set: the log cannot have the others.
+// prepareScheduled fills in and validates the events. It also returns those with a caller-supplied ID, since only they
+// can already be in the log.
 func (s *Stream) prepareScheduled(ctx context.Context, events []ScheduledEvent, partitions int) (prepared, withID []ScheduledEvent, err error) {
 	if len(events) > store.MaxBatch {
 		return nil, nil, invalidf("batch", "has %d events, the limit is %d", len(events), store.MaxBatch)
@@ -137,7 +138,8 @@ func (s *Stream) prepareScheduled(ctx context.Context, events []ScheduledEvent, 
 		if events[i].Timestamp.IsZero() {
 			e.Timestamp = time.Time{}
 		}
-		e.At = storedTime(e.At.Add(time.Microsecond - 1)) // rounded up, so that it is never early
+		// Round up, so that the event is never early.
+		e.At = storedTime(e.At.Add(time.Microsecond - 1))
 		e.Partition = partitionOfNamed(e.Key, e.Name, partitions)
 		e.Version = s.client.ids.next(now)
 		if events[i].ID != "" {
@@ -159,7 +161,7 @@ func checkDueTime(at, now time.Time) error {
 	return nil
 }
 
-// lastOfEachName returns what a store must keep of a batch: no event that the log has, and none that a later one replaces.
+// lastOfEachName returns the events to store, omitting those already in the log or replaced later in the batch.
 func lastOfEachName(events []ScheduledEvent) []ScheduledEvent {
 	kept := make([]ScheduledEvent, 0, len(events))
 	seen := make(map[[2]string]bool, len(events))
@@ -173,7 +175,8 @@ func lastOfEachName(events []ScheduledEvent) []ScheduledEvent {
 	return kept
 }
 
-// checkSameContent returns ErrConflict if an event differs from the one that the log has with its ID. An erased event has no payload.
+// checkSameContent returns ErrConflict if an event differs from the logged event with the same ID. An erased event,
+// which has no payload, matches anything.
 func checkSameContent(logged, given *Event) error {
 	if logged.Payload == nil {
 		return nil
@@ -219,10 +222,10 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (b
 	if err != nil || len(ids) == 0 {
 		return false, err
 	}
-	// An event waits and is in the log, too, if it was scheduled again at the moment when it was appended.
+	// The event may already be in the log, if it was rescheduled at the very moment when it was being appended.
 	named[0].ID = ids[0]
 	logged, err := s.findLogged(ctx, in, named)
-	if err != nil && !in.inTx { // a transaction can still roll the removal back
+	if err != nil && !in.inTx { // in a transaction, the caller can still roll back the removal
 		err = fmt.Errorf("%w: the event is no longer scheduled, but the log cannot be read: %w", ErrAmbiguous, err)
 	}
 	return err == nil && len(logged) == 0, err
@@ -246,13 +249,13 @@ func (s *Stream) Scheduled(ctx context.Context, filter Filter) iter.Seq2[Schedul
 	}
 }
 
-// A page of scheduled events is read in one call, and appended in one step.
+// Each page of scheduled events is read in one call and appended in another.
 const (
 	scheduledPageEvents = 1000
 	scheduledPageBytes  = 4 << 20
 )
 
-// scheduledPages yields the selected events of each page that has some. An error comes last, without events.
+// scheduledPages yields the matching events in non-empty pages. An error is yielded last, without a page.
 func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]ScheduledEvent, error] {
 	return func(yield func([]ScheduledEvent, error) bool) {
 		where, invalid := filter.parse()
@@ -285,7 +288,6 @@ func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]
 	}
 }
 
-// setTimestamp sets the timestamp if the event has none.
 func (e *ScheduledEvent) setTimestamp(t time.Time) {
 	if e.Timestamp.IsZero() {
 		e.Timestamp = t
@@ -316,7 +318,6 @@ func (s *Stream) describeScheduled(ctx context.Context) (info ScheduleInfo, err 
 	return info, nil
 }
 
-// checkScheduling returns why no call for scheduled events can be made, if so.
 func (s *Stream) checkScheduling(ctx context.Context) error {
 	return cmp.Or(s.checkCall(ctx), s.client.store.checkScheduler())
 }

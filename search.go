@@ -9,13 +9,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file connects queries with package internal/search, and has the optional interface that a search needs of a
-// store: time marks, and a query that reads only some ranges of the log.
+// This file connects queries to package internal/search, and defines the optional store interface that searches need.
 
 // readPageFunc returns one page of a query, as [Store.Query] does.
 type readPageFunc func(ctx context.Context, r store.QueryRequest) (page []Event, more bool, err error)
 
-// choosePages returns the function that reads the pages of a query, one after the other.
+// choosePages picks how to read a query's pages: directly from the store, or with a search in small steps if no index
+// applies.
 func (s *Stream) choosePages(ctx context.Context, r *store.QueryRequest) (readPageFunc, error) {
 	if !search.IsNeeded(r) {
 		return s.client.store.Query, nil
@@ -75,7 +75,6 @@ type SearchLog interface {
 	Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []Event, more bool, err error)
 }
 
-// checkSameStream returns an error if the log is not that of the described stream.
 func checkSameStream(log SearchLog, info *StreamInfo) error {
 	if log.StreamID() != info.ID {
 		return fmt.Errorf("%w: the stream was deleted and created again", ErrNotFound)

@@ -8,20 +8,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file finds the first or the last event of each partition in a span of time, for retention and for positions.
+// This file finds each partition's first or last event within a time range, for retention and for resolving positions.
 
-// findFirstUpTo returns the first event of each partition that has one of the times. It looks no further than the
-// sequences in until. The sequence is 0 for a partition without such an event.
+// findFirstUpTo returns each partition's first event within the time range, searching partition p no further than
+// sequence number until[p]. Sequence is 0 for a partition without such an event.
 func (s *Stream) findFirstUpTo(ctx context.Context, info *StreamInfo, until []int64, times marks.Times) ([]marks.Found, error) {
 	return s.findFirst(ctx, info, until, times, false)
 }
 
-// findLastUpTo is like findFirstUpTo, for the last such event.
 func (s *Stream) findLastUpTo(ctx context.Context, info *StreamInfo, until []int64, times marks.Times) ([]marks.Found, error) {
 	return s.findFirst(ctx, info, until, times, true)
 }
 
-// findFirst searches from the start of each partition, or with isLast backwards from until.
+// findFirst searches forwards from the start of each partition p or, if isLast is set, backwards from until[p].
 func (s *Stream) findFirst(ctx context.Context, info *StreamInfo, until []int64, times marks.Times, isLast bool) ([]marks.Found, error) {
 	log, err := s.client.store.OpenLog(ctx, s.name)
 	if err != nil {
@@ -40,7 +39,7 @@ func (s *Stream) findFirst(ctx context.Context, info *StreamInfo, until []int64,
 	return marks.FindFirst(ctx, marks.Log{Marks: log, First: info.First, Last: info.Last}, wanted, times, isLast)
 }
 
-// queryFirst is findFirst for a store without marks.
+// queryFirst is the fallback for stores without time marks (see [Searcher]).
 func (s *Stream) queryFirst(ctx context.Context, info *StreamInfo, until []int64, times marks.Times, isLast bool) ([]marks.Found, error) {
 	found := make([]marks.Found, len(until))
 	for partition, last := range until {
@@ -60,7 +59,6 @@ func (s *Stream) queryFirst(ctx context.Context, info *StreamInfo, until []int64
 	return found, nil
 }
 
-// selectEvents returns the conditions for the events of a partition up to a sequence that have one of the times.
 func selectEvents(partition int, last int64, times marks.Times) []store.Predicate {
 	where := []store.Predicate{
 		{Field: "partition", Op: "=", Values: []any{jsonNumber(partition)}},
@@ -75,17 +73,17 @@ func selectEvents(partition int, last int64, times marks.Times) []store.Predicat
 	return where
 }
 
-// timesSince returns the timestamps from t on.
+// timesSince includes t.
 func timesSince(t time.Time) marks.Times {
 	return marks.Times{Oldest: t.Add(time.Microsecond - 1).UnixMicro(), Newest: marks.AllTimes.Newest}
 }
 
-// timesBefore returns the timestamps that are earlier than t.
+// timesBefore excludes t.
 func timesBefore(t time.Time) marks.Times {
 	return marks.Times{Oldest: marks.AllTimes.Oldest, Newest: timesSince(t).Oldest - 1}
 }
 
-// timesBetween returns the timestamps from first to last.
+// timesBetween includes both first and last.
 func timesBetween(first, last time.Time) marks.Times {
 	return marks.Times{Oldest: timesSince(first).Oldest, Newest: last.UnixMicro()}
 }

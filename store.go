@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file is the contract between the client and a store. A store implements Store, and gains further features
-// through small optional interfaces. docs/reference/store-interface.md lists them all.
+// This file is the contract between the client and a store. A store implements Store, and adds features through the
+// optional interfaces listed in docs/reference/store-interface.md.
 
 // Tx is your own database transaction, in the form that [Stream.AppendTx] and [AckTx] need. Get one from a
 // [Transactor], or from the package of your store, as with mongostore.SessionTx.

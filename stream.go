@@ -14,8 +14,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has a stream's settings and description, and the calls that create and delete it. A Stream is only a name:
-// its state is in the store, and the client caches its number of partitions. Other calls have a file for each subject.
+// This file creates, configures, describes and deletes streams. A Stream is only a name: its state lives in the store,
+// and the client caches its partition count.
 
 // Stream is a named log of events. It is safe for concurrent use. Get one from [Client.Stream] or
 // [Client.EnsureStream].
@@ -106,7 +106,7 @@ func (s *Stream) ensureExists(ctx context.Context, config *StreamConfig) error {
 	if err := c.checkLimits(); err != nil {
 		return err
 	}
-	s.client.partitions.Delete(s.name) // the stream may be a new one
+	s.client.partitions.Delete(s.name) // the stream may have been recreated
 	logger := s.client.logger.With(slog.String("stream", s.name))
 	result, err := configCall[StreamConfig]{
 		client:     s.client,
@@ -189,7 +189,7 @@ func (s *Stream) PartitionOf(ctx context.Context, key string) (int, error) {
 	return partitionOf(key, n), nil
 }
 
-// partitionOf must never change its results: the order of a key, and the lookup of stored IDs, depend on them.
+// partitionOf must never change its results, because per-key ordering and lookups of stored IDs depend on them.
 func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 
 // EnsureGroup creates the group if it does not exist, and otherwise updates it to match config. Call it at startup;
@@ -229,8 +229,8 @@ func (s *Stream) Groups(ctx context.Context) ([]GroupInfo, error) {
 	return infos, s.wrapError("list the groups of", err)
 }
 
-// countPartitions returns the number of partitions that the stream had when the client asked last. If the stream was deleted and created again
-// since, an append notices that.
+// countPartitions returns the partition count, from the cache if possible. If the stream has been recreated with a
+// different count, the next append detects that.
 func (s *Stream) countPartitions(ctx context.Context, from Store) (int, error) {
 	if n, ok := s.client.partitions.Load(s.name); ok {
 		return n.(int), s.client.checkCall(ctx)
@@ -239,7 +239,6 @@ func (s *Stream) countPartitions(ctx context.Context, from Store) (int, error) {
 	return info.Config.Partitions, err
 }
 
-// checkCall returns why no call can be made on the stream, if so.
 func (s *Stream) checkCall(ctx context.Context) error {
 	if err := s.client.checkCall(ctx); err != nil {
 		return err
@@ -247,7 +246,6 @@ func (s *Stream) checkCall(ctx context.Context) error {
 	return checkName("stream name", s.name)
 }
 
-// wrapError adds to an error what the call was for.
 func (s *Stream) wrapError(operation string, err error) error {
 	if err == nil {
 		return nil
@@ -255,10 +253,10 @@ func (s *Stream) wrapError(operation string, err error) error {
 	return fmt.Errorf("rheo: %s stream %q: %w", operation, excerpt.Of(s.name), err)
 }
 
-// countIn returns the number of events in a partition.
 func (i *StreamInfo) countIn(partition int) int64 { return i.Last[partition] - i.First[partition] + 1 }
 
-// withPartitions calls do with the number of partitions. If the stream was created again with another number, it calls do once more.
+// withPartitions calls do with the cached partition count. On ErrNotFound it refreshes the count and retries once, in
+// case the stream was recreated.
 func (s *Stream) withPartitions(ctx context.Context, in Store, do func(partitions int) error) error {
 	partitions, err := s.countPartitions(ctx, in)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A service with a stream for each tenant has thousands of streams. If the dashboard asked for each of them, a database with 10 ms of latency
-// would need a minute for its first page. The calls in this file describe any number of streams with a few round trips.
+// A service with one stream per tenant has thousands of streams, and querying them one by one at 10 ms per round trip
+// would take the dashboard a minute. The calls in this file describe any number of streams in a few round trips.
 
 // Surveyor is an optional interface for a [Store] that can describe many streams in a fixed number of round trips.
 // Without it, the client queries one stream at a time, which is good enough for an in-process store.
@@ -80,8 +80,8 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 	return infos, nil
 }
 
-// findNextScheduled leaves Waiting zero, because a count reads all scheduled events.
-// Package diagnosis calls it through storehook.NextScheduled, and asserts its signature at run time.
+// findNextScheduled is like ScheduleInfos, but leaves Waiting zero, because counting scans all scheduled events.
+// Package diagnosis calls it through storehook.NextScheduled, and type-asserts its signature.
 func (c *Client) findNextScheduled(ctx context.Context, streams []string) (map[string]ScheduleInfo, error) {
 	streams, err := c.checkStreamNames(ctx, streams)
 	if err != nil || len(streams) == 0 || !c.store.canSchedule() {
@@ -98,7 +98,7 @@ func (c *Client) findNextScheduled(ctx context.Context, streams []string) (map[s
 	return infos, nil
 }
 
-// checkStreamNames returns the names sorted, and each once. Without names, it returns nil.
+// checkStreamNames validates the names, and returns them sorted and without duplicates, or nil if there are none.
 func (c *Client) checkStreamNames(ctx context.Context, names []string) ([]string, error) {
 	for _, name := range names {
 		if err := c.Stream(name).checkCall(ctx); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A GroupInfo says how far a group is now. This file reads how it has got there, which timeline_save.go writes.
+// A GroupInfo shows where a group is now, and a timeline shows how it got there. timeline_save.go writes timelines.
 
 // Timeline is a group's recent history, as recorded by its consumers. Times are converted to this process's clock.
 type Timeline struct {
@@ -107,12 +107,13 @@ func (c *Client) readTimelines(ctx context.Context, groups []GroupInfo) ([]Timel
 	return timelines, nil
 }
 
-// keepsNoTimelines reports whether err comes from a store that has no records outside its groups.
+// keepsNoTimelines reports whether err means that the store can't keep timelines, which are stored as records that
+// belong to no group.
 func keepsNoTimelines(err error) bool {
 	return errors.Is(err, ErrUnsupported) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid)
 }
 
-// describeTimeline adds offset to the times of the store.
+// describeTimeline converts the store's times to the local clock by adding offset.
 func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
 	convert := func(millis int64) time.Time {
 		if millis == 0 {

@@ -13,14 +13,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file adds to the timelines of the groups that this process runs: a sample each minute, and each drain when it
-// ends. It makes the same few calls for any number of groups, and none while all of them are idle.
+// This file extends the timelines of the groups that this process consumes, with one sample per minute and an entry for
+// each drain. It makes the same few store calls for any number of groups, and no calls while they are all idle.
 
-// recordDrain stores a drain that has ended. Even one without events counts, because it shows that the job runs.
-// The result tells the caller that a last heartbeat is worth trying. It is false if the timeline could not be read,
-// also on a store that keeps none.
+// recordDrain records a finished drain, even one without events, because that shows that the job is running. It reports
+// whether the timeline could be read, which tells the caller that a final heartbeat is worth trying. The result is
+// always false on a store without timelines.
 func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
-	// This is a part of the 17 seconds that Drain and docs/reference/deployment.md promise.
+	// This counts towards the 17-second shutdown that Drain and docs/reference/deployment.md promise.
 	const longestWait = 3 * time.Second
 	ctx, cancel := context.WithTimeout(context.Background(), longestWait) //nolint:forbidigo // the context of the drain has ended
 	defer cancel()
@@ -32,8 +32,8 @@ func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
 	return stored != nil
 }
 
-// saveSamples adds a sample for each group that is due and has news. It returns the timelines of all the runs
-// once it has read them, even with an error, and otherwise nil.
+// saveSamples adds a sample for each group that is due and has something new to record. It returns the timelines of all
+// the runs even if a later step fails, or nil if it could not read them.
 func (c *Client) saveSamples(
 	ctx context.Context, runs []*consumer.Run, isDue func(*timeline.Timeline, time.Time) bool,
 ) (timeline.Set, error) {
@@ -67,7 +67,7 @@ func (c *Client) saveSamples(
 	return stored, changed.Write(ctx, c.store, now)
 }
 
-// describeNamedGroups may also describe other groups of their streams. It leaves out deleted groups.
+// describeNamedGroups omits deleted groups, and may include other groups of the same streams.
 func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupName) (infos []GroupInfo, err error) {
 	var streams, groups []string
 	for _, name := range names {
@@ -87,10 +87,12 @@ func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupNam
 	return infos, c.addProcesses(ctx, infos, askedAt)
 }
 
-// addSample reports whether the group has news. Now is the time of the store.
+// addSample adds a sample to t, unless there is nothing new to record, and reports whether it did. The parameter now is
+// the store's time.
 func (c *Client) addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Run, now time.Time) bool {
 	report := info.sumActivity()
-	report.Add(r.ReportActivity().Encode(time.Now()).Decode(now)) // it is newer than the heartbeat of this process
+	// Our own activity is more recent than our last heartbeat.
+	report.Add(r.ReportActivity().Encode(time.Now()).Decode(now))
 	s := info.Sample(now)
 	sample := timeline.Sample{
 		At: now.UnixMilli(), Appended: s.Appended, Unfinished: s.Unfinished, InFlight: s.InFlight, Retrying: s.Retrying,
@@ -112,7 +114,7 @@ func (c *Client) addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Ru
 	return true
 }
 
-// countArrivals returns how many events lie after the given end of each partition.
+// countArrivals returns how many events were appended after the given sequence number of each partition.
 func countArrivals(info *GroupInfo, ends []int64) (events int64) {
 	for i := range min(len(ends), len(info.Partitions)) {
 		events += max(0, info.Partitions[i].Last-ends[i])

@@ -14,9 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A trace answers "what happened to order 4711?". This file finds the matches: the events with this ID or key.
-// trace_links.go adds their causes and effects, trace_scheduled.go the scheduled events, and trace_read.go what each
-// group has done with each event. trace_search.go has the searches that they use, and trace_notes.go the notes.
+// A trace answers "what happened to order 4711?". This file finds the matches, which are the events with that ID or
+// key. trace_links.go adds their causes and effects, trace_scheduled.go the scheduled events, and trace_read.go each
+// event's state in every group. The searches are in trace_search.go, and the notes in trace_notes.go.
 
 // Trace is a tree of events, linked by cause and effect, that shows each event's state in every group.
 type Trace struct {
@@ -49,7 +49,7 @@ type TracedEvent struct {
 	// match. To see them, trace this event.
 	OtherEffects int `json:"other_effects,omitempty"`
 
-	cause *TracedEvent // the found event that it names as its cause, or nil
+	cause *TracedEvent // nil if the event has no cause, or the cause was not found
 }
 
 // TraceGap reports how many of a stream's events a search skipped.
@@ -120,7 +120,7 @@ type tracer struct {
 	streams  []StreamInfo
 	deadline time.Time // zero if there is none
 
-	found     []*TracedEvent // all that the searches have found; the trace shows some of them
+	found     []*TracedEvent // everything that the searches found; the trace may show only some
 	foundByID map[string][]*TracedEvent
 
 	searches searchMemory
@@ -133,7 +133,8 @@ func (c *Client) runTrace(
 	var trace *Trace
 	t, err := c.newTracer(ctx, options)
 	if err == nil {
-		trace, err = fill(WithSearchProgress(ctx, nil), t) // the trace reports for all its queries together
+		// Turn off per-query progress reports, because the trace reports its overall progress itself.
+		trace, err = fill(WithSearchProgress(ctx, nil), t)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("rheo: trace %q: %w", excerpt.Of(name), err)
@@ -141,7 +142,8 @@ func (c *Client) runTrace(
 	return trace, nil
 }
 
-// completeTrace adds all that belongs to the matches. Text is that of [Client.Trace], or empty.
+// completeTrace adds causes, effects, scheduled events, states and notes to the matches. The text is the search text
+// given to [Client.Trace], or empty.
 func (t *tracer) completeTrace(ctx context.Context, text string) (*Trace, error) {
 	l, err := t.findLineage(ctx, text)
 	if err != nil {
@@ -204,7 +206,7 @@ func (t *tracer) hasStream(name string) bool {
 	return slices.ContainsFunc(t.streams, func(s StreamInfo) bool { return s.Name == name })
 }
 
-// lookUpFound returns the event as the tracer has it, or nil.
+// lookUpFound returns the tracer's node for e, or nil.
 func (t *tracer) lookUpFound(e *Event) *TracedEvent {
 	for _, known := range t.foundByID[e.ID] {
 		if known.Stream == e.Stream && known.Partition == e.Partition && known.Sequence == e.Sequence {
@@ -214,7 +216,7 @@ func (t *tracer) lookUpFound(e *Event) *TracedEvent {
 	return nil
 }
 
-// addEvent returns the event as the tracer has it, and adds it if it is new.
+// addEvent returns the tracer's node for e, creating it if necessary.
 func (t *tracer) addEvent(e *Event) *TracedEvent {
 	traced := t.lookUpFound(e)
 	if traced == nil {
@@ -226,7 +228,7 @@ func (t *tracer) addEvent(e *Event) *TracedEvent {
 
 func (t *tracer) addTraced(e *TracedEvent) {
 	t.found = append(t.found, e)
-	if e.ID != "" { // a removed event may have only its place
+	if e.ID != "" { // for a trimmed event, we may know only the offset
 		t.foundByID[e.ID] = append(t.foundByID[e.ID], e)
 	}
 }
@@ -258,7 +260,7 @@ func (t *tracer) findMatches(ctx context.Context, text string) error {
 	return nil
 }
 
-// addStates leaves out streams and groups that are deleted meanwhile.
+// addStates sets each event's Groups, ignoring streams and groups that were deleted in the meantime.
 func (t *tracer) addStates(ctx context.Context, events []*TracedEvent) error {
 	byStream := make(map[string][]*TracedEvent)
 	for _, e := range events {

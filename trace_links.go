@@ -8,36 +8,38 @@ import (
 	"time"
 )
 
-// This file decides which events a trace shows. Say that a monthly run causes 600 invoices, and each invoice a charge:
+// This file decides which events a trace shows. Suppose that a monthly run causes 600 invoices, and each invoice a
+// charge:
 //
 //	run                a cause
 //	├─ invoice 7       the match
 //	│  └─ charge 7     an effect
 //	└─ 599 invoices    siblings, which are only counted
 //
-// The searches find more events than that. findLineage chooses among them, and searches for what is still missing.
+// The searches find more events than the trace shows. findLineage selects among them, and searches for any that are
+// still missing.
 
 const (
-	// maxTraceSteps limits the generations of causes that a trace shows, and its rounds of searches.
+	// maxTraceSteps limits both the generations of causes shown and the rounds of searching.
 	maxTraceSteps = 20
-	// maxRelatives is how many events beside its lineage a trace shows. If there are more, it shows none of them.
+	// maxRelatives is how many related events outside the lineage a trace shows. If there are more, all are omitted.
 	maxRelatives = 10
-	// maxCounted ends the count of the siblings in a stream.
+	// maxCounted limits how many siblings are counted per stream.
 	maxCounted = 10_000
 )
 
-// lineage has the events that a trace was asked for, with their causes and effects.
+// lineage holds the matches of a trace, with their causes and effects.
 type lineage struct {
-	own    []*TracedEvent // the events that were asked for, and then their effects, the nearest first
+	own    []*TracedEvent // the matches, followed by their effects, nearest first
 	causes []*TracedEvent
 
-	hasMoreEvents bool // than maxTraced
-	hasMoreCauses bool // than maxTraceSteps
+	hasMoreEvents bool // maxTraced was exceeded
+	hasMoreCauses bool // maxTraceSteps was exceeded
 }
 
 func (l *lineage) listEvents() []*TracedEvent { return slices.Concat(l.own, l.causes) }
 
-// add appends the event to one of the two lists, unless the lineage has it or is full.
+// add appends e to list, which is l.own or l.causes, unless the lineage already contains e or is full.
 func (l *lineage) add(list *[]*TracedEvent, e *TracedEvent) {
 	switch {
 	case slices.Contains(l.own, e), slices.Contains(l.causes, e):
@@ -48,10 +50,10 @@ func (l *lineage) add(list *[]*TracedEvent, e *TracedEvent) {
 	}
 }
 
-// findLineage searches for the causes and effects of the matches. Text is that of [Client.Trace], or empty.
+// findLineage searches for the causes and effects of the matches. The text is the search text, or empty.
 //
-// Most effects have the correlation ID of their cause, so the first search usually finds all generations. The later
-// ones find effects that have only a causation ID, or that the first search has left out among too many siblings.
+// Most effects share their cause's correlation ID, so the first search usually finds every generation. Later rounds
+// find effects that have only a causation ID, or that were crowded out of the first search by too many siblings.
 func (t *tracer) findLineage(ctx context.Context, text string) (*lineage, error) {
 	l := t.selectLineage(text)
 	if err := t.findCauses(ctx, l); err != nil {
@@ -85,7 +87,7 @@ func (t *tracer) findLineage(ctx context.Context, text string) (*lineage, error)
 	return t.selectLineage(text), nil
 }
 
-// findCorrelated searches for the correlation IDs of the matches, and for text as a correlation ID.
+// findCorrelated searches for events whose correlation ID is text or is shared with one of the matches.
 func (t *tracer) findCorrelated(ctx context.Context, matches []*TracedEvent, text string) error {
 	ids := []string{text}
 	for _, e := range matches {
@@ -93,12 +95,13 @@ func (t *tracer) findCorrelated(ctx context.Context, matches []*TracedEvent, tex
 	}
 	search := t.planEffectSearch(correlationID, ids)
 	if text != "" && len(t.foundByID[text]) == 0 {
-		search.since = time.Time{} // nobody knows when the events with this correlation ID begin
+		search.since = time.Time{} // no event has this ID, so we don't know how far back to search
 	}
 	return t.findEvents(ctx, search)
 }
 
-// findCauses looks up the IDs that the events name. A correlation ID is usually that of the first cause.
+// findCauses looks up the causes that the lineage's events refer to. It also looks up their correlation IDs, because a
+// correlation ID is usually the ID of the root cause.
 func (t *tracer) findCauses(ctx context.Context, l *lineage) error {
 	wanted := make(map[streamAndID]bool)
 	for _, e := range l.listEvents() {
@@ -120,8 +123,8 @@ func (t *tracer) findCauses(ctx context.Context, l *lineage) error {
 	return err
 }
 
-// streamOfCause returns "" if the cause may be in any stream: the event names none, or one that the store does not
-// have, as after a copy to another name.
+// streamOfCause returns "" if the cause could be in any stream, because the event names either no stream or one that
+// doesn't exist, as after a copy under a new name.
 func (t *tracer) streamOfCause(e *Event) string {
 	name := e.Metadata[causationStream]
 	if len(t.options.Streams) > 0 || t.hasStream(name) {
@@ -130,8 +133,8 @@ func (t *tracer) streamOfCause(e *Event) string {
 	return ""
 }
 
-// chooseCause returns the cause of an event among those that were found, or nil. If several have its ID, it prefers
-// the same correlation ID, then the same key, and then the nearest timestamp.
+// chooseCause returns e's cause among the events found so far, or nil. If several have the cause's ID, it prefers the
+// same correlation ID, then the same key, and then the nearest timestamp.
 func (t *tracer) chooseCause(e *TracedEvent) *TracedEvent {
 	stream := t.streamOfCause(&e.Event)
 	var candidates []*TracedEvent
@@ -150,7 +153,7 @@ func (t *tracer) chooseCause(e *TracedEvent) *TracedEvent {
 	})
 }
 
-// preferEvents returns the events that fit, or all if none does.
+// preferEvents returns the events that fit, or all events if none fit.
 func preferEvents(events []*TracedEvent, fits func(*Event) bool) []*TracedEvent {
 	fitting := slices.DeleteFunc(slices.Clone(events), func(e *TracedEvent) bool { return !fits(&e.Event) })
 	if len(fitting) == 0 {
@@ -159,12 +162,12 @@ func preferEvents(events []*TracedEvent, fits func(*Event) bool) []*TracedEvent 
 	return fitting
 }
 
-// followsFrom reports whether other is the event itself, or one of its causes.
+// followsFrom reports whether other is e itself or one of its direct or indirect causes.
 func (e *TracedEvent) followsFrom(other *TracedEvent) bool {
 	return e == other || e.cause != nil && e.cause.followsFrom(other)
 }
 
-// linkEvents sorts the events that were found, sets the cause of each, and returns the effects of each.
+// linkEvents sorts t.found, sets each event's cause, and returns the effects by cause.
 func (t *tracer) linkEvents() map[*TracedEvent][]*TracedEvent {
 	sortTraced(t.found)
 	for _, e := range t.found {
@@ -178,7 +181,8 @@ func (t *tracer) linkEvents() map[*TracedEvent][]*TracedEvent {
 	return effects
 }
 
-// selectLineage chooses among the events that were found. If there are too many, it leaves out the farthest effects.
+// selectLineage builds the lineage from the events found so far. If there are too many, it drops the most distant
+// effects.
 func (t *tracer) selectLineage(text string) *lineage {
 	effects := t.linkEvents()
 	hasText := func(e *TracedEvent) bool { return e != nil && text != "" && correlationOf(&e.Event) == text }
@@ -198,7 +202,7 @@ func (t *tracer) selectLineage(text string) *lineage {
 	}
 	for i := 0; i < len(l.own); i++ {
 		for _, effect := range effects[l.own[i]] {
-			// An event between two matches counts as an effect, so that its other effects are shown.
+			// Treat an event between two matches as an effect rather than a cause, so that its other effects are shown.
 			l.causes = slices.DeleteFunc(l.causes, func(cause *TracedEvent) bool { return cause == effect })
 			l.add(&l.own, effect)
 		}
@@ -206,7 +210,8 @@ func (t *tracer) selectLineage(text string) *lineage {
 	return l
 }
 
-// selectCauses adds the nearest causes of an event. It adds the first cause even if the chain to it is cut or broken.
+// selectCauses adds e's nearest causes. It also adds the root cause, even if the chain leading there is truncated or
+// has a gap.
 func (t *tracer) selectCauses(l *lineage, e *TracedEvent) {
 	top := e
 	for step := 0; step < maxTraceSteps && top.cause != nil; step++ {
@@ -222,8 +227,8 @@ func (t *tracer) selectCauses(l *lineage, e *TracedEvent) {
 	}
 }
 
-// selectRelatives returns the other events that have a cause or a correlation ID in common with the lineage, if they
-// are few. Otherwise it notes those that countSiblings cannot count.
+// selectRelatives returns the events outside the lineage that share a cause or correlation ID with it. If there are too
+// many, it returns nil, and adds a note about those related only by correlation ID, which countSiblings can't count.
 func (t *tracer) selectRelatives(l *lineage) []*TracedEvent {
 	shown := l.listEvents()
 	var relatives []*TracedEvent
@@ -238,7 +243,7 @@ func (t *tracer) selectRelatives(l *lineage) []*TracedEvent {
 		case slices.Contains(shown, e):
 		case slices.Contains(shown, top):
 			relatives = append(relatives, e)
-		case correlation == top.Metadata[causationID]: // it follows from an event with the same ID in another stream
+		case correlation == top.Metadata[causationID]: // descends from an event with the same ID in another stream
 		case slices.ContainsFunc(l.own, func(own *TracedEvent) bool { return correlationOf(&own.Event) == correlation }):
 			relatives = append(relatives, e)
 			unlinked = append(unlinked, quoteExcerpt(correlation))
@@ -253,7 +258,7 @@ func (t *tracer) selectRelatives(l *lineage) []*TracedEvent {
 	return nil
 }
 
-// countSiblings sets OtherEffects of the causes.
+// countSiblings sets OtherEffects on each cause.
 func (t *tracer) countSiblings(ctx context.Context, causes, shown []*TracedEvent) error {
 	var ids []string
 	for _, e := range causes {
@@ -279,7 +284,7 @@ func (t *tracer) countSiblings(ctx context.Context, causes, shown []*TracedEvent
 	return err
 }
 
-// buildTree puts each event below its cause, and returns those whose cause is not among the events.
+// buildTree nests each event under its cause, and returns the roots.
 func buildTree(events []*TracedEvent) []*TracedEvent {
 	sortTraced(events)
 	roots := []*TracedEvent{}

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// The notes of a trace tell people what it has left out or could not find. Each step of a trace may call addNote,
-// noteCut and noteGap. The other notes here are written at its end. Nothing here asks the store.
+// A trace's notes tell the user what it omitted or could not find. Any step may call addNote, noteCut or noteGap, and
+// the remaining notes are written at the end. Nothing in this file calls the store.
 
 // traceNotes becomes Notes, NotSearched and IsCut of the [Trace].
 type traceNotes struct {
@@ -28,7 +28,6 @@ func (t *tracer) noteCut(format string, args ...any) {
 	t.addNote(format, args...)
 }
 
-// noteLineageCuts names the limits that the search for causes and effects has reached.
 func (t *tracer) noteLineageCuts(l *lineage) {
 	if l.hasMoreEvents {
 		t.noteCut("There are more events than the %d that a trace can have.", maxTraced)
@@ -54,8 +53,8 @@ func (t *tracer) noteGaps() {
 	}
 }
 
-// noteMissing names the causes that were not found, and what retention may have hidden.
-// It reads what the searches and buildTree have left in t and in the roots, so it comes after them.
+// noteMissing reports causes that were not found, and streams in which retention may have removed relevant events. Call
+// it after the searches and buildTree.
 func (t *tracer) noteMissing(roots []*TracedEvent) {
 	var missing, trimmed []string
 	for _, e := range roots {
@@ -82,7 +81,7 @@ func (t *tracer) noteMissing(roots []*TracedEvent) {
 	}
 }
 
-// listSome returns up to five different names, and says how many more there are.
+// listSome formats up to five distinct names, followed by the number of others.
 func listSome(names []string) string {
 	const most = 5
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
@@ -94,7 +93,7 @@ func listSome(names []string) string {
 
 func quoteExcerpt(text string) string { return fmt.Sprintf("%q", excerpt.Of(text)) }
 
-// noteGap keeps the largest gap of the searches for one subject, which is a value of [TraceGap].For.
+// noteGap records how many of a stream's events a search skipped, keeping the maximum per subject ([TraceGap].For).
 func (t *tracer) noteGap(stream, subject string, events int64) {
 	gaps := t.notes.gaps
 	if at := slices.IndexFunc(gaps, func(g TraceGap) bool { return g.Stream == stream && g.For == subject }); at >= 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads what a group has stored about some events, for Group.StateOf and for a trace. It changes nothing, and
-// passes the facts to trace_state.go, which concludes the states.
+// This file reads what a group has stored about a set of events, for Group.StateOf and for traces. trace_state.go
+// derives the events' states from those facts.
 
 // StateOf returns the status of an event in this group. If the event has no sequence number, StateOf looks it up by key
 // and ID, as [Group.Wait] does. StateOf returns [ErrNotFound] if the stream never contained the event, or no longer
@@ -40,7 +40,8 @@ func (g *Group) readState(ctx context.Context, event *Event) (EventState, error)
 	return states[0], nil
 }
 
-// readTraced reads an event that has a sequence, or else a key and an ID. If the log no longer has it, the result has only its place.
+// readTraced reads an event by sequence number, or else by key and ID. If the event was trimmed or erased, the result
+// has only its offset and the ID that the caller supplied.
 func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, error) {
 	info, err := s.readInfo(ctx, s.client.store)
 	if err != nil {
@@ -67,7 +68,7 @@ func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, er
 	return &TracedEvent{Event: gone, IsErased: at.sequence >= info.First[at.partition]}, nil
 }
 
-// readStates returns the state of each of the events in this group. Info must be newer than the events.
+// readStates returns each event's state in this group. Read info after the events, so that it covers them.
 func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*TracedEvent) ([]EventState, error) {
 	filter, err := info.Config.Filter.parse()
 	if err != nil {
@@ -108,13 +109,13 @@ func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*Trace
 	return states, nil
 }
 
-// needsLook reports whether an event may be pending or a dead letter. For other events, info says all.
+// needsLook reports whether e may be pending or a dead letter. For any other event, info alone determines the state.
 func needsLook(info *GroupInfo, e *Event) bool {
 	p := &info.Partitions[e.Partition]
 	return e.Sequence <= cursorOf(p) && (e.Sequence > p.Frontier || info.DeadLetters > 0)
 }
 
-// readLimitsOf returns the limits of the whole group, and of the keys of the events.
+// readLimitsOf returns the group-wide limit and the limits on the events' keys.
 func (g *Group) readLimitsOf(ctx context.Context, info *GroupInfo, events []*TracedEvent) (limits []Limit, err error) {
 	if !info.HasLimits || info.Unfinished <= info.InFlight {
 		return nil, nil

@@ -6,14 +6,16 @@ import (
 	"slices"
 )
 
-// Scheduled events wait outside the log, and a store lists them only by their time. So a trace reads the events that
-// are due first, and says how many it has left out.
+// Stores can list scheduled events only by due time, so a trace scans them, soonest first, until its budget runs out,
+// and reports how many it skipped.
 
-// scheduledCost is how much of MaxSearched a scheduled event uses up. The store cannot filter them, and sends each.
+// scheduledCost is how much of MaxSearched one scheduled event uses. It is high because the store can't filter them,
+// and has to transfer every one.
 const scheduledCost = 20
 
-// findScheduled returns the scheduled events that have text as their ID, key or correlation ID, that have the key of a
-// match, or whose cause is one of the events. These must be events that the tracer has found, and not copies.
+// findScheduled returns the scheduled events whose ID, key or correlation ID is the search text, that share a key with
+// a match, or that were caused by one of the given events. Pass the tracer's own nodes, because they are compared by
+// pointer.
 func (t *tracer) findScheduled(ctx context.Context, text string, events []*TracedEvent) ([]ScheduledEvent, error) {
 	keys := map[string]bool{text: true}
 	for _, e := range events {
@@ -42,13 +44,13 @@ func (t *tracer) findScheduled(ctx context.Context, text string, events []*Trace
 	return found, err
 }
 
-// visitScheduled calls visit for the scheduled events of all streams, as far as the budget and the time go.
+// visitScheduled visits the scheduled events of all streams until the budget or the time runs out.
 func (t *tracer) visitScheduled(ctx context.Context, visit func(*ScheduledEvent)) error {
 	streams, err := t.listSchedulingStreams(ctx)
 	if err != nil {
 		return err
 	}
-	end := t.chooseEnd() // half of the time that the trace has left
+	end := t.chooseEnd()
 	budget := t.options.MaxSearched / scheduledCost
 	for i, name := range streams {
 		share := budget / int64(len(streams)-i)
@@ -68,7 +70,6 @@ func (t *tracer) visitScheduled(ctx context.Context, visit func(*ScheduledEvent)
 	return nil
 }
 
-// listSchedulingStreams returns the streams of the trace that have scheduled events.
 func (t *tracer) listSchedulingStreams(ctx context.Context) ([]string, error) {
 	if !t.client.store.canSchedule() || len(t.streams) == 0 {
 		return nil, nil
@@ -78,7 +79,7 @@ func (t *tracer) listSchedulingStreams(ctx context.Context) ([]string, error) {
 		names = append(names, t.streams[i].Name)
 	}
 	next, _, err := t.client.store.NextScheduled(ctx, names)
-	if errors.Is(err, ErrRefused) { // a role that may read only the log
+	if errors.Is(err, ErrRefused) { // the database role may have access only to the log
 		t.addNote("Scheduled events were not searched: %v.", err)
 		return nil, nil
 	}

@@ -12,11 +12,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The searches of a trace must not take an hour because one stream has a billion events. So each search has a budget, and makes one step in
-// each partition in turn. It begins where the wanted events probably are: at the end of the log for a key, and at the time of their cause
-// for effects. What is left when the budget is used up goes into Trace.NotSearched.
+// A trace must not take an hour just because one stream has a billion events. Each search therefore has a budget, which
+// it spends in small steps, round-robin across the partitions. It starts where the events are most likely to be: at the
+// end of the log for a key, and at the time of the cause for effects. Whatever remains when the budget runs out is
+// reported in Trace.NotSearched.
 
-// The values of [TraceGap].For. noteGaps in trace_notes.go lists them, too.
+// These are the values of [TraceGap].For. Add any new one to noteGaps as well.
 const (
 	forIDs       = "IDs"
 	forKey       = "the key"
@@ -25,38 +26,39 @@ const (
 )
 
 const (
-	// traceStep is the largest number of events that one query of a trace reads.
+	// traceStep is the most events that a single query scans.
 	traceStep = marks.FirstStep - 1
-	// leastStepCost is what a query costs at least, so that the budget also limits the round trips.
+	// leastStepCost is the minimum charged per query, so that the budget also limits the number of round trips.
 	leastStepCost = 1000
 )
 
 // searchMemory carries state from one search of a trace to the next.
 type searchMemory struct {
 	report   func(searched, total int64) // may be nil
-	searched int64                       // the progress so far, for report
+	searched int64                       // progress so far, for report
 	askedIDs map[streamAndID]bool
-	kept     map[string]*keptSample // by stream; the notes of the trace name each cut sample
+	kept     map[string]*keptSample // by stream; truncated samples are mentioned in the trace's notes
 }
 
 func newSearchMemory(report func(searched, total int64)) searchMemory {
 	return searchMemory{report: report, askedIDs: make(map[streamAndID]bool), kept: make(map[string]*keptSample)}
 }
 
-// traceSearch says what to look for in all streams.
+// traceSearch describes one search across all streams.
 type traceSearch struct {
 	subject string // becomes TraceGap.For; forKey also makes each query return the newest events first
 	filter  Filter
-	// limit ends the search of a stream that has so many of the events.
+	// limit is the number of results after which the search of a stream stops.
 	limit int
-	// The search goes on from pivot in both directions, and back only to since. A zero pivot is the end, and a zero since is the beginning.
+	// The search spreads out from pivot in both directions, but goes back no further than since. A zero pivot means the
+	// end of the log, and a zero since means its beginning.
 	pivot, since time.Time
 }
 
-// logPart is a part of a stream that a search has yet to read.
+// logPart is a part of a stream that remains to be searched.
 type logPart struct {
 	stream *StreamInfo
-	// isWhole is true if one query can answer for the whole stream, because that is short or has an index. The block is then unused.
+	// isWhole is true if the stream is short or indexed, so that one query covers all of it. Block is then unused.
 	isWhole bool
 	store.Block
 	isAscending bool
@@ -69,10 +71,10 @@ func (p *logPart) countEvents() int64 {
 	return marks.Size(p.Block)
 }
 
-// takeStep returns the conditions and the cost of the next query, and removes its events from the part.
+// takeStep returns the conditions and cost of the next query, and shrinks the part by the range that it covers.
 func (p *logPart) takeStep(budget int64) (where []Condition, cost int64) {
 	if p.isWhole {
-		if p.stream.Events > traceStep { // it has an index
+		if p.stream.Events > traceStep { // a long stream is queried whole only if it has an index
 			return nil, leastStepCost
 		}
 		return nil, max(p.stream.Events, leastStepCost)
@@ -88,15 +90,16 @@ func (p *logPart) takeStep(budget int64) (where []Condition, cost int64) {
 	return []Condition{{"partition", "=", p.Partition}, {"sequence", ">=", first}, {"sequence", "<=", first + size - 1}}, max(size, leastStepCost)
 }
 
-// findKey returns the latest events of each stream with the key.
+// findKey returns the key's latest events from each stream.
 func (t *tracer) findKey(ctx context.Context, key string) ([]Event, error) {
 	filter := Filter{Keys: []string{key}}
 	return t.search(ctx, &traceSearch{subject: forKey, filter: filter, limit: t.options.Limit + 1})
 }
 
-// planEffectSearch returns the search for events whose metadata have one of the values, or nil if there is no value.
+// planEffectSearch returns a search for events in which the named metadata entry has one of the values. It returns nil
+// if all values are empty.
 func (t *tracer) planEffectSearch(name string, values []string) *traceSearch {
-	const clockError = time.Minute // between the processes that have set the timestamps
+	const clockError = time.Minute // allowed clock skew between producers
 	values = slices.Compact(slices.Sorted(slices.Values(values)))
 	values = slices.DeleteFunc(values, func(value string) bool { return value == "" })
 	if len(values) == 0 {
@@ -116,7 +119,7 @@ func (t *tracer) planEffectSearch(name string, values []string) *traceSearch {
 	return s
 }
 
-// findEvents adds what the search finds. The search may be nil.
+// findEvents adds the results of s, which may be nil, to the tracer.
 func (t *tracer) findEvents(ctx context.Context, s *traceSearch) error {
 	if s == nil {
 		return nil
@@ -124,10 +127,10 @@ func (t *tracer) findEvents(ctx context.Context, s *traceSearch) error {
 	return t.visitEvents(ctx, s, func(e *Event) { t.addEvent(e) })
 }
 
-// streamAndID names the events with an ID in a stream, or in all streams if that is empty.
+// streamAndID is an ID to look up. An empty stream means all streams.
 type streamAndID struct{ stream, id string }
 
-// findIDs returns the events with those of the IDs that it was not asked for before.
+// findIDs returns the events with the wanted IDs, skipping IDs that this trace has already looked up.
 func (t *tracer) findIDs(ctx context.Context, wanted []streamAndID) (found []Event, err error) {
 	byStream := make(map[string][]string)
 	wanted = slices.DeleteFunc(wanted, func(w streamAndID) bool { return t.searches.askedIDs[w] || checkName("id", w.id) != nil })
@@ -168,7 +171,9 @@ func listMissingIDs(wanted []streamAndID, found []Event) (missing []string) {
 	has := make(map[streamAndID]bool)
 	for _, e := range found {
 		has[streamAndID{e.Stream, e.ID}] = true
-		if e.Metadata[causationID] != e.ID { // else its cause has the same ID in another stream
+		// An event that names its own ID as its cause refers to an event in another stream, which we still have to
+		// find.
+		if e.Metadata[causationID] != e.ID {
 			has[streamAndID{id: e.ID}] = true
 		}
 	}
@@ -180,7 +185,7 @@ func listMissingIDs(wanted []streamAndID, found []Event) (missing []string) {
 	return missing
 }
 
-// lookUpIDs returns the events with the IDs as far as an index knows them, also erased ones.
+// lookUpIDs looks up the IDs in the index of every partition. The result includes erased events.
 func (s *Stream) lookUpIDs(ctx context.Context, info *StreamInfo, ids []string) (found []Event, err error) {
 	var wanted []eventID
 	for partition, last := range info.Last {
@@ -205,14 +210,14 @@ func (s *Stream) lookUpIDs(ctx context.Context, info *StreamInfo, ids []string) 
 	return found, nil
 }
 
-// keptSample has the first copies that retention keeps beside the log of a stream.
+// keptSample caches a stream's first retained copies (kept.go).
 type keptSample struct {
 	events []Event
 	isCut  bool
 }
 
-// findKept returns the selected events that retention has removed, and that a group still needs. No query returns them. It reads the first
-// 5,000 of a stream once. Among later ones, some stores can find IDs and keys.
+// findKept returns the matching retained copies of trimmed events, which queries don't return. It reads and caches up
+// to 5,000 per stream. Any further copies can be found only by ID or key, and only on some stores.
 func (t *tracer) findKept(ctx context.Context, info *StreamInfo, filter Filter) (found []Event, err error) {
 	if !wasTrimmed(info) {
 		return nil, nil
@@ -268,7 +273,7 @@ func (s *Stream) readKeptSample(ctx context.Context, info *StreamInfo) (*keptSam
 	return sample, nil
 }
 
-// sortStreams returns the streams that have had events. Those with events of the trace come first.
+// sortStreams returns the streams that have ever had events, starting with those in which the trace has found some.
 func (t *tracer) sortStreams() []*StreamInfo {
 	var traced, others []*StreamInfo
 	for i := range t.streams {
@@ -282,7 +287,7 @@ func (t *tracer) sortStreams() []*StreamInfo {
 	return append(traced, others...)
 }
 
-// chooseEnd gives a search half of the time that is left, so that the later ones get some, too.
+// chooseEnd returns a search's deadline, which allows it half of the remaining time so that later searches get a share.
 func (t *tracer) chooseEnd() time.Time {
 	if t.deadline.IsZero() {
 		return time.Time{}
@@ -292,14 +297,13 @@ func (t *tracer) chooseEnd() time.Time {
 
 func isOver(end time.Time) bool { return !end.IsZero() && time.Now().After(end) }
 
-// search returns the events that visitEvents finds.
 func (t *tracer) search(ctx context.Context, s *traceSearch) (found []Event, err error) {
 	err = t.visitEvents(ctx, s, func(e *Event) { found = append(found, *e) })
 	return found, err
 }
 
-// visitEvents calls visit for the selected events, as far as the budget and the time go. It leaves out streams that
-// are deleted meanwhile.
+// visitEvents visits the matching events until the budget or the time runs out. It ignores streams that are deleted in
+// the meantime.
 func (t *tracer) visitEvents(ctx context.Context, s *traceSearch, visit func(*Event)) error {
 	end := t.chooseEnd()
 	queue, kept, err := t.planSearch(ctx, s, end)
@@ -355,7 +359,7 @@ func (t *tracer) visitEvents(ctx context.Context, s *traceSearch, visit func(*Ev
 	return nil
 }
 
-// planSearch returns the parts of all streams that may have the selected events, and the selected copies beside their logs.
+// planSearch returns the parts of all streams that need searching, along with the matching retained copies.
 func (t *tracer) planSearch(ctx context.Context, s *traceSearch, end time.Time) (queue []logPart, kept []Event, err error) {
 	for _, stream := range t.sortStreams() {
 		if isOver(end) {
@@ -373,7 +377,7 @@ func (t *tracer) planSearch(ctx context.Context, s *traceSearch, end time.Time) 
 	return queue, kept, nil
 }
 
-// listParts returns the parts of the stream that may have the selected events.
+// listParts returns the parts of the stream that may contain matching events.
 func (s *Stream) listParts(ctx context.Context, info *StreamInfo, search *traceSearch) (parts []logPart, err error) {
 	if info.Events == 0 {
 		return nil, nil
@@ -407,7 +411,7 @@ func (s *Stream) listParts(ctx context.Context, info *StreamInfo, search *traceS
 	return slices.DeleteFunc(append(parts, earlier...), func(p logPart) bool { return p.countEvents() <= 0 }), nil
 }
 
-// resolveOr returns the position of a time, or the other one if the time is zero.
+// resolveOr resolves a time to sequence numbers, or returns the fallback if the time is zero or out of range.
 func (s *Stream) resolveOr(ctx context.Context, info *StreamInfo, at time.Time, other []int64) ([]int64, error) {
 	if at.IsZero() || checkTimestamp(at) != nil {
 		return other, nil //nolint:nilerr // no event has such a time
@@ -417,7 +421,8 @@ func (s *Stream) resolveOr(ctx context.Context, info *StreamInfo, at time.Time, 
 
 func (s *Stream) hasIndexFor(ctx context.Context, filter Filter) (bool, error) {
 	r, err := s.queryRequest(ctx, filter, QueryOptions{})
-	if err != nil || len(filter.IDs) > 0 { // a trace searches for IDs only if the store has forgotten them
+	// A trace scans for IDs only after the store's ID index has failed to find them.
+	if err != nil || len(filter.IDs) > 0 {
 		return false, err
 	}
 	log, err := s.client.store.OpenLog(ctx, s.name)

@@ -8,26 +8,24 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A group keeps no record of a healthy event. This file concludes what it has done with one from what it does keep: its
-// progress, its pending events, its dead letters, its filter, and the few numbers of its store.History.
+// A group keeps no record of a successfully handled event. This file infers an event's state from what the group does
+// keep: its progress, pending events, dead letters, filter and store.History.
 //
-// The functions here only compute. trace_read.go reads their facts, so a rule that needs a new fact also changes that
-// file. A new State needs a text in event_state.go.
-//
-// waitObstacle in wait_waiter.go explains the same waits to a caller of Wait. A new reason belongs in both.
+// These functions do no I/O, so a rule that needs a new fact also requires a change to trace_read.go. A new State needs
+// a description in event_state.go, and a new reason for waiting must also be added to waitObstacle in wait_waiter.go.
 
-// eventFacts is all that a group has stored about one event.
+// eventFacts is everything that a group has stored about one event.
 type eventFacts struct {
 	group  *GroupInfo
-	filter []store.Predicate // of the group
-	limits []Limit           // of the whole group, and of the event's key and perhaps others
+	filter []store.Predicate // the group's filter
+	limits []Limit           // group-wide and per key, possibly including other keys
 
-	isPassed   bool                // the group is done with the event, with or without a handler
-	pending    *store.PendingEvent // nil unless the event is in flight or waits
-	deadLetter *DeadLetter         // nil unless it is one
+	isPassed   bool                // the group has handled or skipped the event
+	pending    *store.PendingEvent // nil unless the event is pending
+	deadLetter *DeadLetter         // nil unless the event is a dead letter
 }
 
-// concludeState returns the state of an event, with the reason if it waits.
+// concludeState returns an event's state and, if it is waiting, the reason.
 func concludeState(e *TracedEvent, facts *eventFacts) EventState {
 	state := chooseState(e, facts)
 	state.Group = facts.group.Name
@@ -37,11 +35,11 @@ func concludeState(e *TracedEvent, facts *eventFacts) EventState {
 	return state
 }
 
-// chooseState takes the first case that applies: what the group has stored of the event comes before what it implies.
+// chooseState depends on the order of its cases: records about the event itself take precedence over inferences.
 func chooseState(e *TracedEvent, facts *eventFacts) EventState {
 	at := place{e.Partition, e.Sequence}
 	history := &facts.group.History
-	isRemoved := e.Payload == nil // by retention, unless IsErased; so that case comes first
+	isRemoved := e.Payload == nil // trimmed or erased, so check IsErased first
 	switch {
 	case e.IsErased:
 		return EventState{State: StateErased}
@@ -83,7 +81,8 @@ func isInSpans(spans map[int]store.Span, at place) bool {
 	return span.First <= at.sequence && at.sequence <= span.Last
 }
 
-// mayPrecedeStart is for a group that has not stored its start. It judges by times.
+// mayPrecedeStart guesses from timestamps whether e lies before the start of a group that has not recorded its start
+// offsets.
 func mayPrecedeStart(info *GroupInfo, e *Event) bool {
 	if info.History.IsComplete || info.Config.Start == Beginning || e.Timestamp.After(info.CreatedAt) {
 		return false
@@ -92,7 +91,8 @@ func mayPrecedeStart(info *GroupInfo, e *Event) bool {
 	return !isTime || e.Timestamp.Before(start)
 }
 
-// explainWait returns why an unfinished event is not in flight, apart from its own delay. Of several reasons, it names the one that lasts.
+// explainWait explains why an unfinished event is not in flight, other than its own retry delay. If several reasons
+// apply, it picks the one likely to last longest.
 func explainWait(info *GroupInfo, limits []Limit, e *Event, s *EventState) string {
 	var limit Limit
 	for _, l := range limits {

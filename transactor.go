@@ -65,8 +65,9 @@ func InTx[X, T any](
 	}
 }
 
-// resultAfterRollback returns the result of a handler whose transaction is rolled back because of err. It replaces the
-// two results that report part of the work as done, because the consumer would skip that part.
+// resultAfterRollback converts err to the result of a handler whose transaction was rolled back. It replaces
+// BatchErrors and Continue with failures, because both report part of the work as done, and the consumer would skip
+// that part.
 func resultAfterRollback(err error) error {
 	var each BatchErrors
 	if errors.As(err, &each) {
@@ -91,8 +92,8 @@ func (d *Delivery) findStore() (Store, error) {
 	return groupOf(consumer.RunOf(d.held)).stream.client.store.innermost(), nil
 }
 
-// describeHandler describes the handler of at least one delivery to the code that runs its transaction. The store is
-// nil unless that transaction is known to be on the store's database.
+// describeHandler returns what package dbpool needs to run a transaction for the deliveries, of which there must be at
+// least one. Pass a nil s unless the transaction is known to be on the store's database.
 func describeHandler(deliveries []*Delivery, s Store) dbpool.Handler {
 	d := deliveries[0]
 	if d == nil || d.held == nil {

@@ -11,10 +11,10 @@ import (
 
 // A retry is safe only if the failed attempt left nothing behind. A handler breaks that rule if it commits its own
 // transaction, which stores its writes without the acknowledgement, or if it publishes outside the transaction. Every
-// transaction that Rheo begins for a handler therefore runs inside guardTx, which notes such a mistake on the leases.
-// The consumer does not retry an event with that note, whatever error the handler goes on to return.
+// transaction that Rheo begins for a handler therefore runs inside guardTx, which records such a mistake on the leases.
+// The consumer then doesn't retry the event, whatever error the handler returns.
 //
-// database/sql does not tell a commit from a rollback afterwards, so both count as the same mistake.
+// database/sql can't tell us afterwards whether a transaction was committed or rolled back, so both count as a mistake.
 
 var (
 	errEndedTx = fmt.Errorf("%w: the handler ended its own transaction; only Rheo may commit or roll back, so return nil or an error instead",
@@ -30,11 +30,11 @@ var (
 func guardTx(deliveries []*Delivery, tx *dbpool.OpenTx, run dbpool.GuardedFunc) error {
 	var leases []*lease.Lease
 	for _, d := range deliveries {
-		if d != nil && d.held != nil { // AckTx reports the others
+		if d != nil && d.held != nil { // AckTx reports deliveries without a lease
 			leases = append(leases, d.held)
 		}
 	}
-	if err := findMistake(leases); err != nil { // the handler is retrying by itself
+	if err := findMistake(leases); err != nil { // the handler is retrying on its own after a mistake
 		return Reject(err)
 	}
 	for _, l := range leases {
@@ -51,7 +51,7 @@ func guardTx(deliveries []*Delivery, tx *dbpool.OpenTx, run dbpool.GuardedFunc) 
 		for _, l := range leases {
 			switch {
 			case isAcked:
-				l.BeginAckTx() // makes the settlement check whether that acknowledgement has committed
+				l.BeginAckTx() // makes the consumer check whether the acknowledgement was committed
 			case !l.IsInInbox():
 				l.NoteMistake(errMayHaveCommitted)
 			}
@@ -61,7 +61,7 @@ func guardTx(deliveries []*Delivery, tx *dbpool.OpenTx, run dbpool.GuardedFunc) 
 	switch {
 	case err == nil:
 		return nil
-	case mistake != nil: // err is not wrapped, because it may ask for a retry, from Rheo or from MongoDB's driver
+	case mistake != nil: // don't wrap err, because it could trigger a retry by Rheo or by MongoDB's driver
 		return Reject(fmt.Errorf("%w: %s", mistake, err.Error()))
 	case hasEnded:
 		return fmt.Errorf("%w: %w", errEndedTx, err)
@@ -84,7 +84,7 @@ func findMistake(leases []*lease.Lease) error {
 	return nil
 }
 
-// listOpenTxs returns the transactions that are open for the handler to which ctx belongs, once for each event.
+// listOpenTxs returns the open transactions of the handler that owns ctx, with one entry per event in a transaction.
 func listOpenTxs(ctx context.Context) (txs []*dbpool.OpenTx) {
 	for _, l := range lease.FromContext(ctx) {
 		tx := l.OpenTx()
@@ -95,8 +95,9 @@ func listOpenTxs(ctx context.Context) (txs []*dbpool.OpenTx) {
 	return txs
 }
 
-// notePublishedOutside follows a call that published an event with a random ID, which a retry would duplicate. If only
-// some events of a batch are in a transaction, the call may have come from a goroutine that is handling the others.
+// notePublishedOutside is called after publishing an event with a generated ID, which a retry would duplicate. It
+// records a mistake if the calling handler has an open transaction. For a batch, all events must be in a transaction,
+// because otherwise the call may have come from a goroutine that is handling the rest.
 func notePublishedOutside(ctx context.Context, err error) {
 	if err != nil && !errors.Is(err, ErrAmbiguous) {
 		return

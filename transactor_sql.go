@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/internal/dbpool"
 )
 
-// This file implements Transactor for the libraries that are built on database/sql. It contains no SQL, because the
-// store of the stream or delivery binds each transaction. That lets one program run on any of the SQL stores.
+// This file implements Transactor for libraries built on database/sql. It contains no SQL, because each transaction is
+// bound to the store of the stream or delivery, which lets one program run on any of the SQL stores.
 
 // SQLExecutor is the database/sql transaction inside your library's transaction, usually a [*sql.Tx]. It must also have
 // the methods Commit and Rollback, so that a pool is not mistaken for a transaction.
@@ -69,7 +69,7 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 		return fmt.Errorf("rheo: %w", invalidf("NewTransactor", "needs a pool and a begin function, but one of them is nil"))
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // makes database/sql roll back a transaction that unwrap could not find
+	defer cancel() // makes database/sql roll back even if unwrap could not find the transaction
 	begin := func() (libraryTx[X], error) { return t.beginTx(ctx) }
 	if len(deliveries) == 0 {
 		if err := t.checkWriteLock(ctx); err != nil {
@@ -126,7 +126,7 @@ func checkUnwrapped(executor SQLExecutor) (dbpool.Tx, error) {
 	return tx, nil
 }
 
-// sqlBinder is a store that can run its calls in a database/sql transaction. The stores know it as storeparts.SQLBinder.
+// sqlBinder is a store that can run its calls in a database/sql transaction. It mirrors storeparts.SQLBinder.
 type sqlBinder interface {
 	BindSQL(tx SQLExecutor) (Store, error)
 }

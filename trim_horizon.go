@@ -25,7 +25,7 @@ func (s *Stream) findRetainedSince(ctx context.Context) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	var starts []time.Time // of the partitions that were trimmed and still have events
+	var starts []time.Time // first timestamp of each trimmed, non-empty partition
 	var latest time.Time
 	for partition, first := range info.First {
 		if first <= 1 {
@@ -47,7 +47,7 @@ func (s *Stream) findRetainedSince(ctx context.Context) (time.Time, error) {
 	if info.Config.MaxEvents > 0 || info.Config.MaxAge <= 0 || latest.Before(cutoff) {
 		return latest, nil
 	}
-	// A partition that starts after the cutoff was merely quiet, unless the retention used to be shorter.
+	// A partition whose first event is newer than the cutoff was merely quiet, unless MaxAge used to be shorter.
 	mayHaveBeenShorter := info.LastChange != nil && info.LastChange.Time.After(cutoff)
 	switch {
 	case !mayHaveBeenShorter:

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// This file finds the old events: those that MaxAge or MaxEvents no longer allows. It only reads, and knows nothing of
-// groups. trim.go removes those of them that no group needs.
+// This file finds the old events, meaning those that exceed MaxAge or MaxEvents, without regard to groups. trim.go
+// removes the ones that no group needs.
 
-// findTimeToOld returns for how long the stream will have no old event, unless somebody appends. It returns 0 if it has one now. That costs
-// less than to ask hundreds of groups what they need.
+// findTimeToOld returns how long it will take for an event to expire, assuming no further appends, or 0 if one has
+// already expired. Checking this first is cheaper than reading the progress of hundreds of groups.
 func (s *Stream) findTimeToOld(ctx context.Context, info *StreamInfo) (time.Duration, error) {
 	if most := info.Config.MaxEvents; most > 0 && info.Events > most {
 		return 0, nil
@@ -37,7 +37,7 @@ func (s *Stream) findTimeToOld(ctx context.Context, info *StreamInfo) (time.Dura
 	return shortest, nil
 }
 
-// findOld returns the last event of each partition that MaxAge or MaxEvents no longer allows, but no later one than until says.
+// findOld returns the sequence number of the last expired event in each partition p, but at most until[p].
 func (s *Stream) findOld(ctx context.Context, info *StreamInfo, until []int64) ([]int64, error) {
 	old := make([]int64, len(info.Last))
 	limit := info.limitPartitions()
@@ -57,11 +57,12 @@ func (s *Stream) findOld(ctx context.Context, info *StreamInfo, until []int64) (
 	return old, nil
 }
 
-// clockSlack is how far a timestamp may be ahead because clocks differ.
+// clockSlack is how far in the future a timestamp may be because of clock skew.
 const clockSlack = time.Minute
 
-// findLastAged returns the sequence up to which the events of each partition are older than t, but no later one than until says. An event from the
-// future counts as old once an old event follows it. Otherwise one wrong timestamp would keep all later events.
+// findLastAged returns the sequence number up to which the events of each partition p are older than t, but at most
+// until[p]. An event with a timestamp in the future counts as old once an old event follows it, because otherwise one
+// bad timestamp would block the trimming of all later events.
 func (s *Stream) findLastAged(ctx context.Context, info *StreamInfo, t time.Time, until []int64) ([]int64, error) {
 	future := time.Now().Add(clockSlack)
 	first, err := s.findFirstUpTo(ctx, info, until, timesSince(t))
@@ -69,7 +70,9 @@ func (s *Stream) findLastAged(ctx context.Context, info *StreamInfo, t time.Time
 		return nil, err
 	}
 	aged := slices.Clone(until)
-	doubtful := make([]int64, len(until)) // like until, but 0 unless an event from the future is in the way
+	// If a future timestamp stopped the search in partition p, doubtful[p] is how far to search again. Otherwise it is
+	// 0.
+	doubtful := make([]int64, len(until))
 	for p := range first {
 		if first[p].Sequence == 0 {
 			continue
@@ -101,8 +104,8 @@ func (s *Stream) findLastAged(ctx context.Context, info *StreamInfo, t time.Time
 	return aged, nil
 }
 
-// limitPartitions returns how many events each partition may keep, so that the stream has no more than MaxEvents. Only the partitions that
-// have the most lose some.
+// limitPartitions returns the per-partition cap that brings the stream within MaxEvents, so that only the largest
+// partitions lose events.
 func (i *StreamInfo) limitPartitions() int64 {
 	largest := int64(0)
 	for p := range i.Last {

@@ -14,9 +14,9 @@ import (
 	"github.com/rheo-go/rheo/internal/heartbeat"
 )
 
-// With plain events, a typo in "order.placed" or a wrong payload shows only when a handler fails. A Type lets the
-// compiler check both. It also reads older versions of its payload: it has a reader for its own name, and one for each
-// name that it upgrades.
+// With plain events, a typo in "order.placed" or a wrong payload shows up only when a handler fails. A Type lets the
+// compiler check both. To read older payloads, it has one reader for its own name and one for each name that it
+// upgrades.
 
 // Type ties the name of an event type to the Go type of its payload, so that producers and consumers cannot
 // disagree. Declare each type once, in a package that both import:
@@ -30,16 +30,16 @@ import (
 type Type[T any] struct {
 	name    string
 	encode  func(T) ([]byte, error)
-	readers []typeReader[T] // for its own name first, then for the older ones
-	err     error           // what is wrong with the arguments of NewType
+	readers []typeReader[T] // the type's own name first, then the older names
+	err     error           // from validating the arguments of NewType
 }
 
-// typeReader reads the events that are stored with one name.
+// typeReader reads the events stored under one type name.
 type typeReader[T any] struct {
 	name string
 	// read decodes a payload, and upgrades it to a T.
 	read func(payload []byte) (T, error)
-	// rewrite decodes a payload and encodes it again, without an upgrade. The result shows what decoding drops.
+	// rewrite decodes and re-encodes a payload without upgrading it, which reveals what decoding drops.
 	rewrite func(payload []byte) ([]byte, error)
 }
 
@@ -97,7 +97,8 @@ func checkTypeNames(names []string) error {
 
 func encodeJSON[T any](value T) ([]byte, error) { return json.Marshal(value) }
 
-// decodeStrictNull is like [json.Unmarshal], but an event without a payload does not become an order with a total of 0.
+// decodeStrictNull is like [json.Unmarshal], but rejects null unless T is empty or its zero value encodes as null.
+// Otherwise an event without a payload would silently decode as, say, an order with a total of 0.
 func decodeStrictNull[T any](payload []byte) (value T, err error) {
 	null := []byte("null")
 	if bytes.Equal(bytes.TrimSpace(payload), null) && reflect.TypeFor[T]().Size() > 0 {
@@ -192,7 +193,6 @@ func (t *Type[T]) Decode(event Event) (payload T, err error) {
 	return payload, nil
 }
 
-// findReader returns nil if the type does not have the name.
 func (t *Type[T]) findReader(name string) *typeReader[T] {
 	for i := range t.readers {
 		if t.readers[i].name == name {
@@ -205,7 +205,7 @@ func (t *Type[T]) findReader(name string) *typeReader[T] {
 // TypeHandler handles the events of one type. Pass it to [Route] and [FilterFor].
 type TypeHandler struct {
 	name     string
-	handlers map[string]Handler // by this name, and by the older ones
+	handlers map[string]Handler // by type name, including the older names
 }
 
 // Handle returns a handler for the events of this type, and of the older types that it upgrades. It decodes the
@@ -277,7 +277,8 @@ func Route(handlers ...TypeHandler) Handler {
 // [OtherTypes], or without any handler, it selects all events.
 //
 //	handlers := []rheo.TypeHandler{Placed.Handle(bill), Refunded.Handle(refund)}
-//	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Filter: rheo.FilterFor(handlers...), Revision: 1})
+//	config := &rheo.GroupConfig{Filter: rheo.FilterFor(handlers...), Revision: 1}
+//	billing, err := orders.EnsureGroup(ctx, "billing", config)
 //	...
 //	consumer := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)
 //
@@ -297,7 +298,8 @@ func FilterFor(handlers ...TypeHandler) Filter {
 	return Filter{Types: slices.Compact(names)}
 }
 
-// failWith returns a handler for a mistake in the program. Its events are retried, so they are still there when it has been fixed.
+// failWith returns a handler that reports a programming mistake. Its events are retried rather than rejected, so that
+// they are still there once the mistake is fixed.
 func failWith(err error) Handler {
 	return func(context.Context, *Delivery) error { return err }
 }

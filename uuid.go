@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// An event without an ID gets a UUIDv7, which begins with the time. Random IDs would write to a random page of the
-// database's index for each event. Rising IDs all go to its last page. [ScheduledEvent].Version is such an ID, too, so
-// the order of scheduled events with the same time relies on the rise.
+// An event without an ID gets a UUIDv7, which starts with a timestamp. Increasing IDs all land on the last page of the
+// database's index, whereas random IDs would touch a random page per event. [ScheduledEvent].Version is such an ID too,
+// and orders the scheduled events that are due at the same time.
 //
-// The SQL function append of pgstore makes the same form. Redis needs no index for rising UUIDv7s in lower case.
+// The SQL function append in pgstore generates the same format. The Redis store needs no index at all for increasing,
+// lowercase UUIDv7s.
 
-// idSource makes event IDs: UUIDv7s (RFC 9562, method 3: twelve bits of sub-millisecond
-// time) that rise from one to the next, so that an index over them grows at one end. The
-// zero value is ready; it may be used concurrently.
+// idSource generates increasing UUIDv7s with twelve bits of sub-millisecond time (RFC 9562, method 3). The zero value
+// is ready to use, and is safe for concurrent use.
 type idSource struct {
-	last atomic.Uint64 // the time in the latest, see toUUIDTicks
+	last atomic.Uint64 // the latest ID's time, in the ticks of toUUIDTicks
 }
 
-// toUUIDTicks returns the time in the ticks of a UUIDv7: 4096 to the millisecond.
+// toUUIDTicks converts a time to UUIDv7 ticks, of which there are 4096 per millisecond.
 func toUUIDTicks(at time.Time) uint64 {
 	ns := at.UnixNano()
 	ms := ns / int64(time.Millisecond)
 	return uint64(ms<<12 | (ns%int64(time.Millisecond))<<12/int64(time.Millisecond)) //nolint:gosec // it wraps far outside the years that fit
 }
 
-// next returns an ID of that time, or of just after the latest: IDs of one tick would come
-// in any order. A clock that was set back by more than a second is followed.
+// next returns an ID for the given time. If that time is not later than the previous ID's, it adds one tick to the
+// previous ID's time to keep the IDs increasing, unless the clock has been set back by more than a second.
 func (s *idSource) next(now time.Time) string {
 	const second = 1000 << 12
 	at := toUUIDTicks(now)

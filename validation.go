@@ -12,19 +12,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each database has other limits: PostgreSQL refuses a NUL character, and MySQL limits the length of an index key. The
-// client checks the strictest of them for all stores. So an event that one store accepts can be copied to any other,
-// and a test in memory fails where production would.
+// Databases have different limits: PostgreSQL rejects NUL characters, and MySQL limits the length of an index key. The
+// client enforces the strictest limits for all stores, so that events can be copied between any two stores, and an
+// in-memory test fails wherever production would.
 //
-// For appends from SQL, event_problem.sql and name_problem.sql of pgstore repeat the checks of an event, in the same
-// words. TestSQLHasTheLimitsOfGo compares them.
+// For appends from SQL, pgstore's event_problem.sql and name_problem.sql duplicate these checks and their messages.
+// TestSQLHasTheLimitsOfGo compares them.
 
 var (
 	minTimestamp = time.Date(1, 1, 1, 0, 0, 0, 0, time.UTC)
 	endTimestamp = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)
 )
 
-// checkName checks a name that people see: of a stream, a group, an event type.
+// checkName validates a name that is shown to people, such as that of a stream, group or event type.
 func checkName(field, name string) error {
 	if name == "" || len(name) > store.MaxNameBytes {
 		return invalidf(field, "has %d bytes, must have 1 to %d", len(name), store.MaxNameBytes)
@@ -43,9 +43,9 @@ func checkName(field, name string) error {
 	return nil
 }
 
-// hiddenCharacters are the ranges that no name may hold: controls, formats, separators, spaces other than U+0020, and private characters. The list
-// is fixed, so that each version of Go accepts the same names, also those with characters of a newer Unicode. The SQL function name_problem of
-// PostgreSQL has the same list.
+// hiddenCharacters lists the ranges that names may not contain: control, format, separator and private-use characters,
+// and spaces other than U+0020. The list is hard-coded so that every Go version accepts the same names, even if they
+// use characters from a newer Unicode version. Keep it in sync with PostgreSQL's name_problem function.
 var hiddenCharacters = []struct{ first, last rune }{
 	{0x0000, 0x001F},
 	{0x007F, 0x00A0},
@@ -153,7 +153,7 @@ func checkRange(field string, n, low, high int64) error {
 	return nil
 }
 
-// storedTime returns t as every store keeps it: in UTC, to the microsecond.
+// storedTime rounds t down to the microsecond precision that all stores use, in UTC.
 func storedTime(t time.Time) time.Time {
 	return t.UTC().Truncate(time.Microsecond)
 }

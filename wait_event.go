@@ -5,17 +5,15 @@ import (
 	"fmt"
 )
 
-// This file has what a call of Wait knows about one of its events. An event belongs to one goroutine at a time, so it
-// has no lock.
-
-// awaitedEvent names an event. Its sequence is 0 until a look has found it by its key and ID.
+// awaitedEvent is an event that Wait is waiting for. If the caller passed no sequence number, it stays 0 until a poll
+// finds the event by key and ID. Only one goroutine uses an awaitedEvent at a time, so it needs no lock.
 type awaitedEvent struct {
 	place
 	id, key   string
-	isUnknown bool // the last look has not found its ID
-	// verifiedError is the last error at its place for which the event was known to be there.
+	isUnknown bool // the last poll did not find the ID
+	// verifiedError is the last handler error at this offset that we confirmed to belong to this event.
 	verifiedError string
-	isCompared    bool // with the group's filter; see wait_filter.go
+	isCompared    bool // already checked against the group's filter; see wait_filter.go
 }
 
 func (e *awaitedEvent) String() string {
@@ -25,31 +23,32 @@ func (e *awaitedEvent) String() string {
 	return fmt.Sprintf("event %q", e.id)
 }
 
-// choosePartition routes an event without a sequence as Append does.
+// choosePartition picks the same partition as Append does.
 func (e *awaitedEvent) choosePartition(partitions int) {
 	e.partition = partitionOf(cmp.Or(e.key, e.id), partitions)
 }
 
-// noteLookup takes the IDs that the store knows. A committed event that it has not numbered yet has the sequence 0.
+// noteLookup applies the result of an ID lookup, in which a committed but unnumbered event has sequence number 0.
 func (e *awaitedEvent) noteLookup(sequences map[eventID]int64) {
 	sequence, isStored := sequences[eventID{e.partition, e.id}]
 	e.sequence = sequence
 	e.isUnknown = !isStored
 }
 
-// noteSearch takes the result of a search of the log, which must have the event.
+// noteSearch applies the result of a log scan, which must have found the event.
 func (e *awaitedEvent) noteSearch(places map[eventID]place) {
 	e.place = places[eventID{e.partition, e.id}]
 	e.isUnknown = false
 }
 
-// verifyPlace returns an error if another event has the place of e, unless e was appended again. It then follows it.
-// The maps say where the store knows IDs to be, and which IDs the log has at some places.
+// verifyPlace checks that e is still at its offset, using the two maps from identifyEvents. If another event has taken
+// the offset, e was lost. That is an error unless e has been appended again, in which case it adopts the new sequence
+// number.
 func (e *awaitedEvent) verifyPlace(sequences map[eventID]int64, ids map[place]string, lastError string) error {
 	id, isKnown := ids[e.place]
 	sequence, isElsewhere := sequences[eventID{e.partition, e.id}]
 	switch {
-	case !isKnown || id == e.id: // retention or an erasure can have removed it
+	case !isKnown || id == e.id: // an unknown offset is fine, because the event may have been trimmed or erased
 		e.verifiedError = lastError
 	case isElsewhere:
 		e.sequence = sequence

@@ -18,8 +18,8 @@ import (
 // than this is busy catching up, and skips events as it goes.
 const maxUnreached = 2000
 
-// dropExcluded makes the waiters stop waiting for the events that the group has not reached and its filter excludes.
-// It leaves out new waiters, because by their second look the group has usually reached the events that it wants.
+// dropExcluded stops waiting for unreached events that the group's filter excludes. It skips waiters on their first
+// poll, because by the second the group has usually reached the events that it wants.
 func (g *Group) dropExcluded(ctx context.Context, waiters []*waiter, info *GroupInfo) {
 	where, err := info.Config.Filter.parse()
 	if err != nil || len(where) == 0 {
@@ -38,7 +38,7 @@ func (g *Group) dropExcluded(ctx context.Context, waiters []*waiter, info *Group
 			unreached[at.partition] = append(unreached[at.partition], at)
 		}
 	}
-	excluded := make(map[place]string) // the IDs of the events
+	excluded := make(map[place]string) // event IDs
 	for partition, places := range unreached {
 		places = sortPlaces(places)
 		limit := min(len(places), maxPageSize)
@@ -83,8 +83,8 @@ func (w *waiter) takeUnreached(info *GroupInfo) (places []place) {
 	return places
 }
 
-// dropEvents takes the IDs of the events that need no waiting for. Wait compares the IDs, because after a failover
-// another event can have the awaited sequence number. WaitFor moves its position back to the last remaining event.
+// dropEvents stops waiting for the events in ids. For Wait, the ID must match too, because after a failover another
+// event can have the awaited sequence number. For WaitFor, the position moves back to the last remaining event.
 func (w *waiter) dropEvents(ids map[place]string) {
 	w.events = slices.DeleteFunc(w.events, func(e awaitedEvent) bool {
 		id, ok := ids[e.place]

@@ -14,29 +14,31 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// groupWatches lets all waiters of a group share their reads. If 1,000 requests wait for their orders, one goroutine looks at the group for all
-// of them, 50 times a second. A consumer of the same client makes it look at once when it has finished an awaited event. Consumers of other
-// processes know nothing of waiters, so waiting costs them nothing.
+// groupWatches lets all waiters for a group share their reads. If 1,000 requests are waiting for their orders, one
+// goroutine polls the group for all of them, about 50 times per second. A consumer in the same client triggers an
+// immediate poll when it settles an awaited event. Consumers in other processes don't know about waiters, so waiting
+// costs them nothing.
 //
-// The zero value is ready for use.
+// The zero value is ready to use.
 type groupWatches struct {
-	mu      sync.Mutex // also guards the waiters and IDs of each watch
+	mu      sync.Mutex // also guards each watch's waiters and ids
 	byGroup map[store.GroupName]*groupWatch
 }
 
-// groupWatch looks at one group. Its first waiter starts its goroutine. The last one stops it, and waits for it.
+// groupWatch polls one group. The first waiter starts its goroutine, and the last one stops it and waits for it to
+// exit.
 type groupWatch struct {
 	group   *Group
 	waiters map[*waiter]struct{}
-	ids     map[string]int // how often each ID is awaited
+	ids     map[string]int // number of waiters per event ID
 
-	joined  chan struct{} // receives a value when there is a new waiter
-	settled chan struct{} // receives a value when a consumer of the client has settled an awaited event
+	joined  chan struct{} // signaled when a waiter is added
+	settled chan struct{} // signaled when one of the client's consumers settles an awaited event
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
-// wait returns the result of the waiter, or why there is none when ctx is cancelled.
+// wait blocks until w has a result. If ctx is cancelled first, the error explains what w was waiting for.
 func (ws *groupWatches) wait(ctx context.Context, g *Group, w *waiter) error {
 	watch := ws.add(g, w)
 	defer func() {
@@ -63,7 +65,7 @@ func (ws *groupWatches) add(g *Group, w *waiter) *groupWatch {
 	return watch
 }
 
-// startWatch adds a watch without waiters. The caller holds the lock.
+// startWatch requires ws.mu to be held.
 func (ws *groupWatches) startWatch(g *Group) *groupWatch {
 	//nolint:forbidigo // the reads serve all waiters, so they get neither the trace nor the transaction of the first one
 	ctx, stop := context.WithCancel(context.Background())
@@ -96,7 +98,7 @@ func (ws *groupWatches) remove(watch *groupWatch, w *waiter) (isLast bool) {
 	return true
 }
 
-// noteSettled makes the watch of the group look at once, if somebody waits for one of the events.
+// noteSettled triggers an immediate poll if any of the events is awaited.
 func (ws *groupWatches) noteSettled(g *Group, leases ...*lease.Lease) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -112,14 +114,14 @@ func (ws *groupWatches) hasWaiters(g *Group) bool {
 	return ws.byGroup[g.storeName()] != nil
 }
 
-// listWaiters returns the waiters that have no result yet. Only the goroutine of the watch calls it.
+// listWaiters returns the waiters that have no result yet. Only the watch's goroutine may call it.
 func (ws *groupWatches) listWaiters(watch *groupWatch) []*waiter {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	return withoutDone(slices.Collect(maps.Keys(watch.waiters)))
 }
 
-// lookRegularly is the goroutine of a watch.
+// lookRegularly is the watch's goroutine.
 func (ws *groupWatches) lookRegularly(ctx context.Context, watch *groupWatch) {
 	var calls timing.CallTime
 	failures := 0
@@ -173,8 +175,8 @@ const (
 	maxLookInterval = time.Second
 )
 
-// lookInterval is a 200th of the time that the newest waiter has waited. So a request is answered soon, and a deploy script that waits for
-// an hour reads once a second.
+// lookInterval grows with the age of the newest waiter, so that a request gets a quick answer, while a deploy script
+// that waits for an hour polls only once per second.
 func lookInterval(waiters []*waiter, now time.Time) time.Duration {
 	interval := maxLookInterval
 	for _, w := range waiters {
@@ -183,13 +185,14 @@ func lookInterval(waiters []*waiter, now time.Time) time.Duration {
 	return max(interval, minLookInterval)
 }
 
-// lookOnce reads what the waiters need to know, and ends those whose wait is over.
+// lookOnce reads the group's progress, and ends the waiters whose wait is over.
 func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
-	if !slices.ContainsFunc(waiters, lacksSequences) { // else the store must first number the events of transactions
+	// If we know all sequence numbers, the store need not number newly committed events first.
+	if !slices.ContainsFunc(waiters, lacksSequences) {
 		ctx = store.AllowPending(ctx)
 	}
-	// By its second look, the group has usually reached a waiter's events, unless its filter excludes them. The mark
-	// makes pgstore wake the group to skip such events, even if they are too many for dropExcluded.
+	// By a waiter's second poll, the group has usually reached its events, unless the filter excludes them. MarkAwaited
+	// makes pgstore wake the group to skip such events, even if there are too many for dropExcluded.
 	if slices.ContainsFunc(waiters, isAtSecondLook) {
 		ctx = storehook.MarkAwaited(ctx)
 	}

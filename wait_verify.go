@@ -8,16 +8,16 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A look knows events by their places. But a failover can lose event 87, and the next append then gets
-// that sequence. So before a waiter receives the result or the error at a place, the look checks which event is there.
-// A waiter is one call of Wait or WaitFor.
+// Polls identify events by offset, but a failover can lose event 87 and give its sequence number to the next append.
+// Before we report an offset's result or error to a caller of Wait, we therefore check which event is there.
 
-// verifyPlaces ends the waiters whose event is lost. If the event was appended again at another place, its waiter goes on there.
+// verifyPlaces fails the waiters whose event was lost. If the event was appended again, its waiter continues at the new
+// offset.
 func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *groupLook) error {
 	toVerify := make(map[*waiter][]*awaitedEvent)
 	var all []*awaitedEvent
 	for _, w := range waiters {
-		isFirstLeft := true // only its error is shown
+		isFirstLeft := true // a timeout reports only the first unfinished event's error
 		for i := range w.events {
 			e := &w.events[i]
 			_, isDead := look.deadLetters[e.place]
@@ -34,7 +34,7 @@ func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *group
 	if err != nil {
 		return err
 	}
-	for at, letter := range look.deadLetters { // it has its event even if the log no longer does
+	for at, letter := range look.deadLetters { // a dead letter knows its ID even if the event was trimmed
 		ids[at] = letter.ID
 	}
 	for w, events := range toVerify {
@@ -47,12 +47,12 @@ func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *group
 	return nil
 }
 
-// identifyEvents returns where the store knows the IDs of the events to be, and which IDs the log has at their places. That is one call
-// for a thousand events, unless the store does not know an ID at its place.
+// identifyEvents returns the sequence numbers that the store has for the events' IDs, and the IDs that the log has at
+// their offsets. That takes one call per thousand events, plus log reads for the offsets that the ID lookup missed.
 func (s *Stream) identifyEvents(ctx context.Context, events []*awaitedEvent) (sequences map[eventID]int64, ids map[place]string, err error) {
 	sequences = make(map[eventID]int64)
 	ids = make(map[place]string)
-	if s.client.store.canSchedule() { // without Scheduler.FindIDs, to find an ID may read the whole log
+	if s.client.store.canSchedule() { // without Scheduler.FindIDs, a lookup by ID may scan the whole log
 		wanted := make(map[eventID]bool)
 		for _, e := range events {
 			wanted[eventID{e.partition, e.id}] = true
@@ -63,7 +63,8 @@ func (s *Stream) identifyEvents(ctx context.Context, events []*awaitedEvent) (se
 				return nil, nil, err
 			}
 			for i := range found {
-				// A committed event without a sequence has -1. With 0, its waiter looks it up again.
+				// A committed but unnumbered event has a Sequence of -1. Map it to 0, so that its waiter looks it up
+				// again.
 				sequences[idOf(&found[i])] = max(found[i].Sequence, 0)
 				ids[place{found[i].Partition, found[i].Sequence}] = found[i].ID
 			}
@@ -76,7 +77,7 @@ func (s *Stream) identifyEvents(ctx context.Context, events []*awaitedEvent) (se
 		}
 	}
 	for partition, places := range unknown {
-		limit := min(len(places), 100) // events come with their payloads
+		limit := min(len(places), 100) // small, because the read includes payloads
 		readPage := func(after place) ([]Event, error) {
 			return s.client.store.Read(ctx, store.ReadRequest{Stream: s.name, Partition: partition, After: after.sequence, Limit: limit})
 		}

@@ -35,7 +35,7 @@ func Advance(tb testing.TB, client *rheo.Client, d time.Duration) {
 	}
 }
 
-// appendDue ignores a store that keeps no scheduled events.
+// appendDue does nothing if the store doesn't support scheduled events.
 func appendDue(tb testing.TB, stream *rheo.Stream) {
 	tb.Helper()
 	if _, err := stream.AppendDue(tb.Context()); !errors.Is(err, rheo.ErrUnsupported) {

@@ -15,8 +15,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A test could call a handler directly, but it would have to build a delivery and interpret the result as a consumer
-// does. The functions here run a real consumer instead, and record what the handler decides in each call.
+// A test that calls a handler directly has to build a delivery and interpret the result as a consumer would. These
+// functions run a real consumer instead, and record the outcome of each handler call.
 
 // Handle calls the handler once with the event, as a consumer would, and returns the result. It does not wait for a
 // retry.
@@ -68,7 +68,7 @@ func HandleWith(tb testing.TB, handler rheo.Handler, event rheo.Event, options *
 	group := newTestGroup(tb, o.Client, event)
 	var result Result
 	var setupErr error
-	var first sync.Once // after Release(0), the event may come again before the consumer has stopped
+	var first sync.Once // after Release(0), the event may be redelivered before the consumer stops
 	ctx, stop := context.WithCancel(tb.Context())
 	defer stop()
 	recorded := recordResults(handler, readConfig(tb, group), func(r Result) { result = r; stop() })
@@ -94,7 +94,7 @@ func HandleWith(tb testing.TB, handler rheo.Handler, event rheo.Event, options *
 	return result
 }
 
-// takeLease does to the store what the interruption says, so that a transaction of the handler cannot acknowledge the event.
+// takeLease applies the interruption to the store, so that the handler's transaction can't acknowledge the event.
 func takeLease(ctx context.Context, group *rheo.Group, d *rheo.Delivery, interruption Interruption) error {
 	switch interruption {
 	case GivenUp:
@@ -106,7 +106,8 @@ func takeLease(ctx context.Context, group *rheo.Group, d *rheo.Delivery, interru
 	return nil
 }
 
-// newTestGroup returns the group "test" of a new stream with the events. If client is nil, the stream is in memory.
+// newTestGroup appends the events to a new stream and returns its group "test". If client is nil, the stream is in
+// memory.
 func newTestGroup(tb testing.TB, client *rheo.Client, events ...rheo.Event) *rheo.Group {
 	tb.Helper()
 	name := "rheotest-" + rand.Text()
@@ -141,7 +142,8 @@ func HandleBatch(tb testing.TB, handler rheo.BatchHandler, events ...rheo.Event)
 	receiver := rheo.NewReceiver(group, &rheo.ReceiverOptions{MaxInFlight: len(events)})
 	defer func() { requireNoError(tb, receiver.Close()) }()
 	var batch []*rheo.Delivery
-	for count := len(Events(tb, group.Stream(), rheo.Filter{})); len(batch) < count; { // an ID that is there twice is stored once
+	// Count the stored events, because the append drops duplicate IDs.
+	for count := len(Events(tb, group.Stream(), rheo.Filter{})); len(batch) < count; {
 		received, err := receiver.Receive(tb.Context(), count-len(batch))
 		requireNoError(tb, err)
 		batch = append(batch, received...)
@@ -172,7 +174,7 @@ func callBatch(ctx context.Context, handler rheo.BatchHandler, batch []*rheo.Del
 	return false, handler(ctx, batch)
 }
 
-// maxCalls ends a test whose handler never finishes an event.
+// maxCalls is the number of calls for one event after which Consume fails the test.
 const maxCalls = 10_000
 
 // Consume runs a consumer until the group has no unfinished events, and returns one result per handler call. It
@@ -208,7 +210,7 @@ func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 	stop()
 	for {
 		select {
-		case r := <-results: // with AckTx, an event is finished before its handler returns
+		case r := <-results: // with AckTx, results can still arrive after the last event is finished
 			all = append(all, r)
 		case <-ended:
 			requireNoError(tb, cmp.Or(runErr, err))
@@ -246,8 +248,8 @@ func collectResults(ctx context.Context, group *rheo.Group, results <-chan Resul
 	}
 }
 
-// isConsumed reports whether every unfinished event is hopeless or is blocked by a hopeless one. The keys of hopeless
-// are a partition and a sequence number.
+// isConsumed reports whether every unfinished event is hopeless (see Result.isHopeless) or blocked by a hopeless one.
+// The map is keyed by partition and sequence number.
 func isConsumed(ctx context.Context, group *rheo.Group, hopeless map[[2]int64]bool) (bool, error) {
 	info, err := group.Info(ctx)
 	if err != nil || !info.Config.StrictOrder {
@@ -272,7 +274,7 @@ func isConsumed(ctx context.Context, group *rheo.Group, hopeless map[[2]int64]bo
 
 var errExited = errors.New("the handler has ended its goroutine; in a handler, call t.Error instead of t.Fatal")
 
-// recordResults returns a handler that passes each result to record, however the call ends.
+// recordResults wraps handler to record the result of every call, even one that panics or exits its goroutine.
 func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(Result)) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
 		err := errExited
@@ -289,7 +291,7 @@ func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(R
 			}
 			record(result)
 			if v != nil {
-				panic(v) // the consumer logs the stack
+				panic(v) // re-panic so that the consumer logs the stack
 			}
 		}()
 		err = handler(ctx, d)

@@ -14,8 +14,8 @@ import (
 type Result struct {
 	// Event is the event that the handler received, with its ID and sequence number.
 	Event rheo.Event
-	// Outcome is "acknowledge", "retry", "reject" or "release". If the last attempt fails, it is "retry", although the event becomes a
-	// dead letter. In a group with StrictOrder, the outcome of [rheo.Reject] is also "retry".
+	// Outcome is "acknowledge", "retry", "reject" or "release". If the last attempt fails, it is "retry", although the
+	// event becomes a dead letter. In a group with StrictOrder, the outcome of [rheo.Reject] is also "retry".
 	Outcome store.Outcome
 	// Delay is the duration that the handler passed to [rheo.RetryAfter], [rheo.Release], [rheo.Throttle] or
 	// [rheo.ThrottleGroup].
@@ -28,7 +28,8 @@ type Result struct {
 	// outcome is then "release".
 	Continues bool
 	Progress  string
-	// ThrottlesKey is true after [rheo.Throttle], and ThrottlesGroup after [rheo.ThrottleGroup]. The outcome is then "release".
+	// ThrottlesKey is true after [rheo.Throttle], and ThrottlesGroup after [rheo.ThrottleGroup]. The outcome is then
+	// "release".
 	ThrottlesKey, ThrottlesGroup bool
 	// Panicked is true if the handler panicked.
 	Panicked bool
@@ -55,7 +56,7 @@ const (
 	LeaseLost Interruption = "lease lost"
 )
 
-// causes has the cause of the handler's context for each interruption.
+// causes maps each interruption to the cause with which a consumer cancels the handler's context.
 var causes = map[Interruption]error{
 	GivenUp:   fmt.Errorf("%w: %w", rheo.ErrStaleLease, rheo.ErrGivenUp),
 	TimedOut:  context.DeadlineExceeded,
@@ -78,9 +79,9 @@ func findInterruption(ctx context.Context) Interruption {
 	return ""
 }
 
-// String describes the decision in one line, for example "acknowledge", "reject: no such customer", "release after 1m0s",
-// "throttle key for 1m0s", "continue: page 2" or "retry after 1h0m0s: card service is down". An interruption comes first, as in
-// "stopped, release".
+// String describes the decision in one line, for example "acknowledge", "reject: no such customer", "release after
+// 1m0s", "throttle key for 1m0s", "continue: page 2" or "retry after 1h0m0s: card service is down". An interruption
+// comes first, as in "stopped, release".
 func (r Result) String() string {
 	switch {
 	case r.Interruption == GivenUp, r.Interruption == LeaseLost:
@@ -117,7 +118,7 @@ func (r Result) isHopeless(ctx context.Context) bool {
 	return r.Outcome == store.Retry && (asked == store.Reject || r.Attempt >= defaultMaxAttempts)
 }
 
-// newResult returns what a consumer makes of the error of a handler that had this context.
+// newResult interprets a handler's error as a consumer would, given the handler's context.
 func newResult(ctx context.Context, d *rheo.Delivery, err error) Result {
 	result := Result{Event: d.Event, Outcome: store.Retry, Err: err, Attempt: d.Attempt, Interruption: findInterruption(ctx)}
 	var asked interface {

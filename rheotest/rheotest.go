@@ -37,8 +37,8 @@ func New(tb testing.TB, streams ...string) *rheo.Client {
 	return NewClient(tb, memstore.New(nil), streams...)
 }
 
-// NewClient is like [New], for a store that you have opened. For SQL databases, the packages pgstoretest, mysqlstoretest and
-// sqlitestoretest also open the store and clean up.
+// NewClient is like [New], for a store that you have opened. For SQL databases, the packages pgstoretest,
+// mysqlstoretest and sqlitestoretest also open the store and clean up.
 func NewClient(tb testing.TB, store rheo.Store, streams ...string) *rheo.Client {
 	tb.Helper()
 	client := rheo.New(store, &rheo.Options{Logger: slog.New(slog.NewTextHandler(tb.Output(), nil))})
