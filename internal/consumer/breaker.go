@@ -44,7 +44,7 @@ func (o breakerOwner) DescribeGroup() circuits.Group {
 	config := o.run.config.Load()
 	group := circuits.Group{
 		MaxAttempts: config.MaxAttempts, MinRetryDelay: config.MinRetryDelay, MaxRetryDelay: config.MaxRetryDelay,
-		Failed: o.run.failedEvents.Load(),
+		Failed: o.run.failedEvents.Load(), LimitsKeys: config.MaxPerKey > 0,
 	}
 	if config.Ordering == byPartition {
 		group.OrderedPartitions = o.run.partitionCount

@@ -340,3 +340,22 @@ func TestRetryBudgetGrowsAfterAnHour(t *testing.T) {
 		}
 	})
 }
+
+// Most events of a busy key have a failing type. While these events wait to be probed, they must not use up the
+// key's MaxPerKey.
+func TestFailingTypeLeavesSlotsOfKey(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxPerKey: 2}, func(b *testbed) {
+		const seconds = 60
+		c, run := b.startCustomers()
+		for i := range seconds {
+			b.appendEach(fmt.Sprint("bad", i, "-"), 2, func(int) rheo.Event { return rheo.Event{Key: "busy", Type: "down"} })
+			b.appendEach(fmt.Sprint("good", i, "-"), 1, func(int) rheo.Event { return rheo.Event{Key: "busy", Type: "up"} })
+			b.pass(time.Second)
+		}
+		run.stop()
+		if n := c.good.Load(); n != seconds {
+			t.Errorf("%d of %d healthy events were handled", n, seconds)
+		}
+	})
+}
