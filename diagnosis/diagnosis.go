@@ -57,8 +57,8 @@ type State struct {
 	// FormatTime formats the times that appear in messages. Default: a format like 2026-05-17 09:30:00Z.
 	FormatTime func(time.Time) string
 
-	seen         []rheo.Sample       // what a History has noted
-	laterPending []rheo.PendingEvent // a sample of those that follow Pending
+	seen         []rheo.Sample       // samples from a History
+	laterPending []rheo.PendingEvent // a sample of the pending events beyond Pending
 	missing      []string            // the parts that a Reader could not read
 }
 
@@ -96,7 +96,8 @@ type Finding struct {
 	Detail string `json:"detail,omitempty"`
 	// Error comes from a handler, so it can contain arbitrary characters. Escape it before you show it.
 	Error string `json:"error,omitempty"`
-	// Advice says what to do, and is empty if the cause is unknown. If there is a Command, its last sentence introduces it.
+	// Advice says what to do, and is empty if the cause is unknown. If there is a Command, its last sentence introduces
+	// it.
 	Advice  string   `json:"advice"`
 	Command *Command `json:"command,omitempty"`
 }
@@ -200,7 +201,7 @@ func Diagnose(s *State) Report {
 		report.VerdictText = "The group's health is unknown, because some details could not be read."
 	}
 
-	// The order matters: the likelier obstacles come first, and a check may look at the findings of earlier ones.
+	// The order matters: likelier causes come first, and a check may depend on the findings of earlier checks.
 	d.checkPosition()
 	d.checkPause()
 	d.checkConsumers()
@@ -242,12 +243,12 @@ func Diagnose(s *State) Report {
 type diagnosis struct {
 	*State
 	g   *rheo.GroupInfo
-	age time.Duration // of the oldest unfinished event
+	age time.Duration // age of the oldest unfinished event
 
-	// The facts. Only newDiagnosis sets them, and each may depend on those that it has set before.
-	samples      []rheo.Sample   // the oldest first, and the present last
-	calls        activity.Report // of all processes
-	hasEvidence  bool            // there are processes, and all report their calls
+	// Only newDiagnosis sets the following fields. Each may depend on the fields that were set before it.
+	samples      []rheo.Sample   // oldest first; the last sample is the present
+	calls        activity.Report // summed over all processes
+	hasEvidence  bool            // the group has processes, and all report call statistics
 	callLimit    time.Duration
 	lastProgress time.Time
 	failed       int64         // unfinished events that have failed
@@ -297,7 +298,8 @@ func (d *diagnosis) addObstacle(f Finding) {
 	d.add(f)
 }
 
-// addFor adds a finding that concerns so many events. It is an obstacle if these are half of the backlog.
+// addFor adds a finding that affects the given number of events. If they make up at least half of the backlog, the
+// finding counts as an obstacle, which means a main cause. The first obstacle takes on the verdict's severity.
 func (d *diagnosis) addFor(events int64, f Finding) {
 	if events > 0 && 2*events >= d.work.backlogNotReached+d.work.backlogRetrying {
 		d.addObstacle(f)
@@ -314,7 +316,7 @@ func (d *diagnosis) sortFindings() {
 	slices.SortStableFunc(d.findings, func(a, b Finding) int { return Compare(&a, &b) })
 }
 
-// explainVerdict makes sure that a finding is as severe as the verdict, even if no check has found the cause.
+// explainVerdict adds a generic finding if no check found a cause that is as severe as the verdict.
 func (d *diagnosis) explainVerdict() {
 	explains := func(f Finding) bool { return f.Severity == Critical || f.Severity == d.verdict && f.Cause != KeyPaused }
 	if d.verdict == "" || slices.ContainsFunc(d.findings, explains) {
@@ -335,7 +337,8 @@ func (d *diagnosis) noteMissingEvidence() {
 	}
 }
 
-// addLimit adds a cause that makes a group slow, but cannot stop it.
+// addLimit adds a finding about a limit. A limit can slow a group down but cannot stop it, so it is never blamed for a
+// critical verdict.
 func (d *diagnosis) addLimit(events int64, f Finding) {
 	if d.verdict == Critical {
 		events = 0

@@ -7,10 +7,9 @@ import (
 	"github.com/rheo-go/rheo/internal/timeline"
 )
 
-// A group that Drain runs has no consumer most of the time, and its events wait for the next run. Nobody tells Rheo the
-// schedule, so this file learns it from the last runs.
+// A group that is run by a periodic Drain job has no consumer most of the time, and its events wait for the next run.
+// Rheo is not told the job's schedule, so this file infers it from recent runs.
 
-// lastDrain returns the zero value if there is none.
 func (d *diagnosis) lastDrain() rheo.DrainRun {
 	if runs := d.Timeline.Drains; len(runs) > 0 {
 		return runs[len(runs)-1]
@@ -18,8 +17,8 @@ func (d *diagnosis) lastDrain() rheo.DrainRun {
 	return rheo.DrainRun{}
 }
 
-// isRunByDrains is false after a single drain of a group that other consumers have run. That one was probably started
-// by hand, and must not hide that the service is down.
+// isRunByDrains reports whether a periodic job runs the group. If the group used to have regular consumers, a single
+// drain doesn't count, because it was probably started by hand and must not hide that the service is down.
 func (d *diagnosis) isRunByDrains() bool {
 	runs := d.Timeline.Drains
 	if d.Timeline.LastRun.IsZero() {
@@ -30,14 +29,15 @@ func (d *diagnosis) isRunByDrains() bool {
 
 func (d *diagnosis) isBetweenDrains() bool { return !d.hasConsumer() && d.isRunByDrains() }
 
-// isDrainStarting reports whether the job has only just started, so that the idle time before it means nothing.
+// isDrainStarting reports whether a Drain job has only just started, in which case the group's recent idleness is no
+// sign of a problem.
 func (d *diagnosis) isDrainStarting() bool {
 	hasRunLong := func(p rheo.ProcessInfo) bool { return p.LastSeen.Sub(p.StartedAt) >= stuckAge }
 	return d.isRunByDrains() && len(d.selectProcesses(hasRunLong)) == 0
 }
 
-// findDrainInterval returns the longest time between two runs, so that a weekend is none too long. It assumes a day
-// until there are two runs.
+// findDrainInterval returns the longest gap between two runs, so that a regular break such as a weekend doesn't look
+// like a missed run. It assumes a day until two runs have been recorded.
 func (d *diagnosis) findDrainInterval() (interval time.Duration) {
 	runs := d.Timeline.Drains
 	if len(runs) < 2 {
@@ -49,14 +49,15 @@ func (d *diagnosis) findDrainInterval() (interval time.Duration) {
 	return interval
 }
 
-// findNextDrain returns when a run is expected. A job that outlasts its interval skips the starts in between.
+// findNextDrain returns when the next run is expected. If the last run took longer than the interval, we assume that
+// the scheduler skipped the starts that fell within it.
 func (d *diagnosis) findNextDrain() time.Time {
 	last := d.lastDrain()
 	interval := d.findDrainInterval()
 	return last.Began.Add(last.Ended.Sub(last.Began).Truncate(interval) + interval)
 }
 
-// isDrainLate allows a twentieth of the interval, which covers daylight saving time in a nightly job.
+// isDrainLate tolerates a delay of 5% of the interval, which covers a daylight saving change for a nightly job.
 func (d *diagnosis) isDrainLate() bool {
 	return d.Now.Sub(d.findNextDrain()) > max(time.Minute, d.findDrainInterval()/20)
 }
@@ -65,25 +66,27 @@ func (d *diagnosis) countLeftByDrain() int64 {
 	return min(d.work.due, d.lastDrain().Left-(d.g.Unfinished-d.work.due))
 }
 
-// hasFruitlessDrain reports whether the last run has tried, and has done next to none of its work.
+// hasFruitlessDrain reports whether the last run attempted its events but finished almost none of them.
 func (d *diagnosis) hasFruitlessDrain() bool {
 	last := d.lastDrain()
 	hasTried := last.Failed > last.Done || last.Done == 0 && (d.failed > 0 || d.waitsAgain())
 	left := d.countLeftByDrain()
-	if runs := d.Timeline.Drains; last.Done > 0 && len(runs) > 1 { // the events of one failing key pile up over many runs
+	// Count only what this run added, because the events of one failing key pile up over many runs.
+	if runs := d.Timeline.Drains; last.Done > 0 && len(runs) > 1 {
 		left = min(left, last.Left-runs[len(runs)-2].Left)
 	}
 	return d.isRunByDrains() && hasTried && left > nextToNone*last.Done
 }
 
-// mayLastDrainGoOn is false for a run that was killed, once it has missed a sample.
+// mayLastDrainGoOn reports whether the last run may still be in progress. A run that was killed never records its end,
+// so we treat it as over once it has missed a sample.
 func (d *diagnosis) mayLastDrainGoOn() bool {
 	last := d.lastDrain()
 	return last.WasRunning && d.hasConsumer() && d.Now.Sub(last.Ended) < 2*timeline.Interval
 }
 
-// doDrainsFallBehind reports whether each run of a quarter of an hour, and at least each of two, has left more than the
-// one before. If the stored runs cover less time, the samples must show the growth.
+// doDrainsFallBehind reports whether every run for 15 minutes, and at least the last two, left more events unfinished
+// than the run before. If the stored runs cover less than 15 minutes, the samples must confirm the growth.
 func (d *diagnosis) doDrainsFallBehind() bool {
 	runs := d.Timeline.Drains
 	if d.mayLastDrainGoOn() {
@@ -98,7 +101,7 @@ func (d *diagnosis) doDrainsFallBehind() bool {
 	}
 	last := runs[len(runs)-1]
 	isLasting := last.Ended.Sub(runs[first].Ended) >= risingTime || first == 0 && len(runs) > 5 && d.trendOver(risingTime).grows()
-	// A healthy run leaves events, too: those that arrive meanwhile, and a few retries.
+	// Even a healthy run leaves some events: a few retries, and whatever arrived while it was running.
 	fallsShort := last.Left-last.Arrived >= max(fewEvents, last.Done/20)
 	return isLasting && fallsShort && min(last.Left-runs[first].Left, d.countLeftByDrain()) >= fewEvents && d.work.age > d.Now.Sub(last.Began)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// checkFilters finds the processes that ask for events which the stored filter excludes. Nothing else would reveal
+// checkFilters finds processes that ask for events that the group's stored filter excludes. Nothing else would reveal
 // this, because skipped events count as finished.
 func (d *diagnosis) checkFilters() {
 	stored, err := d.g.Config.Filter.Predicates()

@@ -7,14 +7,15 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A producer on a timer makes a backlog jump and fall, so one reading says little. A group keeps up if its backlog
-// always comes down again. So this file looks at the low points: the samples that no later one gets down to.
+// A producer on a timer makes the backlog jump and fall, so a single reading says little. A group is keeping up as long
+// as its backlog always comes down again. This file therefore looks for growth in the low points, which are the samples
+// whose backlog is smaller than in every later sample.
 //
 //	0 90 40  0 90 40  0 90    one low point, which is the last 0
-//	0 90 80 70 60 50 40 30    one low point: an import that is being worked off
-//	0 90 50 20 99 70 40 99    0, 20 and 40: the group falls behind
+//	0 90 80 70 60 50 40 30    one low point: an import is being worked off
+//	0 90 50 20 99 70 40 99    0, 20 and 40: the group is falling behind
 
-// risingTime is how long the low points must rise.
+// risingTime is how long the low points must rise before the group counts as falling behind.
 const risingTime = 15 * time.Minute
 
 type lowPoint struct {
@@ -22,7 +23,8 @@ type lowPoint struct {
 	backlog int64
 }
 
-// countBacklog assumes that the share of the events that wait on purpose was the same as now.
+// countBacklog estimates a sample's backlog, without the events that were waiting on purpose. Samples don't record
+// those events, so we assume that their share was the same as it is now.
 func (d *diagnosis) countBacklog(s *rheo.Sample) int64 {
 	if s.IsPaused {
 		return 0
@@ -31,7 +33,7 @@ func (d *diagnosis) countBacklog(s *rheo.Sample) int64 {
 	return takeShare(notReached, d.work.backlogNotReached, d.g.NotReached) + takeShare(s.Retrying, d.work.backlogRetrying, d.g.Retrying)
 }
 
-// listLowPoints returns the latest first. The present is none, because the backlog may still fall.
+// listLowPoints returns the low points, newest first. The present doesn't count, because the backlog may still fall.
 func (d *diagnosis) listLowPoints() (points []lowPoint) {
 	present := len(d.samples) - 1
 	lowest := d.countBacklog(&d.samples[present])
@@ -52,7 +54,7 @@ func (d *diagnosis) doLowPointsRise() bool {
 	if len(points) == 0 || d.work.age < stuckAge {
 		return false
 	}
-	// What the group finishes within a minute may have been gone between two samples.
+	// A backlog that takes the group less than a minute may have been cleared between two samples.
 	trend := d.trendOver(risingTime)
 	if d.work.age < overdueAge && float64(points[0].backlog) < trend.perSecond(trend.Finished)*time.Minute.Seconds() {
 		return false
@@ -68,8 +70,8 @@ func (d *diagnosis) doLowPointsRise() bool {
 	return false
 }
 
-// risesSinceCreation reports whether the creation of the group counts as a low point, with no backlog. What a group
-// finds at its start is no rise, so the later points must rise by themselves.
+// risesSinceCreation reports whether the group's creation can serve as an extra low point with a backlog of 0. The
+// backlog that a new group starts with is not growth, so the real low points must be rising too.
 func (d *diagnosis) risesSinceCreation(points []lowPoint) bool {
 	last := points[0]
 	first := points[len(points)-1]
@@ -77,7 +79,8 @@ func (d *diagnosis) risesSinceCreation(points []lowPoint) bool {
 	return isNew && first.backlog > 0 && last.backlog-first.backlog >= fewEvents
 }
 
-// isSteadyRise reports whether the points rise in more than one jump, from risingTime ago up to the present.
+// isSteadyRise reports whether the points have been rising for at least risingTime, in more than one jump, and are
+// still rising.
 func (d *diagnosis) isSteadyRise(points []lowPoint) bool {
 	last := points[0]
 	first := points[len(points)-1]
@@ -93,12 +96,12 @@ func (d *diagnosis) isSteadyRise(points []lowPoint) bool {
 	for i := 1; i < len(points); i++ {
 		period = max(period, points[i-1].at.Sub(points[i].at))
 	}
-	// Long calls that begin together also end together. The backlog climbs in between, even while the group catches up.
+	// Long calls that start together also end together, and the backlog climbs in between even while the group is
+	// catching up. To rule that out, the peaks must rise as well.
 	doPeaksRise := d.findPeak(last.at.Add(-span/3), d.Now) > d.findPeak(first.at, first.at.Add(span/2))
 	return hasMiddle && doPeaksRise && d.Now.Sub(last.at) <= period+2*time.Minute
 }
 
-// findPeak returns the largest backlog between two times.
 func (d *diagnosis) findPeak(from, until time.Time) (peak int64) {
 	for i := range d.samples {
 		s := &d.samples[i]

@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file finds the waits that somebody has asked for: paused keys, throttles, releases, rates and MaxConcurrent.
+// This file diagnoses deliberate waits: paused keys, throttles, releases, rate limits and MaxConcurrent.
 
 func (d *diagnosis) selectLimits(kind rheo.LimitKind) []rheo.Limit {
 	return slices.DeleteFunc(slices.Clone(d.Limits), func(l rheo.Limit) bool { return l.Kind != kind })
@@ -38,7 +38,7 @@ func (d *diagnosis) describeKeyPauses(paused []rheo.Limit) Finding {
 	return f
 }
 
-// commandToResume has a placeholder for an erased key, because only the operator knows its name.
+// commandToResume uses a placeholder for an erased key, because only the operator knows the key's name.
 func (d *diagnosis) commandToResume(key string) *Command {
 	if key == wording.ErasedKey {
 		key = "KEY"
@@ -46,7 +46,7 @@ func (d *diagnosis) commandToResume(key string) *Command {
 	return d.command("group resume", "--key", key)
 }
 
-// describeKeyWaits speaks of the group, because the store does not count the events of each key.
+// describeKeyWaits gives a count for the whole group, because the store does not count waiting events per key.
 func (d *diagnosis) describeKeyWaits() string {
 	if d.g.WaitingForKey == 0 {
 		return "Other keys are not affected."
@@ -54,7 +54,7 @@ func (d *diagnosis) describeKeyWaits() string {
 	return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "is waiting for its key", "are waiting for their key") + "."
 }
 
-// isNoticeable reports whether a limit makes events wait for longer than a busy group does anyway.
+// isNoticeable reports whether a limit delays events for longer than is normal in a busy group.
 func (d *diagnosis) isNoticeable(l rheo.Limit) bool {
 	return d.age >= backlogAge || l.Until.Sub(d.Now) >= backlogAge
 }
@@ -64,7 +64,7 @@ func (d *diagnosis) checkThrottles() {
 	if !slices.ContainsFunc(throttles, d.isNoticeable) {
 		return
 	}
-	first := &throttles[0] // that of the group, or else the longest
+	first := &throttles[0] // the group's own throttle, or else the longest
 	f := Finding{
 		Cause: Throttled, Severity: Info, Summary: reasons.DescribeLimits(throttles, &d.g.Config),
 		Detail: "A handler has asked to wait until " + d.formatTime(first.Until) + ".",
@@ -134,8 +134,9 @@ func (d *diagnosis) checkRates() {
 	d.addLimit(limited, f)
 }
 
-// countKeyWaits returns the events that wait for their key. A store may count a key's whole queue as ready when it has
-// its turn, but no event is waiting for a handler if some are idle.
+// countKeyWaits returns how many events are waiting for their key. A store may count a key's whole queue as ready once
+// the key's next event is due. If handlers are idle, the ready events can't be waiting for a handler, so they are
+// included.
 func (d *diagnosis) countKeyWaits() int64 {
 	if d.hasEvidence && d.countHandlers() > 0 && !d.usesSlots(d.countHandlers()) {
 		return d.g.WaitingForKey + d.g.Ready
@@ -147,7 +148,7 @@ func (d *diagnosis) checkConcurrency() {
 	limit := d.g.Config.MaxConcurrent
 	handlers := 0
 	for i := range d.g.Processes {
-		handlers += cmp.Or(d.g.Processes[i].Concurrency, 2*limit) // a receiver takes any number
+		handlers += cmp.Or(d.g.Processes[i].Concurrency, 2*limit) // a receiver has no concurrency limit
 	}
 	if handlers < limit || !d.usesSlots(limit) || !d.hasBacklog() || d.hasFinding(PoolFull) || d.verdict == Critical {
 		return
@@ -166,7 +167,8 @@ func (d *diagnosis) checkConcurrency() {
 	d.addLimit(d.countQueued(), f)
 }
 
-// measureRateUse returns the throughput as a share of the rate. It is unknown if the trend covers too few events.
+// measureRateUse returns the throughput as a fraction of the rate limit. isKnown is false if the trend is too short for
+// the limit to allow more than a few events.
 func (d *diagnosis) measureRateUse(rate rheo.Rate) (share float64, isKnown bool) {
 	if rate.Events <= 0 || rate.Per <= 0 {
 		return 0, true
@@ -175,7 +177,8 @@ func (d *diagnosis) measureRateUse(rate rheo.Rate) (share float64, isKnown bool)
 	return d.measureThroughput() / perSecond, perSecond*d.Trend.Span.Seconds() >= fewEvents
 }
 
-// mayBeAtKeyRate is false if the whole group handles less than one key may, or if the store is slower than the rate.
+// mayBeAtKeyRate reports whether RatePerKey could be the bottleneck. We rule it out if the whole group's throughput is
+// below one key's limit, or if the store is too slow to reach that limit.
 func (d *diagnosis) mayBeAtKeyRate() bool {
 	rate := d.g.Config.RatePerKey
 	share, isKnown := d.measureRateUse(rate)
@@ -183,16 +186,16 @@ func (d *diagnosis) mayBeAtKeyRate() bool {
 	return !isStoreSlower && (!isKnown || share >= usedShare)
 }
 
-// isAtRate reports whether events are waiting for the rate of the whole group. A rate is exhausted for a moment after
-// each event, even if slow handlers reach only half of it, so the throughput decides whenever it is known.
+// isAtRate reports whether the group's rate limit is holding events back. The store reports the limit as exhausted for
+// a moment after every event, even if slow handlers use only half of it, so we go by the throughput when we know it.
 func (d *diagnosis) isAtRate() bool {
 	share, isKnown := d.measureRateUse(d.g.Config.Rate)
 	switch {
-	case d.usesSlots(d.countHandlers()) && share < 0.95: // the handlers are at least as tight a limit
+	case d.usesSlots(d.countHandlers()) && share < 0.95: // the handlers are the bottleneck
 		return false
 	case isKnown:
 		return d.hasBacklog() && share >= usedShare
-	case d.isDrainStarting(): // its first burst always meets the rate
+	case d.isDrainStarting(): // the first burst of a job always hits the limit
 		return false
 	}
 	return slices.ContainsFunc(d.selectLimits(rheo.LimitRate), func(l rheo.Limit) bool { return l.Key == "" && d.isNoticeable(l) })

@@ -11,18 +11,18 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// Raising a limit that is not the bottleneck only puts more load on whatever is. This file therefore measures how much
-// of each limit the handlers really use. Leased events are no evidence of that, because they also include events that
-// are being fetched or acknowledged.
+// Raising a limit that is not the bottleneck only puts more load on the real bottleneck, so this file measures how much
+// of each limit the handlers use. Counting leased events would overstate that, because they include events that are
+// still being fetched or acknowledged.
 
 const (
-	// usedShare is the share from which a limit counts as used up.
+	// usedShare is the utilization at which a limit counts as reached.
 	usedShare = 0.8
-	// slowLatency is the duration from which a store call counts as slow.
+	// slowLatency is the latency at which a store call counts as slow.
 	slowLatency = 100 * time.Millisecond
 )
 
-// countHandlers returns the Concurrency of all processes together. A receiver has none.
+// countHandlers sums the Concurrency of all processes. Receivers count as 0.
 func (d *diagnosis) countHandlers() (handlers int) {
 	for i := range d.g.Processes {
 		handlers += d.g.Processes[i].Concurrency
@@ -30,7 +30,7 @@ func (d *diagnosis) countHandlers() (handlers int) {
 	return handlers
 }
 
-// measureBusyHandlers returns how many calls are running at once, on average.
+// measureBusyHandlers returns the average number of concurrent handler calls.
 func (d *diagnosis) measureBusyHandlers() (busy float64) {
 	for i := range d.g.Processes {
 		p := &d.g.Processes[i]
@@ -39,7 +39,9 @@ func (d *diagnosis) measureBusyHandlers() (busy float64) {
 			continue
 		}
 		calls := a.BusyPerSecond.Seconds()
-		if calls == 0 || p.Concurrency == 0 { // an earlier release, or a receiver, whose events each take a slot
+		// Estimate from the call times for older releases, which don't report their busy time, and for receivers, where
+		// every event takes a concurrency slot.
+		if calls == 0 || p.Concurrency == 0 {
 			worked := float64(a.CountResults())*a.HandlerTime.Seconds() + float64(a.Running)*a.OldestCall.Seconds()/2
 			calls = worked / a.Span.Seconds()
 		}
@@ -48,13 +50,13 @@ func (d *diagnosis) measureBusyHandlers() (busy float64) {
 	return busy
 }
 
-// usesSlots reports whether the handlers keep nearly this many calls running.
+// usesSlots reports whether the handlers keep most of the given concurrency slots busy.
 func (d *diagnosis) usesSlots(slots int) bool {
 	return slots > 0 && d.hasEvidence && d.measureBusyHandlers() >= usedShare*float64(slots)
 }
 
-// measureThroughput returns the successful calls per second. The trend is more recent than the heartbeats, but it
-// lacks the steps of long jobs and includes the events that a filter skips.
+// measureThroughput returns the successful calls per second. We prefer the trend, which is fresher than the heartbeats,
+// unless it would mislead: it misses the steps of long jobs and includes events that a filter skips.
 func (d *diagnosis) measureThroughput() float64 {
 	if d.hasEvidence && d.calls.Span > 0 && (d.hasFilter() || d.calls.Continued > 0) {
 		return float64(d.calls.Succeeded+d.calls.Continued) / d.calls.Span.Seconds()
@@ -62,7 +64,7 @@ func (d *diagnosis) measureThroughput() float64 {
 	return d.Trend.perSecond(d.Trend.Finished)
 }
 
-// usesProcessRates reports whether the processes together nearly reach their ConsumerOptions.RateLimit.
+// usesProcessRates reports whether the throughput is close to the sum of the processes' ConsumerOptions.RateLimit.
 func (d *diagnosis) usesProcessRates() bool {
 	var allowed float64
 	for i := range d.g.Processes {
@@ -75,13 +77,13 @@ func (d *diagnosis) usesProcessRates() bool {
 	return allowed > 0 && d.measureThroughput() >= usedShare*allowed
 }
 
-// isStoreSlow reports whether store calls take long, both in themselves and compared with the handler.
+// isStoreSlow reports whether store calls are slow, both in absolute terms and relative to the handler.
 func (d *diagnosis) isStoreSlow() bool {
 	return d.calls.StoreLatency >= max(slowLatency, d.calls.HandlerTime/10)
 }
 
-// mayAddLoad is false while more calls would not help, or would make things worse. Calls that fail, hang or release
-// their events also use up a limit, but raising it would finish nothing.
+// mayAddLoad reports whether it is safe to advise more concurrency or a higher rate. Calls that fail, hang or release
+// their events also use up a limit, but allowing more such calls would finish nothing.
 func (d *diagnosis) mayAddLoad() bool {
 	if d.hasFinding(PoolFull) || d.verdict == Critical || d.calls.FailedInRow >= activity.SeveralFailures {
 		return false
@@ -93,7 +95,8 @@ func (d *diagnosis) mayAddLoad() bool {
 	return useful > 0 && 5*useful >= 4*d.calls.CountResults()
 }
 
-// hasWorkForMore reports whether the ordering would let more than this many calls run, judging by the sampled events.
+// hasWorkForMore estimates from the sampled events whether the group's ordering and MaxPerKey would allow more than the
+// given number of concurrent calls.
 func (d *diagnosis) hasWorkForMore(slots int) bool {
 	c := &d.g.Config
 	if c.Ordering == rheo.OrderingPartition {
@@ -108,7 +111,7 @@ func (d *diagnosis) hasWorkForMore(slots int) bool {
 	return perKey <= 0 || isSampleSmall || keys[""] > 0 || perKey*len(keys) > slots
 }
 
-// describeLoad gives the figures on which advice about speed rests.
+// describeLoad returns the measurements that back up our advice about speed.
 func (d *diagnosis) describeLoad() string {
 	var calls, busy, store string
 	if d.calls.HandlerTime >= time.Millisecond {

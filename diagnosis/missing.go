@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// When the store is slow, a Reader may run out of time. This file decides whether what it has read still supports a
-// verdict. If it does not, the group gets a warning, so that no tool mistakes it for a healthy one.
+// When the store is slow, a Reader may run out of time. This file decides whether the partial state still supports a
+// verdict. If not, the group gets a warning, so that no tool mistakes it for healthy.
 
 // The parts of a State that can be missing. They appear in Report.Missing.
 const (
@@ -19,10 +19,10 @@ const (
 
 func (d *diagnosis) lacks(part string) bool { return slices.Contains(d.missing, part) }
 
-// isVerdictUnknown reports whether the missing parts could overturn the verdict that the others suggest.
+// isVerdictUnknown reports whether the missing parts of the state could overturn the suggested verdict.
 func (d *diagnosis) isVerdictUnknown(suggested Severity) bool {
 	switch {
-	case d.lacks(partTimeline): // without it, a job between two runs looks like a dead service
+	case d.lacks(partTimeline): // without a timeline, a Drain job between runs looks like a dead service
 		return true
 	case suggested == Critical:
 		return false

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file finds the process that is to blame: one that fails while others work, has a call that hangs, or is too old
-// for a setting.
+// This file diagnoses individual processes that fail while others succeed, have a hanging call, or run a release that
+// is too old for one of the group's settings.
 
 // nameProcesses names the first process with its build, and counts the others.
 func (d *diagnosis) nameProcesses(processes ...rheo.ProcessInfo) string {
@@ -58,7 +58,8 @@ func (d *diagnosis) checkProcesses() {
 	d.add(f)
 }
 
-// describeLoneFailure is for a group with so little work that one process gets it all, and the others prove nothing.
+// describeLoneFailure names the process if only one of several has failed. In a quiet group, a single process may get
+// all the work, so we can't conclude that the other processes would succeed.
 func (d *diagnosis) describeLoneFailure() string {
 	failing := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.Activity != nil && !p.Activity.LastFailure.IsZero() })
 	if len(failing) != 1 || len(d.g.Processes) == 1 || d.calls.FailedInRow <= fewEvents || len(d.badProcesses) > 0 {
@@ -80,7 +81,7 @@ func (d *diagnosis) checkOldProcesses() {
 	})
 }
 
-// checkStrictOrder finds the processes that would let a key continue past a rejected event.
+// checkStrictOrder finds processes whose release ignores StrictOrder and would continue past a rejected event.
 func (d *diagnosis) checkStrictOrder() {
 	old := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.IgnoresStrictOrder || p.IsEarlierRelease })
 	if !d.g.Config.StrictOrder || len(old) == 0 {
@@ -112,7 +113,9 @@ func (d *diagnosis) checkCalls() {
 	case d.calls.Hanging > 0:
 		d.add(f)
 	case oldest >= max(normalAge, 20*d.findUsualCall()) && d.findUsualCall() > 0:
-		if d.work.waited < d.callLimit || d.hasBacklog() { // otherwise it has probably hung before
+		// If the event has waited longer than a call may take, and no backlog explains that, it has probably hung
+		// before and the finding remains a warning.
+		if d.work.waited < d.callLimit || d.hasBacklog() {
 			f.Severity = Info
 		}
 		d.add(f)
@@ -136,7 +139,7 @@ func (d *diagnosis) areHandlersStuck() bool {
 	return d.g.Unfinished > d.calls.Running && d.calls.OldestCall > 3*d.findUsualCall() && !isAnnounced
 }
 
-// measureStandstill returns for how long the group is known to have finished nothing although it had work.
+// measureStandstill returns how long the group is known to have had work without finishing any.
 func (d *diagnosis) measureStandstill() time.Duration {
 	if !d.hasEvidence {
 		return max(d.Trend.Span, d.measureBusyTime())
@@ -178,7 +181,7 @@ func (d *diagnosis) describeOldestCall() string {
 	return fmt.Sprintf("The oldest call has been running for %s. It is handling %s in %s.", wording.Duration(c.OldestCall), event, d.nameProcesses(owners[0]))
 }
 
-// describeMissingEvidence returns "" if all processes have just reported their calls.
+// describeMissingEvidence says which call statistics are missing or stale, or returns "" if all are current.
 func (d *diagnosis) describeMissingEvidence() string {
 	const consequence = ", so this relies on the store's counts."
 	if unknown := d.selectProcesses(lacksActivity); len(unknown) > 0 {

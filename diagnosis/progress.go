@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file says what a group gets done. The evidence is what its processes report of their handlers. The counts of the
-// store stand in where that is missing, but they also include dead letters and the events that a filter excludes.
+// This file measures a group's progress. The best evidence is the call statistics in its processes' heartbeats. Without
+// those we fall back on the store's counts, which also treat dead letters and filtered events as finished.
 
 // isSilent reports whether a process has missed a heartbeat.
 func isSilent(p rheo.ProcessInfo) bool {
@@ -22,7 +22,7 @@ func isSilent(p rheo.ProcessInfo) bool {
 
 func lacksActivity(p rheo.ProcessInfo) bool { return p.Activity == nil }
 
-// readEvidence sums up the processes, with times by the clock of the state.
+// readEvidence sums the processes' call statistics and converts their timestamps to the clock of State.Now.
 func (d *diagnosis) readEvidence() {
 	d.hasEvidence = len(d.g.Processes) > 0 && !slices.ContainsFunc(d.g.Processes, lacksActivity)
 	d.callLimit = activity.DefaultCallLimit
@@ -42,7 +42,7 @@ func (d *diagnosis) readEvidence() {
 
 func (d *diagnosis) hasFilter() bool { return !reflect.ValueOf(d.g.Config.Filter).IsZero() }
 
-// findLastFinish returns the last time after which the counts show a finished event.
+// findLastFinish returns a lower bound on when the group last finished an event, according to the store's counts.
 func (d *diagnosis) findLastFinish() (at time.Time) {
 	if d.Trend.Finished > 0 {
 		at = d.Now.Add(-d.Trend.Span)
@@ -59,7 +59,8 @@ func (d *diagnosis) hasProgressWithin(span time.Duration) bool {
 	return d.Now.Sub(d.lastProgress) < span || !d.hasEvidence && d.Trend.Finished > 0
 }
 
-// isNextToNone reports whether the recent progress is an exception. Slow handlers alone never make it one.
+// isNextToNone reports whether recent successes are negligible compared with the failures and the growth of the
+// backlog. Handlers that are merely slow never meet this condition.
 func (d *diagnosis) isNextToNone() bool {
 	recent := d.trendOver(quietTime - time.Minute)
 	growth := recent.Arrived - recent.Finished
@@ -76,7 +77,7 @@ func (d *diagnosis) isNextToNone() bool {
 	return d.calls.Failed > max(done, fewEvents) && min(growth, d.work.due) > nextToNone*done
 }
 
-// hasProgressingCall reports whether a call runs that may well succeed.
+// hasProgressingCall reports whether a running call is likely to succeed.
 func (d *diagnosis) hasProgressingCall() bool {
 	busy := d.measureBusyTime()
 	switch {
@@ -84,17 +85,20 @@ func (d *diagnosis) hasProgressingCall() bool {
 		return false
 	case !d.hasEvidence:
 		return busy < d.callLimit && d.work.counts[afterFailure] <= fewEvents
-	case busy >= 2*d.callLimit && d.calls.OldestCall < busy/2 && d.calls.Running > 0: // restarts keep the calls young
+	// The calls only look recent because the processes keep restarting.
+	case busy >= 2*d.callLimit && d.calls.OldestCall < busy/2 && d.calls.Running > 0:
 		return false
 	case d.calls.Running > 0:
 		return d.calls.Progressing > 0 && d.outlastsSetbacks()
 	}
-	// The calls have begun after the last heartbeat, or a batch fills up.
+	// Events are in flight, but no call is reported. Either the calls started after the last heartbeat, or a batch is
+	// still filling up.
 	return d.outlastsSetbacks() && !slices.ContainsFunc(d.g.Processes, isSilent)
 }
 
-// outlastsSetbacks is false if calls keep failing or releasing their events, and none runs clearly longer than these.
-// A process applies this rule to its own failures, but with 20 processes, some have not had any yet.
+// outlastsSetbacks reports whether we can still expect a running call to succeed. If calls keep failing or releasing
+// their events, the oldest call must have run clearly longer than they did. Each process applies the same rule to its
+// own failures, but in a large group some processes have not seen a failure yet.
 func (d *diagnosis) outlastsSetbacks() bool {
 	earlier := d.findEarlierFailureTime()
 	hasSetbacks := d.calls.FailedInRow >= activity.SeveralFailures || d.waitsAgain() || earlier > 0
@@ -102,7 +106,7 @@ func (d *diagnosis) outlastsSetbacks() bool {
 }
 
 // findEarlierFailureTime returns how long calls took to fail before the processes were restarted, or 0. New processes
-// know nothing of an outage, but the timeline has calls that have ended long after the last progress.
+// know nothing about an ongoing outage, but the timeline shows it as calls that ended long after the last success.
 func (d *diagnosis) findEarlierFailureTime() time.Duration {
 	if !d.calls.LastProgress.IsZero() || d.failed < activity.SeveralFailures {
 		return 0
@@ -115,7 +119,7 @@ func (d *diagnosis) findEarlierFailureTime() time.Duration {
 	return 0
 }
 
-// measureBusyTime returns for how long events are known to have been in flight since the last progress.
+// measureBusyTime returns how long events are known to have been in flight since the last progress.
 func (d *diagnosis) measureBusyTime() (busy time.Duration) {
 	for i := 1; i < len(d.samples); i++ {
 		if before := &d.samples[i-1]; before.InFlight > 0 && before.At.After(d.lastProgress) {
@@ -125,7 +129,7 @@ func (d *diagnosis) measureBusyTime() (busy time.Duration) {
 	return busy
 }
 
-// waitsForRate reports whether a rate is so low that no call was to be expected.
+// waitsForRate reports whether a very low rate limit explains the lack of calls.
 func (d *diagnosis) waitsForRate() bool {
 	var interval time.Duration
 	for _, rate := range []rheo.Rate{d.g.Config.Rate, d.g.Config.RatePerKey} {
@@ -142,21 +146,23 @@ func (d *diagnosis) waitsForRate() bool {
 	return len(d.selectLimits(rheo.LimitRate)) > 0 || d.hasProgressWithin(activity.SeveralFailures*interval)
 }
 
-// isUnobserved reports whether events could be finished right now without a sign of it in the state.
+// isUnobserved reports whether the group could be finishing events without our noticing, because we have neither call
+// statistics nor a trend.
 func (d *diagnosis) isUnobserved() bool {
 	return !d.hasEvidence && d.Trend.Span == 0 && d.g.InFlight+d.g.Claimable > 0
 }
 
-// waitsAgain reports whether handlers have kept asking for waits for two minutes after the end of the first.
+// waitsAgain reports whether handlers have kept postponing events, with a release or a throttle, for two minutes after
+// their first delay expired.
 func (d *diagnosis) waitsAgain() bool {
 	since := d.Timeline.WaitsAgainSince
 	return !since.IsZero() && d.Now.Sub(since) >= 2*time.Minute
 }
 
-// hasConsumer also trusts leases, because a process can fetch before the store has its first heartbeat.
+// hasConsumer also counts leases, because a process can fetch events before its first heartbeat reaches the store.
 func (d *diagnosis) hasConsumer() bool { return d.g.HasConsumers || d.g.InFlight > 0 }
 
-// areConsumersGone is false for a new group whose first consumer has yet to start.
+// areConsumersGone reports whether the group has lost its consumers, as opposed to being new and waiting for its first.
 func (d *diagnosis) areConsumersGone() bool {
 	hadSome := len(d.Timeline.Samples) > 0 || d.Now.Add(-d.g.Idle).Sub(d.g.CreatedAt) > backlogAge
 	return !d.hasConsumer() && hadSome

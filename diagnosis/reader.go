@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// detailedGroups is for how many groups one call of Read gets each kind of events; see budget.
+	// detailedGroups is the number of groups for which one call of Read loads each kind of detail; see budget.
 	detailedGroups = 12
-	// maxPending is how many pending events of a group it lists, and pendingReads how often it reads the log for them.
-	// laterReads is the same for each list of readLaterPending.
+	// maxPending limits how many pending events we list per group, and pendingReads limits the log reads that load
+	// their contents. laterReads limits the log reads for each list in readLaterPending.
 	maxPending   = 1000
 	pendingReads = 5
 	laterReads   = 2
-	// sampledEvents is how many it reads if none has failed, and how many of the unreached events. The latter come
-	// from sampledPlaces places of the log.
+	// sampledEvents is the sample size for unreached events, and for pending events if none has failed. The unreached
+	// events are taken from sampledPlaces positions in the log.
 	sampledEvents = 100
 	sampledPlaces = 7
-	// exactLetters is the number of dead letters up to which LastFailedAt of a group considers them all.
-	// It must equal storeparts.LastDeadLetters.
+	// A group's LastFailedAt is exact only if it has at most exactLetters dead letters. The value must equal
+	// storeparts.LastDeadLetters.
 	exactLetters = 20
 )
 
@@ -58,10 +58,10 @@ type Reader struct {
 	SkipDeadLetters bool
 }
 
-// budget counts for how many groups a call has read each kind of detail.
+// budget counts, per kind of detail, the groups for which one call of Read has loaded it.
 type budget struct{ limits, pending, waiting, logs, newLetters, oldLetters atomic.Int64 }
 
-// take reports whether one more read is allowed, and counts it.
+// take counts a read and reports whether it is within the budget.
 func take(used *atomic.Int64) bool { return used.Add(1) <= detailedGroups }
 
 // Read returns the state of each group. Pass it freshly read [rheo.GroupInfo] values.
@@ -97,8 +97,8 @@ func (r Reader) readDetails(ctx context.Context, s *State, used *budget) error {
 	return cmp.Or(lettersErr, limitsErr, eventsErr)
 }
 
-// noteError marks the part as missing if its read has failed. It ignores a group that was just deleted, a store that
-// lacks the feature, and a monitoring role that may only read counts.
+// noteError marks the part as missing if reading it failed. It ignores the errors caused by a group that was just
+// deleted, a store that lacks the feature, or a monitoring role that may only read counts.
 func (s *State) noteError(part string, err error) error {
 	if err == nil || errors.Is(err, rheo.ErrNotFound) || errors.Is(err, rheo.ErrUnsupported) || errors.Is(err, rheo.ErrRefused) {
 		return nil
@@ -111,7 +111,8 @@ func (r Reader) groupOf(s *State) *rheo.Group {
 	return r.Client.Stream(s.Group.Stream).Group(s.Group.Name)
 }
 
-// readTimelines leaves out the groups of a list that have consumers, nothing to do and no recent dead letters.
+// readTimelines loads the groups' timelines. When there are several groups, it skips the obviously healthy ones, which
+// have consumers, no unfinished events and no recent dead letters.
 func (r Reader) readTimelines(ctx context.Context, states []State) error {
 	var chosen []*State
 	var groups []rheo.GroupInfo
@@ -210,7 +211,8 @@ func (b *budget) allowsLetters(s *State) bool {
 	if s.mayHaveRecentLetters() {
 		return take(&b.newLetters)
 	}
-	return s.Group.DeadLetters > exactLetters && take(&b.oldLetters) // an earlier event may have failed again
+	// With this many dead letters, LastFailedAt can miss an early event that recently failed again.
+	return s.Group.DeadLetters > exactLetters && take(&b.oldLetters)
 }
 
 func (s *State) mayHaveRecentLetters() bool {
@@ -220,10 +222,11 @@ func (s *State) mayHaveRecentLetters() bool {
 
 var samplePending = storehook.SamplePending.(func(*rheo.Group, context.Context, store.PendingRequest, int) ([]rheo.PendingEvent, error))
 
-// isUnread reports whether a sample has only the position and state of an event.
+// isUnread reports whether the event was listed with only its position and state, without reading it from the log.
 func isUnread(e rheo.PendingEvent) bool { return e.ID == "" }
 
-// readPending keeps a partial sample if time runs out. With needsLater, it also looks beyond the limit.
+// readPending samples up to limit pending events, and keeps a partial sample if time runs out. With needsLater, it also
+// samples the events beyond the limit.
 func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int, needsLater bool) error {
 	events, err := samplePending(group, ctx, store.PendingRequest{Limit: limit}, pendingReads)
 	sample := slices.DeleteFunc(slices.Clone(events), isUnread)
@@ -238,8 +241,8 @@ func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int, n
 	return s.readLaterPending(ctx, group, events[limit-1])
 }
 
-// readLaterPending goes on near the end of the partition in which the first events have ended, and in the next one.
-// Otherwise the old events of a paused key would hide all others.
+// readLaterPending samples more pending events, because a paused key's old events could otherwise hide all others. It
+// reads near the end of the partition in which the first sample ended, and continues into the next partition.
 func (s *State) readLaterPending(ctx context.Context, group *rheo.Group, last rheo.PendingEvent) error {
 	p := &s.Group.Partitions[min(last.Partition, len(s.Group.Partitions)-1)]
 	for _, distance := range []int64{maxPending, sampledEvents, 0} {
@@ -255,7 +258,8 @@ func (s *State) readLaterPending(ctx context.Context, group *rheo.Group, last rh
 	return nil
 }
 
-// readNotReached reads the first event that is not reached, or a sample that is spread evenly over all of them.
+// readNotReached reads the first event that the group has not reached or, with isSample, a sample spread evenly over
+// all such events.
 func (s *State) readNotReached(ctx context.Context, stream *rheo.Stream, isSample bool) error {
 	if s.Group.NotReached == 0 {
 		return nil

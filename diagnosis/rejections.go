@@ -13,13 +13,13 @@ import (
 // The store counts a dead letter as finished, so a group that rejects every event has no backlog. This file recognizes
 // such a group by comparing the times of its dead letters with the successes that its handlers report.
 
-// rejectionMemory is how long a group stays critical after its last dead letter if no further event arrives.
+// rejectionMemory is how long a group stays critical after its last dead letter, if no more events arrive.
 const rejectionMemory = 15 * time.Minute
 
 // reasonGivenUp is stored in dead letters, and must equal ledger.ReasonGivenUp.
 const reasonGivenUp = "given up by hand"
 
-// countRecentResults covers the last two to three minutes, or the last run of a job.
+// countRecentResults counts the calls of the last two to three minutes, or of the last run of a Drain job.
 func (d *diagnosis) countRecentResults() (done, failed int64) {
 	if d.isBetweenDrains() {
 		return d.lastDrain().Done, d.lastDrain().Failed
@@ -27,12 +27,12 @@ func (d *diagnosis) countRecentResults() (done, failed int64) {
 	return d.calls.Succeeded + d.calls.Continued, d.calls.Failed
 }
 
-// lastSuccess differs from lastProgress in that it never relies on the store's counts.
+// lastSuccess is like lastProgress, but ignores the store's counts, which treat dead letters as finished.
 func (d *diagnosis) lastSuccess() time.Time {
 	return timing.Later(d.g.CreatedAt, timing.Later(d.Timeline.LastProgress, d.calls.LastProgress))
 }
 
-// rejectionHorizon returns the time before which a dead letter says nothing about the present.
+// rejectionHorizon returns the time before which dead letters are too old to affect the verdict.
 func (d *diagnosis) rejectionHorizon() time.Time {
 	if d.isRunByDrains() {
 		return d.lastDrain().Began.Add(-rejectionMemory)
@@ -40,7 +40,8 @@ func (d *diagnosis) rejectionHorizon() time.Time {
 	return d.Now.Add(-rejectionMemory)
 }
 
-// mayRejectAll reports whether the verdict depends on the dead letters.
+// mayRejectAll reports whether the group may be rejecting nearly all events, in which case we must read its dead
+// letters to reach a verdict.
 func (d *diagnosis) mayRejectAll() bool {
 	areCallsKnown := d.hasEvidence || d.isRunByDrains()
 	hasCalled := d.lastCall().After(d.rejectionHorizon())
@@ -56,7 +57,7 @@ func (d *diagnosis) hasRareSuccesses() bool {
 	return done > 0 && failed > nextToNone*done
 }
 
-// findMassRejection returns the dead letters which show that next to nothing has succeeded for five minutes, or nil.
+// findMassRejection returns the recent dead letters if almost nothing has succeeded for five minutes, or else nil.
 func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 	if !d.mayRejectAll() {
 		return nil
@@ -73,7 +74,7 @@ func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 	}
 	count := int64(len(letters))
 	began := letters[len(letters)-1].FailedAt
-	if d.MoreDeadLetters && 2*len(letters) >= len(d.DeadLetters) { // the sample does not reach back to the start
+	if d.MoreDeadLetters && 2*len(letters) >= len(d.DeadLetters) { // the rejections began before the sample
 		count = d.g.DeadLetters
 		began = timing.Later(since, d.g.CreatedAt)
 	}
@@ -86,9 +87,10 @@ func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 	return letters
 }
 
-// listRejectedSince leaves out the dead letters that an operator has made. The store marks only some of those, because
-// an event that has failed keeps its error. The others show by their timing: no handler was rejecting events, or the
-// number of waiting events dropped accordingly.
+// listRejectedSince returns the dead letters that handlers have caused since the given time, leaving out the events
+// that an operator gave up on. The reason doesn't always identify those, because an event that has failed keeps its
+// error. We also recognize them by timing: no handler was rejecting events then, or the number of waiting events
+// dropped by about as many.
 func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 	perSample := make(map[int]int64)
 	for i := range d.DeadLetters {
@@ -110,8 +112,9 @@ func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 	})
 }
 
-// findLastRejection returns the latest time at which a handler may have rejected an event. A recent retry shows that
-// the processes report the two apart; otherwise any call may have been a rejection.
+// findLastRejection returns the latest time at which a handler may have rejected an event. If a retry was reported
+// recently, we know that the processes distinguish retries from rejections. Otherwise any call may have been a
+// rejection.
 func (d *diagnosis) findLastRejection(since time.Time) time.Time {
 	if timing.Later(d.Timeline.LastRetry, d.calls.LastRetry).Before(since.Add(-time.Second)) {
 		return d.lastCall()
@@ -128,7 +131,7 @@ func (d *diagnosis) isRejectingNow() bool {
 	return d.failed == 0 && d.countQueued() > fewEvents && d.calls.Failed > fewEvents
 }
 
-// findSampleAfter returns the index of the first sample after a time, or that of the present.
+// findSampleAfter returns the index of the first sample at or after the given time, or else of the last sample.
 func (d *diagnosis) findSampleAfter(at time.Time) int {
 	i, _ := slices.BinarySearchFunc(d.samples, at, func(s rheo.Sample, at time.Time) int { return s.At.Compare(at) })
 	return min(i, len(d.samples)-1)

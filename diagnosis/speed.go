@@ -13,8 +13,9 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file judges the speed of a group. A busy group always has unfinished events, so their number alone says nothing: 5,000 are a
-// tenth of a second for one group, and a day for another. They are a backlog if they take the group more than five seconds.
+// This file judges a group's speed. A busy group always has unfinished events, so their number alone says nothing:
+// 5,000 events take one group a tenth of a second and another a day. They count as a backlog if they take more than
+// five seconds.
 
 // Outlook says where a backlog is heading.
 type Outlook struct {
@@ -33,13 +34,14 @@ type Outlook struct {
 	Text string `json:"text"`
 }
 
-// NeedsTrend reports whether the findings depend on a trend that the state lacks. If so, read the group again after a few seconds.
+// NeedsTrend reports whether the findings depend on a trend that the state lacks. If so, read the group again after a
+// few seconds.
 func (s *State) NeedsTrend() bool {
 	d := newDiagnosis(s)
 	return s.Trend.Span == 0 && len(s.missing) == 0 && d.hasConsumer() && s.Group.Paused == "" && (d.hasBacklog() || d.isOverdue() && d.isUnobserved())
 }
 
-// countQueued returns the events that faster handlers, or a higher limit, would finish sooner.
+// countQueued returns how many events would finish sooner with faster handlers or a higher limit.
 func (d *diagnosis) countQueued() int64 { return d.work.counts[forHandler] }
 
 func (d *diagnosis) hasBacklog() bool {
@@ -47,12 +49,13 @@ func (d *diagnosis) hasBacklog() bool {
 	if d.isQuicklyFinished(queued) || d.work.age < backlogAge || d.isBetweenDrains() {
 		return false
 	}
-	// A few events may have just arrived, while the age is that of another one.
+	// With only a few queued events, make sure that they are the old ones. They may have just arrived, while d.age
+	// belongs to an event that is waiting for something else.
 	return queued >= fewEvents || d.age >= normalAge && queued > d.Trend.Arrived && queued == d.g.Unfinished-d.g.InFlight
 }
 
-// isQuicklyFinished reports whether the queued events take less than backlogAge. A filter may skip those that the group
-// has not reached yet, but the others all need a handler, so the rate of skipped events says nothing about them.
+// isQuicklyFinished reports whether the group can finish the queued events within backlogAge. The trend includes events
+// that a filter skips, so for events that have already passed the filter we use the handlers' throughput.
 func (d *diagnosis) isQuicklyFinished(queued int64) bool {
 	reached := queued - d.work.backlogNotReached
 	if d.hasFilter() && reached >= fewEvents && float64(reached) > d.measureThroughput()*backlogAge.Seconds() {
@@ -73,7 +76,7 @@ func (d *diagnosis) showsThatItKeepsUp() bool {
 	return d.countQueued() == 0 && (d.g.Retrying <= fewEvents || d.hasProgressWithin(quietTime))
 }
 
-// checkPools finds a full connection pool, which is harmless as long as the group keeps up.
+// checkPools reports a full connection pool, but only if the group isn't keeping up.
 func (d *diagnosis) checkPools() {
 	starved := slices.DeleteFunc(slices.Clone(d.g.Processes), func(p rheo.ProcessInfo) bool { return p.FullPool.Size == 0 })
 	if len(starved) == 0 || !d.hasBacklog() && d.verdict == "" {
@@ -106,13 +109,13 @@ func (d *diagnosis) checkStore() {
 	})
 }
 
-// checkSpeed describes a backlog. Beside an obstacle, advice about speed would mislead, so it adds only what that
-// finding lacks: the key that fills the backlog.
+// checkSpeed describes a backlog. If an earlier check has found the main cause, advice about speed would mislead, so we
+// only add the finding if it is a warning or can name the key that dominates the backlog.
 func (d *diagnosis) checkSpeed() {
 	if !d.hasBacklog() && !d.isRising && d.describeSlowHolds() == "" {
 		return
 	}
-	if !d.hasBacklog() && d.hasFinding(KeyBlocked) { // what grows is waiting for its key, and not for a handler
+	if !d.hasBacklog() && d.hasFinding(KeyBlocked) { // the growth is behind a blocked key, not a slow handler
 		return
 	}
 	f := Finding{
@@ -153,10 +156,10 @@ func (d *diagnosis) checkSpeed() {
 	d.add(f)
 }
 
-// limitCauses themselves say that a group falls behind, if they are a warning.
+// limitCauses are the findings that become a warning when the backlog grows, so that FallingBehind need not be one too.
 var limitCauses = []Cause{RateLimited, ConcurrencyLimited, Throttled, PoolFull}
 
-// chooseRemedy returns "" unless a measurement shows what the backlog is waiting for.
+// chooseRemedy returns advice for clearing the backlog, or "" if no measurement identifies the bottleneck.
 func (d *diagnosis) chooseRemedy() string {
 	handlers := d.countHandlers()
 	switch {
@@ -180,7 +183,7 @@ func (d *diagnosis) chooseRemedy() string {
 	return ""
 }
 
-// describeSlowHolds names the keys and types whose calls succeed, but fill their share of the handlers.
+// describeSlowHolds names the keys and types whose calls succeed, but so slowly that their concurrency is capped.
 func (d *diagnosis) describeSlowHolds() string {
 	slow := slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool { return !h.Slow })
 	if len(slow) == 0 {
@@ -189,7 +192,7 @@ func (d *diagnosis) describeSlowHolds() string {
 	return "Calls are slow for " + reasons.MergeHolds(slow).Subject() + ", so they only get a share of the handlers."
 }
 
-// findBusiestKey returns the key that has at least a third of the backlog, and twice as much as any other.
+// findBusiestKey returns the key with at least a third of the backlog and twice the share of any other key, if any.
 func (d *diagnosis) findBusiestKey() (busiest string, share float64) {
 	if 2*d.work.counts[onPurpose] > d.g.Unfinished || len(d.NotReached)+len(d.Pending) < 2*fewEvents {
 		return "", 0
@@ -216,20 +219,21 @@ func (d *diagnosis) estimateKeyShares() map[string]float64 {
 	return shares
 }
 
-// canLimitKeys reports whether MaxPerKey is allowed, and keys do not take turns already.
+// canLimitKeys reports whether MaxPerKey is worth suggesting: the group must be unordered, and have no limit that
+// already makes keys take turns.
 func (d *diagnosis) canLimitKeys() bool {
 	c := &d.g.Config
 	return c.Ordering == rheo.OrderingNone && max(c.MaxPerKey, c.MaxConcurrent, c.Rate.Events, c.RatePerKey.Events) <= 0
 }
 
-// isBoundByOrder reports whether one more process would find little to do.
+// isBoundByOrder reports whether ordering or MaxPerKey would leave an additional process with little to do.
 func (d *diagnosis) isBoundByOrder() bool {
 	if d.g.Config.Ordering == rheo.OrderingPartition {
 		return d.g.Claimable == 0
 	}
 	c := &d.g.Config
 	limitsKeys := c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0
-	hasKeys := d.estimateKeyShares()[""] < 0.5 // events without a key can be queued too, but never wait for each other
+	hasKeys := d.estimateKeyShares()[""] < 0.5 // events without a key never wait for each other
 	return limitsKeys && hasKeys && d.g.WaitingForKey-d.work.counts[onPurpose] > d.g.NotReached+d.g.Ready
 }
 

@@ -9,10 +9,10 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file finds what keeps events from their handlers: a wrong position, a pause, no consumer, a blocked partition,
-// or consumers that fetch nothing or append no scheduled events.
+// This file diagnoses why events don't reach their handlers: a position beyond the end of the log, a pause, a missing
+// consumer, a blocked partition, or consumers that fail to fetch or to append scheduled events.
 
-// forgottenAfter is how long a group with nothing to do may have no consumer.
+// forgottenAfter is how long an idle group can go without a consumer before we warn about it.
 const forgottenAfter = 10 * time.Minute
 
 func (d *diagnosis) checkPosition() {
@@ -56,7 +56,7 @@ func (d *diagnosis) checkConsumers() {
 		f.Severity = Warning
 	}
 	switch {
-	case d.g.Paused != "": // an autoscaler may stop them
+	case d.g.Paused != "": // an autoscaler may have stopped the consumers
 		return
 	case len(d.g.Processes) > 0 && len(d.selectProcesses(isSilent)) == len(d.g.Processes):
 		f.Summary = "may have lost its consumers"

@@ -8,8 +8,6 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file has the sentences and commands that findings of many causes share.
-
 func (d *diagnosis) describeWaiting() string {
 	if d.work.late == 0 {
 		return d.describeUnfinished()
@@ -21,7 +19,6 @@ func (d *diagnosis) describeWaiting() string {
 	return d.describeUnfinished() + " " + scheduled
 }
 
-// describeLastProgress returns "" if that is not known.
 func (d *diagnosis) describeLastProgress() string {
 	switch {
 	case !d.hasEvidence || d.lastProgress.IsZero():
@@ -47,12 +44,11 @@ func (d *diagnosis) describeUnfinished() string {
 	return text + "; the oldest is " + wording.Duration(d.age) + " old."
 }
 
-// joinSentences skips empty ones.
 func joinSentences(sentences ...string) string {
 	return strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), " ")
 }
 
-// command returns a command for this group. Flag is empty, or has a name and a value.
+// command returns a command for this group. The optional flag consists of a name and a value.
 func (d *diagnosis) command(name string, flag ...string) *Command {
 	c := &Command{Name: name, Args: []string{d.g.Stream, d.g.Name}}
 	if len(flag) == 2 {

@@ -2,28 +2,30 @@ package diagnosis
 
 import "time"
 
-// Several rules share each of these thresholds. A change can move the verdict, the findings, and what a Reader reads.
+// Several rules share each of these thresholds, so a change can affect the verdict, the findings and what a Reader
+// loads.
 const (
-	// backlogAge is how long events must wait to be a backlog.
+	// backlogAge is how long events must wait to count as a backlog.
 	backlogAge = 5 * time.Second
-	// stuckAge is how old events must be before a group that finishes none counts as stuck.
+	// stuckAge is how old events must be before a group that finishes nothing counts as stuck.
 	stuckAge = 30 * time.Second
 	// normalAge is how long an event may wait for a process to start, or for a retry to succeed.
 	normalAge = time.Minute
 	// quietTime is how long a group with overdue work may go without progress.
 	quietTime = 3 * time.Minute
-	// overdueAge is how long work may wait.
+	// overdueAge is how long work can wait before it is overdue.
 	overdueAge = 5 * time.Minute
-	// oldAge is the age from which an event needs attention if nothing else is known.
+	// oldAge is the age at which an event needs attention, if we know nothing else about it.
 	oldAge = time.Hour
-	// recently is how long a dead letter is news.
+	// recently is how long a dead letter counts as recent.
 	recently = 24 * time.Hour
 
-	// fewEvents is the number of events up to which trouble concerns single ones, and below which a trend is chance.
+	// Up to fewEvents failures are treated as isolated cases, and a change by fewer events is treated as noise.
 	fewEvents = 10
-	// nextToNone is how many events must be left behind for each success.
+	// A group is doing next to nothing if it leaves more than nextToNone events behind per success.
 	nextToNone = 20
-	// An event keeps failing after severalAttempts, or if its next attempt is longWait away. A healthy group has single failures all the time.
+	// Even a healthy group has occasional failures, so an event only counts as failing after severalAttempts, or when
+	// its next attempt is at least longWait away.
 	severalAttempts = 3
 	longWait        = 10 * time.Second
 )

@@ -9,14 +9,14 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A trend needs two samples, from the timeline in the store or from a History. If the log has grown by 900 events between them, and 300
-// more are unfinished, the group has finished 600.
+// A trend is computed from two samples, which come from the stored timeline or a History. If 900 events were appended
+// between them and 300 more are unfinished, the group has finished 600.
 
 // Trend describes a group's activity over the last Span. The zero value means that it is unknown.
 type Trend struct {
 	Span time.Duration
-	// Arrived counts appended events, and those that a replay has reopened. Finished includes dead letters, and events that the group's
-	// filter excludes.
+	// Arrived counts appended events, and those that a replay has reopened. Finished includes dead letters, and events
+	// that the group's filter excludes.
 	Arrived, Finished int64
 }
 
@@ -27,14 +27,14 @@ func (t Trend) perSecond(events int64) float64 {
 	return float64(events) / t.Span.Seconds()
 }
 
-// noise returns by how many events the two counts can differ by chance, because events come and go in batches.
+// noise returns how much Arrived and Finished can differ by chance, because events come and go in batches.
 func (t Trend) noise() int64 { return max(2, t.Finished/50) }
 
 func (t Trend) grows() bool { return t.Arrived-t.Finished > t.noise() }
 
 func (t Trend) shrinks() bool { return t.Finished-t.Arrived > t.noise() }
 
-// timeFor returns how long a backlog takes. It must shrink.
+// timeFor returns how long it will take to clear a backlog of this size. The trend must be shrinking.
 func (t Trend) timeFor(events int64) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
 	seconds := float64(events) / t.perSecond(t.Finished-t.Arrived)
@@ -42,11 +42,11 @@ func (t Trend) timeFor(events int64) time.Duration {
 }
 
 const (
-	// A trend spans about trendSpan. It needs at least minSpan, and readings beyond maxSpan say nothing about the present.
+	// A trend normally covers trendSpan, and at least minSpan. Readings older than maxSpan are too stale to use.
 	trendSpan = time.Minute
 	minSpan   = time.Second
 	maxSpan   = 15 * time.Minute
-	// readingInterval is the least time between two readings that a History keeps.
+	// readingInterval is the minimum time between the readings that a History keeps.
 	readingInterval = 2 * time.Second
 )
 
@@ -54,8 +54,8 @@ const (
 // zero value is ready to use, and it is safe for concurrent use.
 type History struct {
 	mu       sync.Mutex
-	readings map[groupKey][]rheo.Sample // the oldest first
-	hours    map[groupKey][]rheo.Sample // the same, since the group last had nothing to do
+	readings map[groupKey][]rheo.Sample // oldest first
+	hours    map[groupKey][]rheo.Sample // one sample per minute since the group was last idle
 	sweptAt  time.Time
 }
 
@@ -105,7 +105,7 @@ func (h *History) listHour(g *rheo.GroupInfo) []rheo.Sample {
 	return slices.Clone(h.hours[groupKey{g.Stream, g.Name, g.ID}])
 }
 
-// listSamples returns all that is known of the group's past, the oldest first, and then the present.
+// listSamples merges the timeline's samples with the History's, oldest first, and appends a sample of the present.
 func (s *State) listSamples() []rheo.Sample {
 	samples := slices.Concat(s.Timeline.Samples, s.seen)
 	samples = slices.DeleteFunc(samples, func(one rheo.Sample) bool { return s.Now.Sub(one.At) < minSpan })
@@ -113,7 +113,7 @@ func (s *State) listSamples() []rheo.Sample {
 	return append(samples, s.Group.Sample(s.Now))
 }
 
-// trendOver returns the trend since the latest sample that is at least so old.
+// trendOver returns the trend since the newest sample that is at least span old.
 func (d *diagnosis) trendOver(span time.Duration) Trend {
 	for _, s := range slices.Backward(d.samples) {
 		if d.Now.Sub(s.At) >= span {
@@ -145,8 +145,8 @@ func (h *History) forgetOldGroups(now time.Time) {
 	maps.DeleteFunc(h.hours, func(key groupKey, _ []rheo.Sample) bool { return h.readings[key] == nil })
 }
 
-// findTrend uses all readings, unless the backlog has grown over them and shrinks in their second half. That is a burst or a replay that the group is
-// working off.
+// findTrend returns the trend over all readings. If the backlog grew overall but is shrinking in the more recent half,
+// it returns only that half, because the group is working off a burst or a replay.
 func findTrend(readings []rheo.Sample, now rheo.Sample) Trend {
 	if len(readings) == 0 || now.At.Sub(readings[0].At) < minSpan {
 		return Trend{}

@@ -7,10 +7,10 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/activity"
 )
 
-// This file judges only whether the work of a group gets done. It runs before there are any findings. work.go
-// says which events are work, progress.go what was done, and growth.go where the backlog is heading.
+// This file decides the verdict, which says only whether a group's work is getting done and never depends on the
+// findings. It builds on work.go (which events are due), progress.go (what was done) and growth.go (where the backlog
+// is heading).
 
-// judgeWork returns the verdict, and a sentence that says what it means.
 func (d *diagnosis) judgeWork() (Severity, string) {
 	isStalled := d.isOverdue() && !d.getsWorkDone()
 	switch {
@@ -55,7 +55,8 @@ func (d *diagnosis) getsWorkDone() bool {
 	return d.hasProgressingCall() || d.waitsForRate() || d.isUnobserved()
 }
 
-// hasFewFailing reports whether consumers try, and at most ten events fail, including those that wait behind them.
+// hasFewFailing reports whether the consumers are making attempts and at most fewEvents events are stuck, counting
+// those that wait behind a failed event.
 func (d *diagnosis) hasFewFailing() bool {
 	if d.isBetweenDrains() {
 		return !d.isDrainLate() && d.countLeftByDrain() <= fewEvents
@@ -68,7 +69,7 @@ func (d *diagnosis) hasFewFailing() bool {
 	return d.hasConsumer() && isTried && due <= fewEvents && d.work.late < overdueAge
 }
 
-// keepsFailing reports whether some events have failed for longer than those of a healthy group do.
+// keepsFailing reports whether some events have been failing for longer than is normal in a healthy group.
 func (d *diagnosis) keepsFailing() bool {
 	for _, e := range d.listFailing() {
 		if d.Now.Sub(e.Timestamp) >= 2*normalAge {
@@ -78,14 +79,15 @@ func (d *diagnosis) keepsFailing() bool {
 	return d.countsShowRetries() || d.work.failedFor >= overdueAge && d.calls.Failed >= activity.SeveralFailures
 }
 
-// countsShowRetries is the rule for failed events that were not read.
+// countsShowRetries infers repeated failures from the group's counts when its pending events were not read.
 func (d *diagnosis) countsShowRetries() bool {
 	return d.Pending == nil && d.failed > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
 }
 
-// findBadProcesses returns the processes in which most calls fail, if nine in ten succeed in the others.
+// findBadProcesses returns the processes in which most calls fail, provided that over 90% of calls succeed elsewhere.
 func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
-	if d.work.failedFor >= overdueAge && len(d.listFailing()) > fewEvents { // no other process has done them either
+	// No process has managed to finish these events, so we can't blame a particular one.
+	if d.work.failedFor >= overdueAge && len(d.listFailing()) > fewEvents {
 		return nil
 	}
 	var others activity.Report
@@ -103,7 +105,8 @@ func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
 	if done <= 9*others.Failed || others.FailedInRow >= activity.SeveralFailures {
 		return nil
 	}
-	// At the start of an outage, some heartbeats are still from before it.
+	// When an outage starts, some processes only look healthy because their last heartbeat predates it. We therefore
+	// require a success elsewhere well after the failing process's last success.
 	return slices.DeleteFunc(bad, func(p rheo.ProcessInfo) bool {
 		return p.Activity.FailedInRow > fewEvents && others.LastProgress.Sub(p.Activity.LastProgress) < backlogAge
 	})

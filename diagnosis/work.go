@@ -7,39 +7,40 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Not each unfinished event is work that a group owes. Some wait on purpose: an operator has paused them, or a handler
-// has asked for a first wait. The store does not count these, so this file sorts the pending events that were read, and
-// applies their shares to the counts.
+// Some unfinished events are waiting on purpose, because an operator has paused them or a handler has postponed them
+// once, and they must not count as overdue. The store does not count them separately, so this file classifies a sample
+// of the pending events and extrapolates to the group's counts.
 
-// waitKind says why an event waits. One behind another of its key or partition has the kind of that one.
+// waitKind says why an event is waiting. An event that is queued behind another in its key or partition inherits that
+// event's kind.
 type waitKind int
 
 const (
 	forHandler waitKind = iota
 	afterFailure
 	onPurpose
-	// lingering is like onPurpose, but the event is too old for a first wait. The age is no proof, so such events are
-	// not overdue. But they count as backlog.
+	// lingering is like onPurpose, but the event is too old to have been postponed only once. Age alone doesn't prove
+	// that it is stuck, so it counts toward the backlog but is not overdue.
 	lingering
-	// deferredAgain is a wait that handlers keep asking for without any progress.
+	// deferredAgain means that handlers keep postponing the event without making progress.
 	deferredAgain
-	waitKinds // their number
+	waitKinds // the number of kinds
 )
 
 // work describes the unfinished events of a group.
 type work struct {
-	counts [waitKinds]int64 // without the events in flight
-	due    int64            // all but those on purpose and the lingering ones
-	// These are the parts of NotReached and Retrying that do not wait on purpose.
+	counts [waitKinds]int64 // excludes events in flight
+	due    int64            // unfinished events that are neither onPurpose nor lingering
+	// The parts of GroupInfo.NotReached and GroupInfo.Retrying that are not waiting on purpose.
 	backlogNotReached, backlogRetrying int64
 
-	age       time.Duration // of the oldest event of the backlog, by its timestamp
-	waited    time.Duration // by the oldest due event
-	failedFor time.Duration // the same for those that wait after a failure
+	age       time.Duration // age of the oldest event in the backlog, by its timestamp
+	waited    time.Duration // how long the oldest due event has waited
+	failedFor time.Duration // how long the oldest afterFailure event has waited
 	late      time.Duration // how long a scheduled event has been due
 }
 
-// takeShare returns the share part/whole of n, or n if there is no whole.
+// takeShare returns n*part/whole, rounded, or n if whole is not positive.
 func takeShare(n, part, whole int64) int64 {
 	if whole <= 0 {
 		return n
@@ -47,10 +48,11 @@ func takeShare(n, part, whole int64) int64 {
 	return int64(float64(n)*float64(part)/float64(whole) + 0.5)
 }
 
-// countAwaitingRetry also counts expired leases.
+// countAwaitingRetry returns how many events are waiting after a failure or an expired lease.
 func countAwaitingRetry(g *rheo.GroupInfo) int64 { return g.Retrying - g.Behind - g.PutOff }
 
-// countFailed includes the retries in flight, as far as they were read, so that it does not drop with each attempt.
+// countFailed returns how many unfinished events have failed. It includes the sampled retries that are in flight, so
+// that the count doesn't dip during each attempt.
 func (s *State) countFailed() int64 {
 	failed := countAwaitingRetry(&s.Group)
 	for i := range s.Pending {
@@ -108,8 +110,9 @@ func (d *diagnosis) addNotReached(w *work, sorted *sortedEvents) {
 	}
 }
 
-// countPassing returns how many events are probably of types that the group does not want. A store may pass these only
-// once a second, so a healthy group always has some. They are no work while the cursor keeps up with them.
+// countPassing returns how many unreached events the group's type filter will probably skip. A store may skip such
+// events only once per second, so even a healthy group always has some. We don't count them as work as long as the
+// group's cursor keeps up.
 func (d *diagnosis) countPassing() int64 {
 	keepsUp := float64(d.g.NotReached) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds()
 	if len(d.g.Config.Filter.Types) == 0 || !d.hasConsumer() || !keepsUp {
@@ -118,8 +121,8 @@ func (d *diagnosis) countPassing() int64 {
 	return d.g.NotReached
 }
 
-// measureLongestStay returns the time since the group last had nothing to do. No event has waited for longer, however
-// old its timestamp is, as after an import or a replay.
+// measureLongestStay returns the time since the group was last idle or paused. No event can have waited longer than
+// that, even if its timestamp is much older, as it is after an import or a replay.
 func (d *diagnosis) measureLongestStay() time.Duration {
 	for i := len(d.samples) - 2; i >= 0; i-- {
 		s := &d.samples[i]
@@ -127,7 +130,7 @@ func (d *diagnosis) measureLongestStay() time.Duration {
 			continue
 		}
 		next := d.samples[i+1].At
-		if d.calls.IsAtWork() && next.Sub(s.At) > time.Minute { // an idle group has no samples
+		if d.calls.IsAtWork() && next.Sub(s.At) > time.Minute { // an idle group records no samples
 			return d.Now.Sub(next) + time.Minute
 		}
 		return d.Now.Sub(s.At)
@@ -135,12 +138,12 @@ func (d *diagnosis) measureLongestStay() time.Duration {
 	return d.age
 }
 
-// estimateOldestStay returns about how long ago the oldest unfinished event was appended, by its position. It
-// assumes that each partition keeps its share of the events. The result can be far too short for a partition that gets
-// no more events, so it must not decide whether work is overdue.
+// estimateOldestStay estimates from its position how long ago the oldest unfinished event was appended, assuming that
+// each partition gets a constant share of the events. The estimate can be far too low for a partition that no longer
+// gets events, so it must not decide whether work is overdue.
 func (d *diagnosis) estimateOldestStay() time.Duration {
 	appended := d.samples[len(d.samples)-1].Appended
-	before := appended // how many events the stream had then
+	before := appended // the stream's length when that event was appended
 	for i := range d.g.Partitions {
 		p := &d.g.Partitions[i]
 		before = min(before, takeShare(appended, p.Frontier, p.Last))
@@ -160,13 +163,13 @@ func (d *diagnosis) measureNotReachedAge() (age time.Duration) {
 	return age
 }
 
-// lane has the events that are handled in order.
+// A lane identifies a key or a partition whose events are handled in order.
 type lane struct {
 	partition int
 	key       string
 }
 
-// sortedEvents describes the pending events that were read.
+// sortedEvents summarizes the sampled pending events by waitKind.
 type sortedEvents struct {
 	counts [waitKinds]int64
 	total  int64
@@ -192,7 +195,8 @@ func (d *diagnosis) sortPending() sortedEvents {
 		if !isBehind {
 			kind = d.classifyEvent(e, limits[e.Key])
 		}
-		if !isBehind && i >= len(d.Pending) && kind == forHandler && e.Consumer == "" { // the first of its lane may not have been read
+		// The later sample has gaps, so this event may be queued behind one that we didn't read.
+		if !isBehind && i >= len(d.Pending) && kind == forHandler && e.Consumer == "" {
 			kind = d.guessBehind()
 		}
 		if ordering == rheo.OrderingPartition || l.key != "" {
@@ -207,7 +211,7 @@ func (d *diagnosis) sortPending() sortedEvents {
 	return sorted
 }
 
-// classifyEvent takes the limit of the event's key, if one was read.
+// classifyEvent returns why an event is waiting. limit is the limit on the event's key, or empty if we know of none.
 func (d *diagnosis) classifyEvent(e *rheo.PendingEvent, limit rheo.LimitKind) waitKind {
 	age := d.Now.Sub(e.Timestamp)
 	isDelayed := e.Consumer == "" && e.Until.After(d.Now)
@@ -231,10 +235,11 @@ func (d *diagnosis) isThrottled() bool {
 	return !d.g.ThrottledUntil.IsZero() || slices.ContainsFunc(d.Limits[:min(1, len(d.Limits))], isOfGroup)
 }
 
-// classifyWait is for an event of this age whose wait a handler has asked for.
+// classifyWait classifies an event of the given age that a handler has postponed with a release or a throttle.
 func (d *diagnosis) classifyWait(age time.Duration) waitKind {
 	longest := d.Timeline.LongestWait
-	// A process that ends before its next sample leaves no record of the waits that it has asked for.
+	// A process that exits before its next sample leaves no record of the delays it requested, so allow for a long
+	// delay.
 	if !d.hasEvidence || longest == 0 && len(d.g.Holds) == 0 {
 		longest = max(longest, oldAge)
 	}
@@ -247,8 +252,8 @@ func (d *diagnosis) classifyWait(age time.Duration) waitKind {
 	return onPurpose
 }
 
-// classifyDelay is for an event that was released with a delay: by its handler, or by a consumer because others fail
-// or are slow.
+// classifyDelay classifies an event that was released with a delay. Either its handler asked for that, or the circuit
+// breaker deferred it because similar events are failing or slow.
 func (d *diagnosis) classifyDelay(age time.Duration) waitKind {
 	if d.Timeline.LongestWait == 0 && d.failed > 0 || d.calls.FailedInRow > 2*fewEvents && d.calls.Failed > fewEvents {
 		return afterFailure
@@ -259,7 +264,7 @@ func (d *diagnosis) classifyDelay(age time.Duration) waitKind {
 	return d.classifyWait(age)
 }
 
-// guessKeyWait is for an event of which it is not known whether its key has a limit.
+// guessKeyWait classifies an event when we don't know whether its key is paused or throttled.
 func (d *diagnosis) guessKeyWait() waitKind {
 	hasKind := func(kind rheo.LimitKind) bool {
 		return slices.ContainsFunc(d.Limits, func(l rheo.Limit) bool { return l.Kind == kind })
@@ -273,7 +278,7 @@ func (d *diagnosis) guessKeyWait() waitKind {
 	return forHandler
 }
 
-// guessBehind is for the events that wait for their turn, if it is not known behind which event.
+// guessBehind classifies queued events when we don't know which event they are queued behind.
 func (d *diagnosis) guessBehind() waitKind {
 	kind := forHandler
 	if d.Pending == nil {
@@ -290,7 +295,7 @@ func (d *diagnosis) guessBehind() waitKind {
 	return forHandler
 }
 
-// splitRetrying sorts the events that a fetch has come to, and that are not in flight.
+// splitRetrying divides GroupInfo.Retrying, the pending events that are not in flight, among the wait kinds.
 func (d *diagnosis) splitRetrying(sorted *sortedEvents) (counts [waitKinds]int64) {
 	g := d.g
 	if sorted.total == 0 {
@@ -300,13 +305,14 @@ func (d *diagnosis) splitRetrying(sorted *sortedEvents) (counts [waitKinds]int64
 		return counts
 	}
 	rest := g.Retrying
-	if d.MorePending && sorted.counts[afterFailure] == 0 { // the failed events may lie behind those that were read
+	if d.MorePending && sorted.counts[afterFailure] == 0 { // the failed events may be beyond the sample
 		counts[afterFailure] = max(0, min(countAwaitingRetry(g), g.WaitingForTime-g.PutOff))
 		rest -= counts[afterFailure]
 	}
 	left := rest
 	for kind, n := range sorted.counts {
-		if n > fewEvents { // one failing event among 50,000 paused ones must not become 50
+		// Don't extrapolate from a few events, or one failure among 50,000 paused events would be counted as 50.
+		if n > fewEvents {
 			n = takeShare(rest, n, sorted.total)
 		}
 		counts[kind] += n
@@ -330,11 +336,11 @@ func (d *diagnosis) classifyNotReached(p *rheo.PartitionInfo, sorted *sortedEven
 	return d.guessBehind()
 }
 
-// listFailed returns the pending events that have failed.
 func (d *diagnosis) listFailed() (failed []*rheo.PendingEvent) {
 	for i := range d.Pending {
 		e := &d.Pending[i]
-		hasGoneOn := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now)) // the failures were in earlier steps
+		// A long job that has saved progress and is still running failed in an earlier step, which no longer counts.
+		hasGoneOn := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now))
 		if e.Attempts > 0 && !hasGoneOn {
 			failed = append(failed, e)
 		}
@@ -342,7 +348,7 @@ func (d *diagnosis) listFailed() (failed []*rheo.PendingEvent) {
 	return failed
 }
 
-// listFailing returns the pending events that keep failing.
+// listFailing returns the sampled events that keep failing, as opposed to having failed once or twice.
 func (d *diagnosis) listFailing() []*rheo.PendingEvent {
 	return slices.DeleteFunc(d.listFailed(), func(e *rheo.PendingEvent) bool {
 		waitsLong := e.Consumer == "" && e.Until.Sub(d.Now) >= longWait
