@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// The charts have no view box: their positions are percentages, so that text keeps its size on every screen.
+// The charts use percentages instead of an SVG viewBox, so that their text keeps its size on every screen.
 
-// bars shows how many events failed in each part of a time.
+// bars is a histogram of failures over time.
 type bars struct {
 	Span  time.Duration
 	Total int
@@ -23,15 +23,15 @@ func (b *bars) Title() string {
 	return fmt.Sprintf("%s in the last %s", countOf(b.Total, "event"), formatDuration(b.Span))
 }
 
-type bar struct{ X, Y, Width, Height float64 } // X and Width in percent, the others in pixels
+type bar struct{ X, Y, Width, Height float64 } // X and Width in percent, Y and Height in pixels
 
 const (
 	barsHeight = 30
-	// recently is the longest time that the bars show.
+	// recently is the longest span that the histogram covers.
 	recently = 24 * time.Hour
 )
 
-// countFailures returns the chart of the last two hours, or of the last day if failures are older.
+// countFailures returns a histogram of the last two hours, or of the last day if that includes more failures.
 func countFailures(failures []failure) *bars {
 	const parts = 24
 	b := &bars{Span: 2 * time.Hour, Total: len(failures)}
@@ -59,11 +59,11 @@ func countFailures(failures []failure) *bars {
 	return b
 }
 
-// axisMark is a mark of the axis that shows how far behind groups are.
+// axisMark is a tick on the axis that shows how far behind each group is.
 type axisMark struct {
 	X            float64
 	Text, Anchor string
-	Kind         string // the class; narrow screens leave out some kinds
+	Kind         string // a CSS class; narrow screens hide some kinds
 }
 
 var axisOfAges = []axisMark{
@@ -78,7 +78,7 @@ var axisOfAges = []axisMark{
 
 const oldestAge = 7 * 24 * time.Hour
 
-// ageX returns the place of an age on a logarithmic axis, in percent.
+// ageX returns an age's position on the logarithmic axis, in percent.
 func ageX(age time.Duration) float64 {
 	const (
 		now   = 97.5
@@ -91,10 +91,9 @@ func ageX(age time.Duration) float64 {
 	return round(now - width*math.Log10(1+seconds)/math.Log10(1+oldestAge.Seconds()))
 }
 
-// round keeps the pages short.
+// round limits a coordinate to two decimals, to keep the HTML small.
 func round(x float64) float64 { return math.Round(x*100) / 100 }
 
-// series names a line and selects its values.
 type series struct {
 	name  string
 	value func(point) float64
@@ -113,7 +112,7 @@ func findLargest(points []point, all ...series) float64 {
 	return cmp.Or(most, 1)
 }
 
-// drawSpark returns the path of a small line, 72 by 18 pixels.
+// drawSpark returns the SVG path of a sparkline.
 func drawSpark(points []point) string {
 	const (
 		width  = 72
@@ -126,7 +125,7 @@ func drawSpark(points []point) string {
 	return drawPath(points, width, height, func(p point) float64 { return p.Handled / top })
 }
 
-// drawPath returns the path of a line. Scale returns 0 to 1 for each point.
+// drawPath returns an SVG path through the points. scale must map each point to the range 0 to 1.
 func drawPath(points []point, width, height float64, scale func(point) float64) string {
 	var b strings.Builder
 	from := points[0].At
@@ -147,7 +146,7 @@ type chart struct {
 	Title, Description string
 	Marks              []mark
 	Main, Other        line
-	Area               string // the path of the area below the main line
+	Area               string // the SVG path of the area below the main line
 	From, To           time.Time
 }
 
@@ -158,7 +157,7 @@ type mark struct {
 
 type line struct {
 	Path, Name string
-	Y          float64 // of its name
+	Y          float64 // position of the label
 }
 
 const (
@@ -166,7 +165,7 @@ const (
 	chartHeight = 112
 )
 
-// newChart returns a chart with a linear scale, so that steady growth is a straight line. Format returns the text of a value.
+// newChart uses a linear scale, so that steady growth appears as a straight line.
 func newChart(title string, points []point, format func(float64) string, lines ...series) *chart {
 	c := &chart{Title: title, From: points[0].At, To: points[len(points)-1].At}
 	top := roundUp(findLargest(points, lines...))
@@ -188,7 +187,7 @@ func newChart(title string, points []point, format func(float64) string, lines .
 	}
 	c.Other = draw(lines[1])
 	const textHeight = 14
-	if gap := c.Other.Y - c.Main.Y; math.Abs(gap) < textHeight { // their names would cover each other
+	if gap := c.Other.Y - c.Main.Y; math.Abs(gap) < textHeight { // the labels would overlap
 		c.Other.Y = c.Main.Y + textHeight
 		if gap <= 0 || c.Other.Y > chartTop+chartHeight-textHeight/2 {
 			c.Other.Y = c.Main.Y - textHeight
@@ -198,7 +197,7 @@ func newChart(title string, points []point, format func(float64) string, lines .
 	return c
 }
 
-// roundUp returns the next 1, 2 or 5 with zeros.
+// roundUp rounds v up to 1, 2 or 5 times a power of ten.
 func roundUp(v float64) float64 {
 	unit := math.Pow(10, math.Floor(math.Log10(v)))
 	for _, n := range []float64{1, 2, 5} {
@@ -209,7 +208,6 @@ func roundUp(v float64) float64 {
 	return 10 * unit
 }
 
-// newCharts returns the charts of the last hour. It returns nil if nothing is known yet.
 func newCharts(points []point, isFiltered bool) []*chart {
 	if len(points) < 2 {
 		return nil
@@ -226,8 +224,8 @@ func newCharts(points []point, isFiltered bool) []*chart {
 	return charts
 }
 
-// newRateChart compares the handled events with the arriving ones. For a group with a filter, it leaves out the
-// arriving events, because it is not known how many of them the group wants.
+// newRateChart compares the rates of handled and arriving events. If the group has a filter, we don't know how many
+// arriving events it wants, so we show only the handled rate, provided that the handlers report it.
 func newRateChart(points []point, isFiltered bool) *chart {
 	const title = "Events per second"
 	arriving := series{"arriving", func(p point) float64 { return p.Appended }}

@@ -8,13 +8,11 @@ import (
 	"github.com/rheo-go/rheo/internal/jsonscan"
 )
 
-// A list of events shows the beginning of each payload, which often lacks what a person looks for. So people can choose
-// fields as columns, such as "customer.name, total". This file reads that choice, and fills the cells.
+// The event list shows the start of each payload, which often lacks what the user is looking for. This file lets users
+// choose fields to show as columns instead, such as "customer.name, total".
 
-// maxColumns is how many fields the list of events can show.
 const maxColumns = 6
 
-// parseColumns returns the fields that a person has chosen for the list of events. A name without a prefix is a field of the payload.
 func parseColumns(text string) ([]string, error) {
 	var fields []string
 	for field := range strings.SplitSeq(text, ",") {
@@ -29,15 +27,14 @@ func parseColumns(text string) ([]string, error) {
 	return fields, nil
 }
 
-// eventRow is an event in the list of a stream.
 type eventRow struct {
 	rheo.Event
-	Cells []string // the chosen fields, or else the beginning of the payload
+	Cells []string // the chosen fields, or else the start of the payload
 }
 
-// newEventRow returns the row of an event whose payload people may see.
+// newEventRow expects an event whose payload has already been through showPayload.
 func newEventRow(e rheo.Event, columns []string) eventRow {
-	const mostBytes = 4 << 10 // of a payload whose fields the form suggests
+	const mostBytes = 4 << 10 // we only keep the payload to suggest field names, so drop large ones
 	row := eventRow{Event: e}
 	for _, field := range columns {
 		row.Cells = append(row.Cells, formatField(&e, field))
@@ -51,7 +48,8 @@ func newEventRow(e rheo.Event, columns []string) eventRow {
 	return row
 }
 
-// formatField returns the beginning of the value of a field, or a dash if the event does not have it.
+// formatField returns a field's shortened value, or a dash if the event lacks the field. A name without a prefix refers
+// to the payload.
 func formatField(e *rheo.Event, field string) string {
 	const most = 100
 	text := e.ID
@@ -73,11 +71,11 @@ func formatField(e *rheo.Event, field string) string {
 	return formatLine(shorten(text, most))
 }
 
-// splitPayloadPath cuts the name of a field at each dot that has no backslash before it.
+// splitPayloadPath splits a field name at every dot that is not escaped with a backslash.
 func splitPayloadPath(field string) []string {
 	if field == "payload" {
 		return nil
 	}
-	const separator = "\x00" // which no payload has
+	const separator = "\x00" // cannot occur in a payload
 	return strings.Split(strings.NewReplacer(`\\`, `\`, `\.`, ".", ".", separator).Replace(strings.TrimPrefix(field, "payload.")), separator)
 }

@@ -6,13 +6,11 @@ import (
 	"time"
 )
 
-// The picture of a partition marks each event in flight with its consumer, and has room for one letter. This file gives
-// the consumers of a group the letters A, B, C and so on, and keeps them the same from one update to the next.
-
-// consumerLetters gives each consumer of a group a letter, because the names of processes are too long for the pictures.
+// consumerLetters labels a group's consumers A, B, C and so on, because process names don't fit into the partition
+// diagrams. The labels stay the same from one page update to the next.
 type consumerLetters struct {
 	mu      sync.Mutex
-	byGroup map[groupID][]seenConsumer // the first one is A
+	byGroup map[groupID][]seenConsumer // index 0 is A
 }
 
 type seenConsumer struct {
@@ -20,7 +18,7 @@ type seenConsumer struct {
 	last time.Time
 }
 
-// letterOf returns the letter of a consumer. It keeps the letter until it has had no events for ten minutes.
+// letterOf returns a consumer's letter. The letter can be reused once its consumer hasn't been seen for ten minutes.
 func (l *consumerLetters) letterOf(group groupID, name string) string {
 	const kept = 10 * time.Minute
 	l.mu.Lock()

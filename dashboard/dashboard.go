@@ -17,14 +17,14 @@ package dashboard
 
 // # Changing the source
 //
-// A view is one request for a page. A function such as loadGroup returns the data of a page, and a template such as
-// group.html shows it; pages.go lists them. Templates use fields and methods by name, so search the HTML files before
-// you rename one. An action is a change that a person makes, an offer is its button, and a selection says which events
-// it concerns (actions.go).
+// A view represents one request for a page. A function such as loadGroup returns the page's data, and a template such
+// as group.html renders it; pages.go lists them. Templates refer to fields and methods by name, so search the HTML
+// files before renaming anything. An action is a change that a user makes, an offer is its button, and a selection says
+// which events it applies to (actions.go).
 //
-// A live page is rendered each second, so it must share its reads of the store (reads.go). Texts from events pass
-// formatLine or showControls. Routes must keep working, because people link to them. Verdicts about groups belong in
-// package diagnosis. internal/tests/browsertest checks the pages in a browser.
+// Live pages are rendered every second, so they must share their store reads (reads.go). Text from events must go
+// through formatLine or showControls. Routes must keep working, because people link to them. Verdicts about groups
+// belong in package diagnosis. internal/tests/browsertest checks the pages in a browser.
 
 import (
 	"cmp"
@@ -93,7 +93,7 @@ func New(client *rheo.Client, options *Options) *Dashboard {
 // would otherwise wait for the live updates of open pages to end.
 func (d *Dashboard) Close() { d.lifetime.Close() }
 
-// noteProgress reads the progress of all groups once a minute, for the charts. It returns when ctx ends.
+// noteProgress samples every group's progress once a minute for the charts, until ctx is cancelled.
 func (d *Dashboard) noteProgress(ctx context.Context) {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
@@ -114,7 +114,7 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
-	// All links are relative, and the pages have one name without a slash. So it does not matter where they are mounted.
+	// We route by the last path segment and use only relative links, so that the dashboard can be mounted anywhere.
 	name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
 	page, isPage := pages[name]
 	action, isAction := actions[name]

@@ -11,36 +11,34 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// The page of dead letters answers "why do events fail?". It shows one entry for each reason, and not one for each
-// event, because thousands of dead letters usually have two or three causes. letters.go has the page that lists them
-// one by one.
+// The dead letters page answers "why are events failing?". It has one entry per reason instead of one per event,
+// because thousands of dead letters usually have only two or three causes. letters.go lists them individually.
 
-// deadLettersPage has the events that groups have given up on, by reason.
 type deadLettersPage struct {
 	Title, Text string
 	Warning     string
-	Orders      []*orderWarning // one for each ordered group
+	Orders      []*orderWarning // one per ordered group
 	Form        letterForm
 	Reasons     []reasonView
 	MoreReasons int64
-	Event       *eventView // the selected one
+	Event       *eventView // the selected event
 }
 
-// letterForm searches dead letters.
+// letterForm is the search form for dead letters.
 type letterForm struct {
 	selection
-	Fields []string // that it suggests
+	Fields []string // suggested field names
 }
 
-// groupLetters has the dead letters of one group that a search has found.
+// groupLetters holds the search results for one group.
 type groupLetters struct {
 	groupID
 	foundLetters
-	total int64 // of the group, whether they match or not
+	total int64 // all of the group's dead letters, matching or not
 }
 
-// findLetters reads the dead letters of the group that the URL names, or of all groups that have any. A group that is
-// not read in time is marked as cut.
+// findLetters reads the dead letters of the group named in the URL, or else of all groups. If a group can't be read in
+// time, its result has isCut set.
 func (v *view) findLetters(ctx context.Context, read func(context.Context, *rheo.GroupInfo) (foundLetters, error)) ([]groupLetters, error) {
 	if v.StoreError != nil {
 		return nil, v.StoreError
@@ -76,7 +74,7 @@ func (v *view) findLetters(ctx context.Context, read func(context.Context, *rheo
 	return all, cmp.Or(errs...)
 }
 
-// warning says that a group may have more dead letters than the page knows.
+// warning returns a notice if only some of the group's dead letters were read, or else "".
 func (g *groupLetters) warning() string {
 	if g.isSample {
 		return fmt.Sprintf("%s has %s. The counts below are for a sample of the latest %s, but actions also apply to older ones with the same reason. ",
@@ -89,7 +87,6 @@ func (g *groupLetters) warning() string {
 		g.groupID, countOf(g.total, "dead letter"), formatNumber(len(g.failures)))
 }
 
-// loadDeadLetters returns the dead letters of the group that the URL names, or of all groups.
 func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	groups, err := v.findLetters(ctx, v.sampleLetters)
 	if err != nil {
@@ -146,7 +143,6 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	return page, nil
 }
 
-// showDeadLetters returns why events have become dead letters.
 func (v *view) showDeadLetters(reasons []*reason) []reasonView {
 	views := make([]reasonView, len(reasons))
 	for i, r := range reasons {
@@ -162,17 +158,18 @@ func (v *view) showDeadLetters(reasons []*reason) []reasonView {
 	return views
 }
 
-// offerRepairs returns the buttons for the dead letters of a selection. The last ones come first.
+// offerRepairs returns the redrive and discard buttons for a selection. letters must be sorted newest first.
 func (v *view) offerRepairs(s selection, letters []failure) []offer {
 	s.Until = letters[0].At
 	offers := []offer{v.offer(redrive, s, letters...), v.offer(discard, s, letters...)}
-	if !letters[0].isRead() { // a sample, so only the confirmation knows the number
+	if !letters[0].isRead() { // this is a sample, so the real count is unknown until the confirmation
 		for i, verb := range []string{"Redrive", "Discard"} {
 			offers[i].Label = verb + " all…"
 			offers[i].Why = verb + " all with this reason"
 		}
 	}
-	// "Try one first" acts at once, so in an ordered group it is offered only beside the warning in the confirmation.
+	// "Try one first" acts without confirmation. A redrive can break the order of an ordered group, so there we only
+	// offer it on the confirmation page, next to the warning.
 	g := v.Progress.findStream(s.Stream).findGroup(s.Group)
 	if v.User == "" || len(letters) == 1 || g == nil || isOrdered(&g.Config) {
 		return offers
@@ -182,7 +179,7 @@ func (v *view) offerRepairs(s selection, letters []failure) []offer {
 	}}, offers...)
 }
 
-// deadLetterURL returns this page with a dead letter in detail.
+// deadLetterURL returns the URL of the current page with f selected.
 func (v *view) deadLetterURL(f *failure) string {
 	q := url.Values{"event": {f.place.String()}, "of-stream": {f.Stream}, "of-group": {f.Group}}
 	for _, name := range []string{"stream", "group"} {

@@ -11,25 +11,23 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads the events that a group could not handle: its dead letters, and the pending events that wait for a
-// retry. Both become values of the type failure, so that the pages can sort them by reason in the same way; see
-// reasons.go.
+// This file reads a group's dead letters and the events that are waiting for a retry. Both are converted to the type
+// failure, so that the pages can group them by reason in the same way; see reasons.go.
 
 const (
-	// maxFailures is how many pending events of a group the pages read.
+	// maxFailures is how many pending events the pages read per group.
 	maxFailures = store.MaxBatch
-	// maxDeadLetters is how many dead letters of a group the pages keep. A search looks at all, and keeps as many of those that match.
+	// maxDeadLetters limits how many of a group's dead letters we keep in memory. A search counts only its matches
+	// toward this limit.
 	maxDeadLetters = 100_000
 )
 
-// foundLetters has the dead letters of a group that a search has found.
 type foundLetters struct {
 	failures []failure
-	isCut    bool // there are too many, or the time was over before the last one was read
-	isSample bool // it has only the latest ones, without IDs, types and keys
+	isCut    bool // reading stopped at maxDeadLetters or at the deadline
+	isSample bool // only the latest dead letters, without their IDs, types and keys
 }
 
-// deadLetters returns the events that a group has given up on, and that the search selects.
 func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (foundLetters, error) {
 	filter, matches, err := d.parseShownSearch(s)
 	if err != nil {
@@ -44,7 +42,7 @@ func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (fou
 			if !matches(letter.Event) || s.Error != "" && !reasons.Contains(letter.Reason, s.Error) {
 				continue
 			}
-			if len(all) > 0 && all[len(all)-1].Error == letter.Reason { // thousands of equal stacks need the memory of one
+			if len(all) > 0 && all[len(all)-1].Error == letter.Reason { // share one copy of a repeated stack trace
 				letter.Reason = all[len(all)-1].Error
 			}
 			all = append(all, newFailure(id, &letter.Event, letter.Attempts, letter.Reason, letter.FailedAt))
@@ -55,7 +53,7 @@ func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (fou
 
 var sampleDeadLetters = storehook.SampleDeadLetters.(func(*rheo.Group, context.Context, *rheo.GroupInfo, time.Time) ([]rheo.DeadLetter, bool, error))
 
-// sampleLetters returns all dead letters of a group if that takes only a few store calls, and otherwise the latest ones.
+// sampleLetters returns all of a group's dead letters if that takes only a few store calls, or else the latest ones.
 func (d *Dashboard) sampleLetters(ctx context.Context, g *rheo.GroupInfo) (foundLetters, error) {
 	const fewLetters = 1000
 	id := groupID{g.Stream, g.Name}
@@ -73,14 +71,14 @@ func (d *Dashboard) sampleLetters(ctx context.Context, g *rheo.GroupInfo) (found
 	})
 }
 
-// isRead reports whether the ID, type and key of the event are known.
+// isRead reports whether the event's ID, type and key were loaded, which is not the case in a sample.
 func (f *failure) isRead() bool { return f.ID != "" }
 
 func newFailure(id groupID, e *rheo.Event, attempts int, reason string, at time.Time) failure {
 	return failure{groupID: id, place: placeOf(e), ID: e.ID, Type: e.Type, Key: e.Key, Attempts: attempts, Error: reason, At: at}
 }
 
-// ignoreTimeout returns nil if there is something to show.
+// ignoreTimeout drops a timeout error if there are partial results to show.
 func ignoreTimeout(err error, found int) error {
 	if found > 0 && errors.Is(err, context.DeadlineExceeded) {
 		return nil
@@ -88,7 +86,6 @@ func ignoreTimeout(err error, found int) error {
 	return err
 }
 
-// retriesOf returns the events that have failed and wait for the next attempt.
 func retriesOf(id groupID, pending []pendingEvent) []failure {
 	var all []failure
 	for i := range pending {
@@ -105,11 +102,10 @@ func isRetry(e *rheo.PendingEvent) bool { return e.Consumer == "" && e.Attempts 
 
 func (d *Dashboard) group(id groupID) *rheo.Group { return d.client.Stream(id.Stream).Group(id.Group) }
 
-// place is where an event is stored.
 type place struct {
 	Partition int
 	Sequence  int64
 }
 
-// event returns an event with which Rheo finds the one at the place.
+// event returns a stub with only the partition and sequence set, which is enough for Rheo to identify the event.
 func (p place) event() rheo.Event { return rheo.Event{Partition: p.Partition, Sequence: p.Sequence} }

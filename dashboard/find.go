@@ -8,7 +8,6 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// findPage has the streams, groups and events with a name, an ID or a key.
 type findPage struct {
 	Title, Text string
 	Streams     []string
@@ -16,7 +15,8 @@ type findPage struct {
 	Trace       *traceView
 }
 
-// loadFind looks for what the person has written at the top of a page: a part of a name, or the ID, key or correlation ID of events.
+// loadFind serves the search box at the top of each page. It matches parts of stream and group names, and the IDs, keys
+// and correlation IDs of events.
 func (v *view) loadFind(ctx context.Context) (any, error) {
 	if v.StoreError != nil {
 		return nil, v.StoreError
@@ -41,7 +41,7 @@ func (v *view) loadFind(ctx context.Context) (any, error) {
 		}
 	}
 	trace, err := v.traceText(ctx, text)
-	if errors.Is(err, rheo.ErrInvalid) { // no event can have such a text
+	if errors.Is(err, rheo.ErrInvalid) { // the text is not a valid ID or key, so no event matches
 		trace = new(traceView)
 	} else if err != nil {
 		return nil, err
@@ -55,5 +55,4 @@ func (v *view) loadFind(ctx context.Context) (any, error) {
 	return page, nil
 }
 
-// String returns the group as the pages name it.
 func (id groupID) String() string { return id.Stream + " / " + id.Group }

@@ -10,14 +10,12 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file turns numbers, times and texts into what people read on the pages, such as "1,204 events". Texts from
-// events pass formatLine or showControls, because a stranger may have chosen them.
+// Text from events is untrusted, so pass it through formatLine or showControls before showing it.
 
 func formatNumber[N int | int64](n N) string { return wording.Number(n) }
 
 func countOf[N int | int64](n N, thing string) string { return wording.Count(n, thing) }
 
-// countTimes returns "once" or "2 times".
 func countTimes(n int) string {
 	if n == 1 {
 		return "once"
@@ -33,7 +31,7 @@ func formatRate(r float64) string { return wording.Rate(r) }
 
 func formatDuration(d time.Duration) string { return wording.Duration(d) }
 
-// formatDelay is like formatDuration, but exact if the duration is short.
+// formatDelay is like formatDuration, but exact below one second.
 func formatDelay(d time.Duration) string {
 	if d < time.Second {
 		return d.String()
@@ -41,7 +39,7 @@ func formatDelay(d time.Duration) string {
 	return formatDuration(d)
 }
 
-// formatSeen returns for how long the pages have seen an event in flight.
+// formatSeen formats how long an event has been seen in flight, which is only a lower bound on the real time.
 func formatSeen(d time.Duration) string {
 	if d < 2*updateInterval {
 		return "just seen"
@@ -49,7 +47,7 @@ func formatSeen(d time.Duration) string {
 	return "at least " + formatDuration(d)
 }
 
-// formatWork returns how long a handler works.
+// formatWork formats the duration of a handler call.
 func formatWork(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:
@@ -62,7 +60,6 @@ func formatWork(d time.Duration) string {
 	return formatDuration(d)
 }
 
-// formatWait returns when something will happen.
 func formatWait(until time.Time) string {
 	if wait := time.Until(until); wait >= time.Second {
 		return "in " + formatDuration(wait)
@@ -70,13 +67,13 @@ func formatWait(until time.Time) string {
 	return "now"
 }
 
-// formatTime returns a time as people say it now.
+// formatTime formats a time relative to today, such as "09:30" or "yesterday, 09:30".
 func formatTime(t time.Time) string { return formatTimeOfDay(t, "15:04") }
 
 // formatSeconds is like formatTime, with seconds if the time is today.
 func formatSeconds(t time.Time) string { return formatTimeOfDay(t, "15:04:05") }
 
-// formatShort returns a time for the rows of a table, which are in order.
+// formatShort formats a time for a sorted table, where the neighboring rows provide the context.
 func formatShort(t time.Time) string {
 	const (
 		recent   = 20 * time.Hour
@@ -109,10 +106,11 @@ func formatTimeOfDay(t time.Time, today string) string {
 
 func formatExactTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05.000000 MST") }
 
-// formatLine returns a text that fits into one line and cannot change the direction of what follows.
+// formatLine joins s into one line and neutralizes characters that could change the direction of the following text.
 func formatLine(s string) string { return wording.JoinLines(s) }
 
-// showControls makes characters visible that change the direction of text, so that code reads as it is. They stay valid JSON.
+// showControls escapes control characters, including those that change the text direction, so that they can't disguise
+// a payload. The escapes are valid in JSON strings.
 func showControls(s string) string {
 	var b strings.Builder
 	for _, r := range s {
@@ -125,7 +123,7 @@ func showControls(s string) string {
 	return b.String()
 }
 
-// shorten cuts a text that has more than so many characters.
+// shorten truncates s to most runes, adding an ellipsis if it cut anything.
 func shorten(s string, most int) string {
 	if len(s) <= most {
 		return s

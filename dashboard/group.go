@@ -12,11 +12,10 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// The page of a group answers "is it keeping up, and if not, why?". This file collects its parts: the problems
-// (problems.go), the pictures of the partitions (ledger.go), the keys, the retries by reason, and the processes. The
-// verdict, its first cause and the charts must fit on the first screen.
+// The group page answers "is it keeping up, and if not, why?". It shows the problems (problems.go), the partition
+// diagrams (ledger.go), the keys, the retries by reason, and the processes. The verdict, its main cause and the charts
+// must fit on the first screen.
 
-// groupPage says what a group has done, what not, and why.
 type groupPage struct {
 	rheo.GroupInfo
 	Title, Text string
@@ -24,23 +23,22 @@ type groupPage struct {
 	Sample      string // says what is based on a sample
 	Report      diagnosis.Report
 	Problems    []problem
-	Strips      []strip // the partitions that are worth a large picture
-	All         []strip // all partitions as small pictures; empty if Strips has them all
-	Hidden      int     // partitions without a picture
+	Strips      []strip // the partitions that get a large diagram
+	All         []strip // small diagrams of all partitions; empty if Strips has them all
+	Hidden      int     // the number of partitions without a diagram
 	Keys        keyRows
-	HandlerTime time.Duration // 0 if no process has reported one
+	HandlerTime time.Duration // 0 if no process has reported it
 	Consumers   []processRow
 	Work        []workRow
 	Retries     []reasonView
 	MoreReasons int64
-	Event       *eventView // one of the events that wait for a retry
+	Event       *eventView // the selected event among Retries
 	Charts      []*chart
 	Settings    string
-	Changed     string // the last change of the settings
+	Changed     string // describes the last change to the settings
 	Actions     []offer
 }
 
-// loadGroup returns the page of one group.
 func (v *view) loadGroup(ctx context.Context) (any, error) {
 	id := v.groupID()
 	g, err := v.findGroup(ctx, id)
@@ -91,7 +89,8 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		page.Event.MaxAttempts = max(0, g.Config.MaxAttempts)
 		isOutage := slices.ContainsFunc(page.Problems, func(p problem) bool { return p.Cause == diagnosis.AllFailing })
 		if isOutage && v.Query.Get("event") == "" {
-			page.Event.Actions = nil // it is only an example of an outage, and must not be given up
+			// The event is only shown as an example of the outage, so don't suggest giving up on it.
+			page.Event.Actions = nil
 		}
 	}
 	page.Actions = append(page.Actions, v.offerPause(g), v.offerPauseOfKey(id), offer{
@@ -101,16 +100,14 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	return page, nil
 }
 
-// findGroup returns the progress of a group that exists.
 func (v *view) findGroup(ctx context.Context, id groupID) (*rheo.GroupInfo, error) {
 	if g := v.Progress.findStream(id.Stream).findGroup(id.Group); g != nil {
 		return g, nil
 	}
-	g, err := v.group(id).Info(ctx) // it is new, or this returns the right error
+	g, err := v.group(id).Info(ctx) // the group is either new or missing, and Info tells which
 	return &g, err
 }
 
-// describeGroup returns the headline of a group and what follows it.
 func describeGroup(g *rheo.GroupInfo, problems []problem, keepsUp bool) (title, text string) {
 	switch {
 	case len(problems) > 0:
@@ -160,7 +157,8 @@ func describeSettings(g *rheo.GroupInfo) string {
 	return text
 }
 
-// chooseStrips splits the partitions into those with a large picture and those with a small one.
+// chooseStrips decides which partitions get a large diagram. With only a few partitions, all do. Otherwise only the
+// slowest troubled partitions do, and up to 128 partitions get a small diagram.
 func (v *view) chooseStrips(strips []strip) (large, small []strip, hidden int) {
 	const (
 		few  = 8
@@ -189,7 +187,6 @@ func (v *view) chooseStrips(strips []strip) (large, small []strip, hidden int) {
 	return large[:min(len(large), few)], small, hidden
 }
 
-// showRetries returns why events wait for a retry.
 func (v *view) showRetries(reasons []*reason, mayGiveUp bool) []reasonView {
 	views := make([]reasonView, len(reasons))
 	for i, r := range reasons {

@@ -11,16 +11,16 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// For rates and charts, the dashboard keeps samples of the last hour in memory. If a group had finished 1,200 events a
-// minute ago and 1,800 now, it handles 10 a second. For the time before its start, it has the group's stored timeline.
+// For rates and charts, the dashboard keeps an hour of samples in memory. If a group had finished 1,200 events a minute
+// ago and has finished 1,800 now, it is handling 10 per second. The group's stored timeline covers the time before the
+// dashboard started.
 
 const (
 	sampleInterval = time.Minute
-	// minSpan is the time over which the number of events a second is measured, at least.
+	// minSpan is the shortest span over which we measure a rate.
 	minSpan = 5 * time.Second
 )
 
-// history remembers the progress of all groups over the last hour.
 type history struct {
 	mu      sync.Mutex
 	samples []sample
@@ -36,19 +36,19 @@ type sample struct {
 
 type groupID struct{ Stream, Group string }
 
-// point is the state of a group at one time. The numbers of events a second are since the point before.
+// point is a group's state at one time. Its rates are per second, measured since the previous point.
 type point struct {
 	At                time.Time
 	Appended, Handled float64
 	Unfinished        float64
-	HandlerTime       time.Duration // 0 if it is not known
-	// For a group with a filter, Handled is what the handlers report, and Passed is the rate by the store's counts, which
-	// include skipped events. If there is no report, Handled is unknown and IsUnreported is true.
+	HandlerTime       time.Duration // 0 if unknown
+	// Passed is the rate according to the store's counts, which include events that a filter skips. For a group with a
+	// filter, Handled must therefore come from the handlers' reports, and IsUnreported is true if there were none.
 	Passed       float64
 	IsUnreported bool
 }
 
-// add keeps one sample a minute, and the latest one. In the first minutes it keeps more, so that the charts appear soon.
+// add keeps one sample per minute, plus the latest. It samples more often at first, so that the charts appear quickly.
 func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
 	now := sample{at: p.At, groups: make(map[groupID]rheo.Sample)}
 	for i := range p.Streams {
@@ -91,7 +91,7 @@ func (h *history) samplesOf(id groupID) (own []rheo.Sample) {
 	return own
 }
 
-// pointsOf returns what is known about the last hour of a group, the oldest point first. Stored is from its timeline.
+// pointsOf returns a group's last hour, oldest first. stored holds the samples from the group's timeline.
 func (h *history) pointsOf(g *rheo.GroupInfo, stored []rheo.Sample) (points []point) {
 	own := h.samplesOf(groupID{g.Stream, g.Name})
 	samples := slices.DeleteFunc(slices.Clone(stored), func(s rheo.Sample) bool {
@@ -103,7 +103,7 @@ func (h *history) pointsOf(g *rheo.GroupInfo, stored []rheo.Sample) (points []po
 		s := &samples[i]
 		seconds := max(s.At.Sub(before.At), time.Second).Seconds()
 		appended := s.Appended - before.Appended
-		finished := appended - (s.Unfinished - before.Unfinished) // a replay makes it negative
+		finished := appended - (s.Unfinished - before.Unfinished) // negative after a replay
 		p := point{
 			At: s.At, Unfinished: float64(s.Unfinished), HandlerTime: s.HandlerTime,
 			Appended: float64(max(0, appended)) / seconds,
@@ -124,7 +124,6 @@ func (h *history) pointsOf(g *rheo.GroupInfo, stored []rheo.Sample) (points []po
 
 func hasFilter(g *rheo.GroupInfo) bool { return !reflect.ValueOf(g.Config.Filter).IsZero() }
 
-// selectReported returns the points whose Handled is known.
 func selectReported(points []point) []point {
 	return slices.DeleteFunc(slices.Clone(points), func(p point) bool { return p.IsUnreported })
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A handler that hangs makes no error, so no other part of the pages would show it. This file lists the events that
-// have been in flight for the longest time, and has the action that stops the work on one.
+// A hanging handler produces no error, so it would not appear among the failures. This file lists the events that have
+// been in flight longest, and lets users cancel their handlers.
 
 const giveUpInFlight = "give-up-in-flight"
 
@@ -24,7 +24,8 @@ var giveUpInFlightAction = action{
 	},
 }
 
-// listUnfinished returns all pending events, because the one that a person has seen in flight may have failed or ended a step since.
+// listUnfinished returns all pending events instead of only those in flight, because the selected event may have failed
+// or finished a step since the user saw it.
 func (d *Dashboard) listUnfinished(ctx context.Context, s *selection) ([]failure, error) {
 	if len(s.Events) == 0 {
 		return nil, fmt.Errorf("%w: events in flight can only be selected one by one", rheo.ErrInvalid)
@@ -42,7 +43,6 @@ func (d *Dashboard) listUnfinished(ctx context.Context, s *selection) ([]failure
 	return all, err
 }
 
-// offerGiveUp returns the button that stops the work of a group on one event.
 func (v *view) offerGiveUp(id groupID, e *rheo.Event) offer {
 	o := v.offer(giveUpInFlight, selection{groupID: id}.only(placeOf(e)), failure{ID: e.ID})
 	o.Label = "Give up in " + id.Group + "…"
@@ -50,16 +50,15 @@ func (v *view) offerGiveUp(id groupID, e *rheo.Event) offer {
 	return o
 }
 
-// workRow is an event that a handler works on.
 type workRow struct {
 	*pendingEvent
 	GiveUp offer
 }
 
-// SeenFor returns for how long pages have seen the event in flight.
+// SeenFor returns how long the dashboard has seen the event in flight.
 func (r workRow) SeenFor() time.Duration { return time.Since(r.Seen) }
 
-// listWork returns the events that have been in flight for the longest time. An event between two steps counts as in flight.
+// listWork returns the events that have been in flight longest. A long job between two steps counts as in flight.
 func (v *view) listWork(id groupID, pending []pendingEvent) []workRow {
 	const most = 5
 	var rows []workRow

@@ -4,17 +4,17 @@ import (
 	"strings"
 )
 
-// This file formats payloads for the pages. It works on the text, and stops at a limit, so that the cost of showing a
-// payload does not depend on its size.
+// This file formats payloads without parsing them and stops at a limit, so that showing a large payload costs no more
+// than showing a small one.
 
-// formatJSON returns valid JSON with one field in a line, but only the first limit bytes or a few more. Json.Indent would format all of it,
-// and make a payload of brackets a thousand times longer.
+// formatJSON indents a valid JSON document, stopping after about limit bytes of output. json.Indent would format the
+// whole document, and could make a deeply nested payload a thousand times longer.
 func formatJSON(document []byte, limit int) (text string, complete bool) {
 	p := jsonPrinter{}
 	return p.print(document, limit)
 }
 
-// summarizeJSON returns the beginning of a document in one line, without the braces around it.
+// summarizeJSON returns the start of a document on one line, without the outer braces.
 func summarizeJSON(document []byte) string {
 	const most = 160
 	p := jsonPrinter{oneLine: true}
@@ -34,7 +34,7 @@ type jsonPrinter struct {
 	depth   int
 	isEmpty bool // nothing has followed the last opening bracket
 	inText  bool
-	escaped bool // the next character of the text belongs to a backslash
+	escaped bool // the previous byte was a backslash inside a string
 }
 
 func (p *jsonPrinter) print(document []byte, limit int) (text string, complete bool) {

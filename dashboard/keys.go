@@ -2,20 +2,18 @@ package dashboard
 
 import "slices"
 
-// One key can be throttled, fail, and have events behind it, all at once. The page of a group has one row for it.
-
-// keyRow says why the events of a key, of a type or of the whole group wait.
+// keyRow says why the events of a key, a type or the whole group are waiting. A key can be throttled, failing and
+// backed up all at once, and still gets only one row.
 type keyRow struct {
 	Field, Value string // as in failingRow
 	Limits       []limitRow
 	Failing      *failingRow
-	First        *pendingEvent // the event behind which others wait
+	First        *pendingEvent // the event that the key's other events are waiting for
 	Offers       []offer
 }
 
 type keyRows []*keyRow
 
-// findOrAdd returns the row with this field and value.
 func (rows *keyRows) findOrAdd(field, value string) *keyRow {
 	for _, row := range *rows {
 		if row.Field == field && row.Value == value {

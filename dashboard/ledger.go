@@ -10,31 +10,33 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file draws a partition as a strip, from the frontier to the last event. Neighbors in the same state are one run:
+// This file draws a partition as a strip from the frontier (the committed offset) to the last event. Adjacent events in
+// the same state form a run:
 //
 //	| done | retry | 40 done | A | B | 5,000 new |
 //	       ^ the frontier: event 101 keeps failing; consumers A and B have events in flight
 //
-// The pages read no ledger for this. The runs follow from the group's pending events.
+// The runs are derived from the group's pending events, not read from its ledger.
 
-// strip is the picture of a partition: what a group has done, and what not. Everything before the frontier is done.
+// strip is the diagram of a group's progress in one partition.
 type strip struct {
 	rheo.PartitionInfo
 	Runs   []run
-	Failed *pendingEvent // the first event that waits for a retry, if any
+	Failed *pendingEvent // the first event that is waiting for a retry, if any
 }
 
-// run is a part of the partition whose events are in the same state.
+// A run is a range of events in the same state.
 type run struct {
 	State    string // done, flight, retry or new
 	Count    int64
-	First    int64  // the sequence of the first event; 0 if the run stands for several
-	Letter   string // of the consumer that has the events
+	First    int64  // the first event's sequence; 0 if several runs were merged
+	Letter   string // the consumer's label
 	Consumer string
 	Attempt  int
 	Until    time.Time // the next attempt, or the end of the lease
-	Seen     time.Time // since when the events have been in flight, at least
-	// HeldUp is how many of the events wait for an earlier one with the same key. They are notches in a run that is done otherwise.
+	Seen     time.Time // when the dashboard first saw the events in flight
+	// HeldUp counts the events that are waiting for an earlier event with the same key. They are drawn as notches in an
+	// otherwise finished run.
 	HeldUp int64
 
 	X, Width float64 // in percent of the strip
@@ -46,11 +48,10 @@ const (
 	maxNotches = 12
 )
 
-// drawPartitions returns the pictures of all partitions of a group. Unless the pending events could be listed, it
-// only draws the counts.
+// drawPartitions returns a strip per partition. If the pending events could not be listed, it draws only the counts.
 func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []pendingEvent, isListed bool) []strip {
 	id := groupID{g.Stream, g.Name}
-	// If there are too many pending events, the last partitions have no details.
+	// If the list of pending events was truncated, the partitions from that point on are drawn from their counts.
 	incomplete := math.MaxInt
 	if !isListed {
 		incomplete = 0
@@ -75,7 +76,6 @@ func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []pendingEvent, is
 	return strips
 }
 
-// summarizeRuns returns one run for each state.
 func summarizeRuns(p *rheo.PartitionInfo) []run {
 	runs := []run{
 		{State: "retry", Count: p.Retrying - p.Behind - p.PutOff},
@@ -85,7 +85,7 @@ func summarizeRuns(p *rheo.PartitionInfo) []run {
 	return slices.DeleteFunc(runs, func(r run) bool { return r.Count <= 0 })
 }
 
-// findRuns returns what follows the frontier. The pending events were read a moment after the information about the partition.
+// findRuns returns the runs after the frontier. pending was read slightly later than p, so the two may disagree.
 func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []pendingEvent) []run {
 	var runs []run
 	add := func(r run) {
@@ -137,7 +137,7 @@ func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []pendin
 	return joinLastRuns(runs, maxRuns)
 }
 
-// joinLastRuns replaces all but the first runs by one for each state.
+// joinLastRuns keeps the first kept runs, and merges the rest into one run per state.
 func joinLastRuns(runs []run, kept int) []run {
 	if len(runs) <= kept {
 		return runs
@@ -156,7 +156,7 @@ func joinLastRuns(runs []run, kept int) []run {
 	return runs
 }
 
-// weight is the width of a run before scaling. It grows with the logarithm of the length, so that one event is seen between thousands.
+// weight returns a run's width before scaling. It is logarithmic, so that a single event stays visible among thousands.
 func (r *run) weight() float64 {
 	length := math.Log2(1 + float64(r.Count))
 	switch r.State {
@@ -168,11 +168,11 @@ func (r *run) weight() float64 {
 	return 2 + 1.15*length
 }
 
-// placeRuns gives all runs their place. All strips have the same scale.
+// placeRuns sets the X and Width of every run, using the same scale for all strips.
 func placeRuns(strips []strip) {
 	const narrowest = 1.2
 	largestScale := 3.2
-	if len(strips) == 1 { // there is nothing to compare
+	if len(strips) == 1 { // a single strip can be wider, since it isn't compared with others
 		largestScale = 5
 	}
 	widest := 1.0
@@ -198,10 +198,10 @@ func placeRuns(strips []strip) {
 	}
 }
 
-// Middle returns where the text of the run stands.
 func (r *run) Middle() float64 { return round(r.X + r.Width/2) }
 
-// Notches returns where the marks for held up events stand. They show how many there are, not where, and leave room for the text.
+// Notches returns the X positions of the marks for held-up events. The marks indicate how many there are, not where
+// they are, and stay near the edges to leave room for the label.
 func (r *run) Notches() []float64 {
 	if r.State != "done" {
 		return nil
@@ -217,13 +217,13 @@ func (r *run) Notches() []float64 {
 	return notches
 }
 
-// LeaseWidth returns the length of the line that shows how much of the lease is left. The line is full at 15 seconds, the usual lease.
+// LeaseWidth returns the width of the line that shows the remaining lease. A typical 15-second lease fills the run.
 func (r *run) LeaseWidth() float64 {
 	const full = 15 * time.Second
 	return round(r.Width * min(1, max(0, time.Until(r.Until).Seconds()/full.Seconds())))
 }
 
-// Text returns what is written on the run, if there is room.
+// Text returns the run's label, or "" if it doesn't fit.
 func (r *run) Text() string {
 	const (
 		narrow = 2
@@ -243,7 +243,7 @@ func (r *run) Text() string {
 	return ""
 }
 
-// More returns a longer text that follows on wide screens.
+// More returns a suffix for the label, which only wide screens show.
 func (r *run) More() string {
 	const wide = 9
 	switch {
@@ -257,7 +257,6 @@ func (r *run) More() string {
 	return ""
 }
 
-// Title describes the run in a sentence.
 func (r *run) Title() string {
 	which := countOf(r.Count, "event")
 	if r.Count == 1 && r.First > 0 {
@@ -282,7 +281,6 @@ func (r *run) Title() string {
 	return which + " in flight"
 }
 
-// Title describes the partition in a sentence.
 func (s *strip) Title() string {
 	parts := []string{fmt.Sprintf("Partition %d: done up to event %s", s.Partition, formatNumber(s.Frontier))}
 	for _, r := range joinLastRuns(s.Runs, 0) {

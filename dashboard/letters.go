@@ -10,37 +10,34 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The page of dead letters shows only a few events of each reason. This page lists all that a search finds, 50 at a
-// time, so that a person can pick single ones.
+// The dead letters page shows only a few events per reason. This page lists every match of a search, so that users can
+// pick individual events.
 
-// lettersOnPage is how many dead letters a page lists.
 const lettersOnPage = 50
 
-// lettersPage lists the dead letters of one group that a search has found. It does not change while it is open, so that a row stays
-// what it was when the person selected it.
+// lettersPage lists one group's matching dead letters. It is not updated live, so that rows don't move while the user
+// is selecting them.
 type lettersPage struct {
 	groupID
 	Title   string
 	Warning string
 	Order   *orderWarning
 	Form    letterForm
-	Others  []link // the other groups in which the search has found dead letters
+	Others  []link // other groups with matches
 	Actions []offer
 	Rows    []shownFailure
 	Pager   pager
-	List    string     // the query of this page
-	Event   *eventView // the selected one
+	List    string     // this page's URL query
+	Event   *eventView // the selected event
 }
 
 type link struct{ Text, URL string }
 
-// pager leads to the other pages of a list.
 type pager struct {
 	Text                        string
 	First, Previous, Next, Last string // URLs; empty if there is no such page
 }
 
-// loadLetters returns one page of the dead letters that the search in the URL finds.
 func (v *view) loadLetters(ctx context.Context) (any, error) {
 	s := selection{groupID: v.groupID(), Reason: v.Query.Get("reason"), HasReason: v.Query.Has("reason"), Search: parseSearch(v.Query)}
 	page := &lettersPage{Title: "No dead letter matches", Form: letterForm{selection: s}}
@@ -84,7 +81,8 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 	return page, nil
 }
 
-// listLetters fills in the rows of the page that the URL names. The query q selects the letters.
+// listLetters fills in the rows, pager and selected event for the page number in the URL. q is the URL query that
+// selects letters.
 func (v *view) listLetters(ctx context.Context, page *lettersPage, q url.Values, letters []failure) (err error) {
 	last := (len(letters)-1)/lettersOnPage + 1
 	number, _ := strconv.Atoi(v.Query.Get("page"))

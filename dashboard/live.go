@@ -9,27 +9,28 @@ import (
 	"time"
 )
 
-// An open page stays up to date without a reload. Once a second the server renders it again, and sends it if it differs
-// from the last version. So all logic is in Go, and the script only puts the new HTML in place.
+// To keep an open page current, the server renders it every second and sends it if it has changed. That keeps all logic
+// in Go, and the script only has to swap in the new HTML.
 
 const (
 	updateInterval = time.Second
-	// quietInterval is how long an update may be missing before the browser gets a sign that the connection works. Proxies end silent ones.
+	// quietInterval is how often we send a keepalive while the page is unchanged, because proxies close idle
+	// connections.
 	quietInterval = 15 * time.Second
 	writeTimeout  = 10 * time.Second
 )
 
-// dataLines begins each line as server-sent events need it. A carriage return ends a line, too.
+// dataLines prefixes each line for server-sent events. Carriage returns are replaced, because they also end a line.
 var dataLines = strings.NewReplacer("\r", " ", "\n", "\ndata: ")
 
-// serveUpdates sends the page again whenever it has changed, as server-sent events, until the browser leaves or the dashboard is closed.
+// serveUpdates streams the page as server-sent events until the browser disconnects or the dashboard is closed.
 func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(d.lifetime.Context(), cancel)()
 	browser := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // or else nginx keeps the updates back
+	w.Header().Set("X-Accel-Buffering", "no") // stop nginx from buffering the updates
 	tick := time.NewTicker(updateInterval)
 	defer tick.Stop()
 	var sent []byte
@@ -39,7 +40,8 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 		if err != nil { // the browser has left, or the dashboard is closed
 			return
 		}
-		_ = browser.SetWriteDeadline(time.Now().Add(writeTimeout)) // replaces the timeout of your server, which is for short responses
+		// Override the server's write timeout, which is meant for short responses.
+		_ = browser.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if !bytes.Equal(html, sent) {
 			fmt.Fprintf(w, "data: %s\n\n", dataLines.Replace(string(html)))
 			sent = html
@@ -59,7 +61,7 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 	}
 }
 
-// renderUpdate returns the parts of a page that change. All people who look at the same page get the same bytes.
+// renderUpdate renders the changing parts of a page. Requests for the same URL by the same user share the result.
 func (d *Dashboard) renderUpdate(ctx context.Context, r *http.Request, p page) ([]byte, error) {
 	v := d.newView(r)
 	key := "update " + p.name + " " + r.URL.RawQuery + "\n" + v.User

@@ -7,14 +7,14 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// orderWarning says that a redrive would break a group's order, and has the command that keeps the order.
+// orderWarning warns that a redrive would break a group's order, and suggests a command that preserves it.
 type orderWarning struct{ Text, Command string }
 
 func isOrdered(c *rheo.GroupConfig) bool {
 	return c.Ordering == rheo.OrderingKey || c.Ordering == rheo.OrderingPartition
 }
 
-// warnOfOrder returns nil if the group's dead letters have no order to keep.
+// warnOfOrder returns nil if redriving the group's dead letters would not break any order.
 func (v *view) warnOfOrder(ctx context.Context, id groupID) *orderWarning {
 	g, err := v.findGroup(ctx, id)
 	if err != nil || !isOrdered(&g.Config) {

@@ -10,10 +10,9 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// The first page answers "is something wrong?". It begins with the problems of all groups, the most urgent first. Then
-// each stream has a table with its groups.
+// The overview answers "is something wrong?". It lists the problems of all groups, most urgent first, followed by a
+// table of groups for each stream.
 
-// overviewPage says what needs attention, and then how far behind each group is.
 type overviewPage struct {
 	Title, Text  string
 	Warning      string
@@ -24,13 +23,10 @@ type overviewPage struct {
 }
 
 const (
-	// maxProblems is how many problems the overview explains.
 	maxProblems = 12
-	// maxTables is how many streams the overview lists.
-	maxTables = 100
+	maxTables   = 100
 )
 
-// loadOverview returns the first page.
 func (v *view) loadOverview(ctx context.Context) (any, error) {
 	if v.Progress == nil {
 		return nil, v.StoreError
@@ -79,7 +75,7 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 	return page, nil
 }
 
-// verdicts counts the groups that need attention, and those that keep up. A group can be neither, for example while it catches up.
+// verdicts counts the groups by health. A group may fall into none of the categories, for example while catching up.
 type verdicts struct{ groups, troubled, keepUp, unchecked int }
 
 func (v *verdicts) add(report *diagnosis.Report) {
@@ -117,21 +113,20 @@ func (v *verdicts) describe() (title, text string) {
 	return title, text
 }
 
-// groupTable has the groups of a stream.
 type groupTable struct {
 	Stream  string
-	Arrives float64 // events a second
+	Arrives float64 // events per second
 	Rows    []groupRow
-	// Others is how many groups have no row, because they have no old event, no pause and no dead letters.
+	// Others counts the groups that get no row because they are not late, not paused and have no dead letters.
 	Others int
 }
 
-// HasRate reports whether the numbers of events a second are known.
 func (t *groupTable) HasRate() bool {
 	return slices.ContainsFunc(t.Rows, func(r groupRow) bool { return r.HasRate })
 }
 
-// urgency returns the value by which streams are sorted: first those whose groups are furthest behind, and then those with a pause or dead letters.
+// urgency ranks the streams when not all fit on the page. Streams whose groups are furthest behind rank highest,
+// followed by streams with a paused group or dead letters.
 func (t *groupTable) urgency() (most time.Duration) {
 	for i := range t.Rows {
 		r := &t.Rows[i]
@@ -148,21 +143,20 @@ func (t *groupTable) urgency() (most time.Duration) {
 type groupRow struct {
 	rheo.GroupInfo
 	Age     time.Duration
-	X       float64 // the age on the axis
-	Handled float64 // events a second
+	X       float64 // the position of Age on the axis
+	Handled float64 // events per second
 	HasRate bool    // Handled is known
 	Spark   string
 }
 
-// IsLate reports whether the group is worth a look.
 func (r *groupRow) IsLate() bool { return r.Age >= 10*time.Second }
 
-// OnlyRetries reports whether the group has handled everything except events that wait for a time, and those behind them.
+// OnlyRetries reports whether the group is late only because of delayed events and the events queued behind them.
 func (r *groupRow) OnlyRetries() bool {
 	return r.IsLate() && r.Paused == "" && r.WaitingForTime > 0 && r.NotReached+r.Ready == 0
 }
 
-// Say returns what is late.
+// Say returns a label such as "3 events" if only delayed events make the group late, or else "".
 func (r *groupRow) Say() string {
 	if r.OnlyRetries() {
 		return countOf(r.WaitingForTime+r.WaitingForKey, "event")
@@ -170,7 +164,8 @@ func (r *groupRow) Say() string {
 	return ""
 }
 
-// newGroupTable returns the table of a stream. If there are many groups, it leaves out those with nothing to see.
+// newGroupTable returns a stream's table. If it has many groups and shares the page with other streams, the healthy
+// groups are left out.
 func (v *view) newGroupTable(s *streamProgress, streams int) groupTable {
 	const most = 8
 	table := groupTable{Stream: s.Name}

@@ -20,19 +20,17 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
-// Each page has a template and a function that loads its data. This file lists the pages, and does what they all need:
-// it makes the view for a request, calls the function, and renders the result or the error. To add a page, add
-// NAME.html and an entry to pages.
+// Each page consists of a template and a function that loads its data. To add a page, add NAME.html and an entry in
+// pages.
 
-// page is a page that people can look at. The template NAME.html has its text.
 type page struct {
 	name   string
-	isLive bool // it changes while it is open
-	// load returns the data of the page. Its field Title is the title of the page.
+	isLive bool // the page is updated while it is open
+	// load returns the template's data, which must have a Title field.
 	load func(v *view, ctx context.Context) (any, error)
 }
 
-// pages has all pages by the last part of their path.
+// pages is keyed by the last segment of the URL path.
 var pages = map[string]page{
 	"":             {"overview", true, (*view).loadOverview},
 	"stream":       {"stream", true, (*view).loadStream},
@@ -46,13 +44,12 @@ var pages = map[string]page{
 	"find":         {"find", false, (*view).loadFind},
 }
 
-// view is one look at a page.
+// A view holds the state of one request for a page.
 type view struct {
 	*Dashboard
-	Query    url.Values
-	User     string    // who may change things; "" if the person can only look
-	Progress *progress // of all groups; old if StoreError is not nil, and nil if the store has never answered
-	// StoreError is why the store does not answer.
+	Query      url.Values
+	User       string    // "" if the visitor has read-only access
+	Progress   *progress // stale if StoreError is set, and nil if the store has never responded
 	StoreError error
 }
 
@@ -64,25 +61,22 @@ func (d *Dashboard) newView(r *http.Request) *view {
 	return v
 }
 
-// Name returns the name of the dashboard.
 func (v *view) Name() string { return v.options.Name }
 
-// groupID returns the group that the URL names.
+// groupID returns the group named in the URL.
 func (v *view) groupID() groupID { return groupID{v.Query.Get("stream"), v.Query.Get("group")} }
 
-// frame has the data for the templates.
+// frame is the root value of every template.
 type frame struct {
 	*view
 	page  page
-	Page  any // what the page has loaded
+	Page  any // the result of page.load
 	Now   time.Time
 	Files map[string]string // the versions of the static files
 }
 
-// PageName returns the name of the page.
 func (f *frame) PageName() string { return f.page.name }
 
-// IsLive reports whether the page changes while it is open.
 func (f *frame) IsLive() bool { return f.page.isLive }
 
 // Names returns the streams and groups that the search field suggests.
@@ -100,7 +94,8 @@ func (f *frame) Names() []string {
 	return names[:min(len(names), most)]
 }
 
-// render returns the page as HTML. Updates have only the parts that change, and no time: they are sent only if they differ.
+// render returns the page as HTML. An update contains only the parts that change. It omits the current time, because
+// updates are only sent when they differ from the previous one.
 func (v *view) render(ctx context.Context, p page, isUpdate bool) (html []byte, status int) {
 	v.Progress, v.StoreError = v.readProgress(ctx)
 	data, err := p.load(v, ctx)
@@ -130,11 +125,10 @@ func (d *Dashboard) servePage(w http.ResponseWriter, r *http.Request, p page) {
 	_, _ = w.Write(html)
 }
 
-// errorPage is what people see in place of a page.
 type errorPage struct{ Title, Text string }
 
 func describeError(err error) errorPage {
-	const most = 1000 // an error may repeat what somebody has typed
+	const most = 1000 // an error may quote user input
 	text := shorten(strings.TrimPrefix(err.Error(), "rheo: "), most)
 	switch {
 	case errors.Is(err, rheo.ErrNotFound):
@@ -164,7 +158,7 @@ var (
 	staticFiles embed.FS
 )
 
-// templates returns the templates of all pages by their name. Each has the frame and the parts that pages share.
+// templates maps each page's name to its template, which includes the frame and the shared parts.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.New("").Funcs(template.FuncMap{
 		"number": formatNumber[int64], "count": countOf[int64], "rate": formatRate, "duration": formatDuration,
@@ -184,7 +178,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	return all
 })
 
-// fileVersions returns a version for each static file, so that browsers can keep the files until they change.
+// fileVersions returns a content hash for each static file, so that browsers can cache the file until it changes.
 var fileVersions = sync.OnceValue(func() map[string]string {
 	versions := make(map[string]string)
 	files, _ := fs.Glob(staticFiles, "static/*")

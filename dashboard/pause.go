@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/dashboard/times"
 )
 
-// offerPause returns the button that pauses a group, or the one that resumes it.
+// offerPause returns the Pause button, or the Resume button if the group is paused.
 func (v *view) offerPause(g *rheo.GroupInfo) offer {
 	id := groupID{g.Stream, g.Name}
 	if g.Paused != "" {
@@ -29,7 +29,7 @@ func (v *view) offerPauseAction(a action, id groupID) offer {
 	}
 }
 
-// confirmPause returns the question before a pause, or before its end.
+// confirmPause returns the confirmation for pausing or resuming a group.
 func (v *view) confirmPause(ctx context.Context, a action, id groupID) (*confirmPage, error) {
 	g, err := v.findGroup(ctx, id)
 	if err != nil {
@@ -58,7 +58,6 @@ func (v *view) runPause(ctx context.Context, a action, id groupID, form url.Valu
 	return int(g.Unfinished), v.group(id).Pause(ctx, reason, until)
 }
 
-// parsePause reads the form that asks why a pause begins, and for how long.
 func (v *view) parsePause(form url.Values) (reason string, until time.Time, err error) {
 	if text := form.Get("for"); text != "" {
 		length, err := times.ParseDuration(text)

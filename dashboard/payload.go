@@ -9,17 +9,17 @@ import (
 	"github.com/rheo-go/rheo/internal/jsonscan"
 )
 
-// With [Options.ShowPayload], a program hides parts of its payloads from the people who use the pages. A search must
-// not give these parts away: a person who may ask the store for payload.iban = "DE02…" learns the value from the
-// answer. So conditions on payloads are applied here, to what people may see.
+// [Options.ShowPayload] lets a program hide parts of its payloads from the dashboard's users. A search must not leak
+// those parts: anyone who can ask the store for payload.iban = "DE02…" learns the value from the result. This file
+// therefore evaluates payload conditions itself, against the transformed payload.
 
-// showPayload returns the payload as people may see it. Each payload passes it before a page shows or searches it.
+// showPayload applies Options.ShowPayload. Every payload must go through it before it is shown or searched.
 func (d *Dashboard) showPayload(e rheo.Event) (shown json.RawMessage) {
 	if d.options.ShowPayload == nil {
 		return e.Payload
 	}
 	defer func() {
-		if v := recover(); v != nil { // its value may contain what has to stay hidden
+		if v := recover(); v != nil { // don't show the panic value, which may contain hidden data
 			shown = rheo.JSON("This payload is hidden, because Options.ShowPayload has panicked.")
 			d.logPanic.Do(func() {
 				d.options.Logger.Error("Options.ShowPayload of the dashboard has panicked", "id", e.ID, "panic", v)
@@ -37,13 +37,13 @@ func isPayloadField(name string) bool {
 	return name == "payload" || strings.HasPrefix(name, "payload.")
 }
 
-// searchesShownPayload reports whether a search is about payloads that the store does not have in this form.
+// searchesShownPayload reports whether a search has payload conditions that must not be passed to the store.
 func (d *Dashboard) searchesShownPayload(s *search) bool {
 	return d.options.ShowPayload != nil && slices.ContainsFunc(s.Conditions, func(c condition) bool { return isPayloadField(c.Field) })
 }
 
-// parseShownSearch returns the part of a search that the store can apply, and a function for the rest. If the store compared payloads,
-// its answers would tell people what Options.ShowPayload hides.
+// parseShownSearch splits a search into a filter that is safe to pass to the store, and a function that checks the
+// payload conditions.
 func (d *Dashboard) parseShownSearch(s *search) (stored rheo.Filter, matches func(e rheo.Event) bool, err error) {
 	stored, err = s.filter()
 	if err != nil || !d.searchesShownPayload(s) {

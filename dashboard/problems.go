@@ -8,23 +8,22 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// People should not have to read numbers to find out that something is wrong. Package diagnosis turns the state of a
-// group into findings. This file adds what a page shows beside each: a sign, a picture, and a button or a command.
+// Users shouldn't have to read numbers to notice that something is wrong. Package diagnosis turns a group's state into
+// findings, and this file gives each finding an icon, a diagram, and a button or command.
 
-// problem is a finding about a group.
 type problem struct {
 	groupID
 	diagnosis.Finding
-	Outlook string // of the backlog; only the first problem of a group has it
-	Line    string // the command, for a shell
-	Strip   *strip // the partition that waits
+	Outlook string // set only on one of a group's problems
+	Line    string // the suggested command, quoted for a shell
+	Strip   *strip // the first partition with a retry
 	Bars    *bars  // when events became dead letters
-	Resume  offer  // if the group is paused
+	Resume  offer  // set if the group is paused
 
 	state *diagnosis.State
 }
 
-// Sign names the picture before the problem.
+// Sign returns the name of the problem's icon.
 func (p *problem) Sign() string {
 	switch p.Cause {
 	case diagnosis.DeadLetters:
@@ -37,10 +36,10 @@ func (p *problem) Sign() string {
 	return "late"
 }
 
-// readStates returns what the diagnosis needs to know about the groups. Pages with the same key share the result.
-// A state whose details could not be read says so in its report.
+// readStates loads the groups' states for diagnosis. Requests with the same key share the result. Read errors are not
+// returned, because each state's report says what is missing.
 func (v *view) readStates(ctx context.Context, key string, groups ...rheo.GroupInfo) ([]diagnosis.State, error) {
-	const limitGroups = 4 * maxProblems // most groups with limits have no problem
+	const limitGroups = 4 * maxProblems // more than maxProblems, because most limits cause no problem
 	return share(ctx, v.Dashboard, "states "+key, func(ctx context.Context, _ []diagnosis.State) ([]diagnosis.State, error) {
 		ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 		defer cancel()
@@ -55,7 +54,6 @@ func (v *view) readStates(ctx context.Context, key string, groups ...rheo.GroupI
 	})
 }
 
-// listProblems returns the current findings of a group, the worst first.
 func listProblems(s *diagnosis.State, report *diagnosis.Report) (problems []problem) {
 	for _, f := range report.Current() {
 		problems = append(problems, problem{groupID: groupID{s.Group.Stream, s.Group.Name}, Finding: f, state: s})
@@ -67,7 +65,6 @@ func listProblems(s *diagnosis.State, report *diagnosis.Report) (problems []prob
 	return problems
 }
 
-// illustrate adds the command, the button and the picture to problems that a page shows.
 func (v *view) illustrate(problems []problem) {
 	for i := range problems {
 		p := &problems[i]
@@ -87,7 +84,8 @@ func (v *view) illustrate(problems []problem) {
 	}
 }
 
-// drawFailingPartition returns the picture of the first partition with a retry, or nil if the state has none.
+// drawFailingPartition draws the first partition with a retry. It returns nil if there is no such partition, or if the
+// list of pending events is incomplete.
 func (d *Dashboard) drawFailingPartition(s *diagnosis.State) *strip {
 	first := slices.IndexFunc(s.Pending, func(e rheo.PendingEvent) bool { return isRetry(&e) })
 	if first < 0 {
@@ -97,7 +95,7 @@ func (d *Dashboard) drawFailingPartition(s *diagnosis.State) *strip {
 	one := s.Group
 	one.Partitions = one.Partitions[partition : partition+1]
 	if s.MorePending {
-		return nil // the picture would show the others as done
+		return nil // the diagram would show the unlisted events as done
 	}
 	pending := make([]pendingEvent, len(s.Pending))
 	for i := range pending {

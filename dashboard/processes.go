@@ -6,12 +6,11 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A process is known by its heartbeat, by its leases, or by both. The page of a group has one row for it.
-
-// processRow is a process that runs a group. Without a heartbeat, its ProcessInfo has only the name.
+// processRow is a process that we know from its heartbeat, its leases or both. Without a heartbeat, only its name is
+// set.
 type processRow struct {
 	rheo.ProcessInfo
-	Letter   string // in the pictures; empty if it has no event
+	Letter   string // its label in the diagrams; empty if it has no events in flight
 	InFlight int
 }
 

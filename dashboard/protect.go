@@ -10,11 +10,10 @@ import (
 	"strings"
 )
 
-// The pages show payloads and keys that strangers have written, to people who may change things. This file has the two
-// defenses that apply to every request: headers that forbid foreign scripts, and a check that the request has not come
-// from another website.
+// The pages show untrusted payloads and keys to users who may be allowed to change things. Two defenses apply to every
+// request: headers that forbid foreign scripts, and a check that the request did not come from another website.
 
-// setSecurityHeaders makes the browser ignore everything in a page that is not from this package, if a payload ever got there as HTML.
+// setSecurityHeaders tells the browser to load and run only our own files, in case a payload ever escapes HTML quoting.
 func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; "+
 		"form-action 'self'; base-uri 'none'; frame-ancestors 'self'")
@@ -24,7 +23,7 @@ func setSecurityHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// checkRequest refuses what another website sends through the browser of somebody who may use the dashboard.
+// checkRequest guards against cross-site request forgery and DNS rebinding.
 func (d *Dashboard) checkRequest(r *http.Request) error {
 	if err := d.protector.Check(r); err != nil {
 		return errors.New("the request comes from another website")

@@ -8,28 +8,27 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// Ten people who watch a page must not put ten times the load on the store, least of all during an outage. So each read
-// has a key, and pages share its result while it is fresh. A read that took 300ms is fresh for 2.7s.
+// Ten people watching a page must not put ten times the load on the store, least of all during an outage. Every read
+// therefore has a key, and pages share its result while it is fresh.
 
 const (
 	readTimeout = 10 * time.Second
-	// detailsTimeout is for reads that a page can do without.
+	// detailsTimeout applies to optional reads, so that the page can still be rendered without them.
 	detailsTimeout = 8 * time.Second
-	minFreshTime   = time.Second // between two equal reads
+	minFreshTime   = time.Second // the minimum time between two reads with the same key
 	unusedAfter    = 2 * sampleInterval
 )
 
-// reads lets all open pages share what one of them has read from the store.
 type reads struct {
 	mu    sync.Mutex
 	byKey map[string]*read
 }
 
-// read is one read of the store, under way or done.
+// A read is a store read that is either in progress or complete.
 type read struct {
 	done     chan struct{} // closed when the other fields are set
 	ended    time.Time
-	freshFor time.Duration // for which the value is fresh
+	freshFor time.Duration
 	value    any
 	err      error
 }
@@ -43,8 +42,9 @@ func (r *read) isDone() bool {
 	}
 }
 
-// share returns what load returns, or has returned for the same key a short time ago. Load gets the previous value. A value is used for at
-// least a second, and for nine times as long as it took to read, so that a page keeps the store busy for at most a tenth of the time.
+// share returns a fresh cached result for key, or else calls load with the previous value. A result stays fresh for
+// nine times as long as it took to load, and at least a second, so that each read keeps the store busy for at most a
+// tenth of the time.
 func share[T any](ctx context.Context, d *Dashboard, key string, load func(ctx context.Context, before T) (T, error)) (T, error) {
 	r, before := d.reads.begin(key)
 	if before != nil {
@@ -62,7 +62,8 @@ func share[T any](ctx context.Context, d *Dashboard, key string, load func(ctx c
 	return value, r.err
 }
 
-// begin returns the latest read with this key. If the caller has to carry it out, begin also returns the one before.
+// begin returns the current read for key. If before is not nil, r is new and the caller must perform it; before then
+// holds the previous result.
 func (rs *reads) begin(key string) (r, before *read) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -86,7 +87,8 @@ func (rs *reads) begin(key string) (r, before *read) {
 	return r, before
 }
 
-// loadInto carries out the read. Others may wait for it, so it goes on if the browser that has asked for it leaves.
+// loadInto performs the read. Other requests may be waiting for the result, so it continues even if the browser that
+// started it disconnects.
 func loadInto[T any](ctx context.Context, d *Dashboard, r *read, before any, load func(ctx context.Context, before T) (T, error)) {
 	defer close(r.done)
 	ctx, cancel := context.WithTimeout(storehook.MarkMonitoring(context.WithoutCancel(ctx)), readTimeout)
@@ -97,12 +99,12 @@ func loadInto[T any](ctx context.Context, d *Dashboard, r *read, before any, loa
 	r.value, r.err = load(ctx, valueBefore)
 	r.ended = time.Now()
 	r.freshFor = max(minFreshTime, 9*r.ended.Sub(began))
-	if r.err != nil { // the store may soon answer again
+	if r.err != nil { // retry sooner, since the store may recover
 		r.freshFor = max(minFreshTime, r.ended.Sub(began))
 	}
 }
 
-// forget makes the next pages read everything again. Call it after a change.
+// forget clears the cache. Call it after an action, so that the next page shows the change.
 func (rs *reads) forget() {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

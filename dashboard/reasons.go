@@ -10,54 +10,51 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
-// This file sorts failures by their cause, and prepares them for the pages. "order 1041 has no address" and thousands
-// like it become one entry, "order … has no address", with buttons that concern all of them. Package reasons decides
-// which errors are alike.
+// This file groups failures by cause. "order 1041 has no address" and thousands of similar errors become one entry,
+// "order … has no address", whose buttons apply to them all. Package reasons decides which errors are alike.
 
-// failure is an event that a group could not handle: a dead letter, or an event that waits for a retry.
+// A failure is a dead letter, or an event that is waiting for a retry.
 type failure struct {
 	groupID
 	place
-	ID, Type, Key string // of the event
+	ID, Type, Key string
 	Attempts      int
 	Error         string
-	IsRetry       bool      // the group will try again
-	At            time.Time // when it gave up, or will try again
+	IsRetry       bool      // false for a dead letter
+	At            time.Time // when the group gave up, or when it will retry
 }
 
-// Headline returns the error without its stack.
+// Headline returns the error on one line, without its stack trace.
 func (f *failure) Headline() string { return reasons.Headline(f.Error) }
 
-// Message returns the error without its stack, and with its lines.
+// Message returns the error with its line breaks, but without its stack trace.
 func (f *failure) Message() string {
 	message, _ := reasons.SplitStack(f.Error)
 	return message
 }
 
-// Stack returns where the handler has panicked, or "".
+// Stack returns the stack trace if the handler panicked, or else "".
 func (f *failure) Stack() string {
 	_, stack := reasons.SplitStack(f.Error)
 	return strings.ReplaceAll(stack, "\t", "  ")
 }
 
-// reason has the failures of a group that probably have one cause.
+// A reason collects a group's failures that probably have the same cause.
 type reason struct {
 	groupID
-	Text     string // the error, with … in place of what differs
+	Text     string // the error, with … for the parts that vary
 	Types    []string
-	Failures []failure // the last ones first
+	Failures []failure // newest first
 }
 
-// maxTypes is how many types of events a reason names.
+// maxTypes is how many event types are listed per reason.
 const maxTypes = 5
 
-// First returns the time of the first failure.
 func (r *reason) First() time.Time { return r.Failures[len(r.Failures)-1].At }
 
-// Last returns the time of the last failure.
 func (r *reason) Last() time.Time { return r.Failures[0].At }
 
-// groupReasons sorts failures by their reasons, the most frequent reason first.
+// groupReasons groups failures by reason, most frequent first.
 func groupReasons(failures []failure) []*reason {
 	errors := make([]string, len(failures))
 	for i := range failures {
@@ -98,35 +95,30 @@ func sortLastFirst(failures []failure) {
 	})
 }
 
-// limitReasons returns the reasons that fit on a page, and how many do not.
 func limitReasons(reasons []*reason) (shown []*reason, more int64) {
 	const most = 12
 	shown = reasons[:min(len(reasons), most)]
 	return shown, int64(len(reasons) - len(shown))
 }
 
-// reasonView shows a reason with what the person can do about it.
 type reasonView struct {
 	*reason
 	IsOpen  bool
-	Bars    *bars // when the group gave up; nil if it still tries
+	Bars    *bars // when the group gave up; nil for retries
 	Shown   []shownFailure
 	Actions []offer
-	ListURL string // the page that lists them all; "" for retries
+	ListURL string // lists all the failures; "" for retries
 }
 
-// shownFailure is a failure with a link to its details.
 type shownFailure struct {
 	*failure
 	URL        string
-	Differs    string // the part of the error that others with the same reason do not have
+	Differs    string // the parts of this error that … stands for in the reason
 	IsSelected bool
 }
 
-// Count returns how many events have failed for this reason.
 func (r *reasonView) Count() int64 { return int64(len(r.Failures)) }
 
-// Hidden returns how many of them are not shown.
 func (r *reasonView) Hidden() int64 { return int64(len(r.Failures) - len(r.Shown)) }
 
 func newReasonView(r *reason, url func(f *failure) string) reasonView {
@@ -140,8 +132,8 @@ func newReasonView(r *reason, url func(f *failure) string) reasonView {
 	return shown
 }
 
-// selectFailure opens the reason of the event that the URL names, and returns the details of the event. If there is no such event in this
-// group, it takes the last failure of the first reason.
+// selectFailure expands the reason that contains the event named in the URL, and returns that event's details. If group
+// id has no such failure, it selects the newest failure of the first reason.
 func (v *view) selectFailure(ctx context.Context, reasons []reasonView, id groupID) (*eventView, error) {
 	selected := &reasons[0].Failures[0]
 	open := &reasons[0]

@@ -11,22 +11,21 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A replay can deliver millions of events again. So this page lets a person narrow them down with a search, and counts
-// them before the person decides.
+// A replay can redeliver millions of events, so this page lets the user narrow them down with a search, and counts them
+// before the user confirms.
 
-// replayPage lets people choose which events a group gets again, and says how many these are.
 type replayPage struct {
 	groupID
 	Title   string
 	Warning string
 	Search  search
 	Count   int64
-	IsMore  bool // there are more than Count
+	IsMore  bool // counting timed out, so Count is a lower bound
 	URL     string
 	Command string
 }
 
-// loadReplay returns the question before a replay. Without a search it suggests the last hour.
+// loadReplay returns the confirmation for a replay. Without a search, it suggests the last hour.
 func (v *view) loadReplay(ctx context.Context) (any, error) {
 	id := v.groupID()
 	g, err := v.findGroup(ctx, id)
@@ -38,8 +37,9 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 		page.Search.Since = "1h"
 	}
 	page.Command = v.Command("replay", []string{id.Stream, id.Group}, page.Search.flags()...)
-	// The group gets the events that were counted, and not those that arrive while the person decides. An ordered group
-	// needs the newer events too, or the replayed ones would overwrite them.
+	// Fix the time range, so that the replay covers the events we counted and not those that arrive while the user
+	// decides. An ordered group needs the newer events too, because the replayed events would otherwise overwrite their
+	// effects.
 	fixed := page.Search.withFixedTimes()
 	if !isOrdered(&g.Config) {
 		fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))
@@ -62,7 +62,8 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	return page, err
 }
 
-// parseReplay returns the filter of a replay. The store applies it, and knows neither errors nor what Options.ShowPayload makes of a payload.
+// parseReplay converts a search to a replay filter. The store evaluates that filter, so it can't refer to errors or to
+// payloads that Options.ShowPayload transforms.
 func (v *view) parseReplay(s *search) (rheo.Filter, error) {
 	switch {
 	case s.IsEmpty() || s.Error != "":
@@ -74,7 +75,8 @@ func (v *view) parseReplay(s *search) (rheo.Filter, error) {
 	return s.filter()
 }
 
-// countEvents returns how many events a replay would deliver again, or how many it has found in a few seconds.
+// countEvents returns how many events a replay would redeliver. If counting times out, it returns the count so far and
+// sets isMore.
 func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.Filter) (n int64, isMore bool, err error) {
 	const patience = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -87,7 +89,7 @@ func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.F
 		if err != nil {
 			return n, false, err
 		}
-		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // later ones are still to come
+		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // unreached events will be delivered anyway
 			n++
 		}
 	}
@@ -98,7 +100,7 @@ func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.F
 	return n + kept, false, err
 }
 
-// countKept returns how many of the selected events beside the log are open or dead letters in the group.
+// countKept counts the retained copies of trimmed events that match the filter and are pending or dead in the group.
 func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n int64, err error) {
 	isKept := make(map[place]bool)
 	for e, err := range group.Stream().KeptEvents(ctx, filter) {
@@ -129,7 +131,7 @@ func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n in
 	return n, nil
 }
 
-// asConditions returns conditions that select the same events as a filter.
+// asConditions converts a filter to an equivalent list of conditions, so that it can be combined with another filter.
 func asConditions(f *rheo.Filter) []rheo.Condition {
 	all := slices.Clone(f.Where)
 	for field, values := range map[string][]string{"id": f.IDs, "key": f.Keys, "type": f.Types} {
@@ -145,7 +147,6 @@ func asConditions(f *rheo.Filter) []rheo.Condition {
 	return all
 }
 
-// runReplay delivers the events of the search in the URL again.
 func (v *view) runReplay(ctx context.Context, id groupID) (int, error) {
 	search := parseSearch(v.Query)
 	filter, err := v.parseReplay(&search)

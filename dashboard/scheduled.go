@@ -11,10 +11,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Scheduled events are not in the stream yet, so no other page shows them. This page lists them by their time, and
-// warns if events are due and nobody appends them.
+// Scheduled events are not in the stream yet, so they need a page of their own. It lists them by due time, and warns if
+// due events are not being appended.
 
-// scheduledPage lists the events that a stream will append later.
 type scheduledPage struct {
 	Title, Stream string
 	Info          scheduleInfo
@@ -27,12 +26,12 @@ type scheduledRow struct {
 	eventRow
 	At        time.Time
 	Name      string
-	CancelURL string // of the question
+	CancelURL string // the confirmation page
 }
 
 type scheduleInfo struct{ rheo.ScheduleInfo }
 
-// Warning says that due events are not appended. It is empty if they are.
+// Warning returns a notice if due events are not being appended, or else "".
 func (s scheduleInfo) Warning() string {
 	if s.Late < time.Minute {
 		return ""
@@ -40,7 +39,7 @@ func (s scheduleInfo) Warning() string {
 	return "A scheduled event has been due for " + formatDuration(s.Late) + ". Due events are appended only while a consumer of the stream runs."
 }
 
-// readScheduleInfo describes the scheduled events of a stream. A store that cannot keep them has none.
+// readScheduleInfo treats a store that doesn't support scheduling as having no scheduled events.
 func (d *Dashboard) readScheduleInfo(ctx context.Context, stream string) (scheduleInfo, error) {
 	return share(ctx, d, "schedule "+stream, func(ctx context.Context, _ scheduleInfo) (scheduleInfo, error) {
 		info, err := d.client.Stream(stream).ScheduleInfo(ctx)
@@ -51,7 +50,6 @@ func (d *Dashboard) readScheduleInfo(ctx context.Context, stream string) (schedu
 	})
 }
 
-// loadScheduled returns one page of the scheduled events that the search in the URL finds.
 func (v *view) loadScheduled(ctx context.Context) (any, error) {
 	page := &scheduledPage{Title: "No scheduled events", Stream: v.Query.Get("stream"), Search: parseSearch(v.Query)}
 	var err error
@@ -85,7 +83,8 @@ func (v *view) loadScheduled(ctx context.Context) (any, error) {
 	return page, err
 }
 
-// readScheduled returns the rows of a page, and one more if there is another page. List is the query of the page.
+// readScheduled returns a page of rows, plus one extra row if there is a next page. list is the page's URL query, to
+// which the user returns after cancelling an event.
 func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip int, list string) ([]scheduledRow, error) {
 	filter, matches, err := d.parseShownSearch(&page.Search)
 	if err != nil {
@@ -109,7 +108,6 @@ func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip
 	return rows, nil
 }
 
-// confirmCancel returns the question before a scheduled event is cancelled.
 func (v *view) confirmCancel(a action, s *selection) *confirmPage {
 	name := v.Query.Get("name")
 	key := s.Search.Key
@@ -127,7 +125,7 @@ func (v *view) confirmCancel(a action, s *selection) *confirmPage {
 	}
 }
 
-// runCancel returns 1 if it has cancelled the event, and 0 if the event no longer waits.
+// runCancel returns 1 if it cancelled the event, or 0 if the event was no longer scheduled.
 func (v *view) runCancel(ctx context.Context, s *selection) (int, error) {
 	cancelled, err := v.client.Stream(s.Stream).Cancel(ctx, s.Search.Key, v.Query.Get("name"))
 	if !cancelled {

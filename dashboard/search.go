@@ -13,20 +13,18 @@ import (
 	"github.com/rheo-go/rheo/dashboard/times"
 )
 
-// The search form has the same conditions as the flags of the command line. This file converts a search between its
-// three forms: the query of a URL, the [rheo.Filter] for the store, and the flags of a command to copy.
+// This file converts a search between its three representations: a URL query, a [rheo.Filter] for the store, and the
+// equivalent flags of the rheo command.
 
-// search has the fields of the search form, as a person has filled them in.
+// search holds the search form's fields as the user entered them.
 type search struct {
 	Type, Key, Since, Before string
 	Conditions               []condition
-	Error                    string // a part of the error; only for dead letters
+	Error                    string // a substring of the error; only for dead letters
 }
 
-// condition is a line of the search form: a field, an operator and a value.
 type condition struct{ Field, Op, Value string }
 
-// operators are the choices of the form.
 var operators = []string{"=", "!=", ">", ">=", "<", "<=", "in", "exists"}
 
 func parseSearch(q url.Values) search {
@@ -48,18 +46,15 @@ func parseSearch(q url.Values) search {
 	return s
 }
 
-// IsEmpty reports whether the search selects everything.
 func (s *search) IsEmpty() bool {
 	return s.Type == "" && s.Key == "" && s.Since == "" && s.Before == "" && s.Error == "" && len(s.Conditions) == 0
 }
 
-// Rows returns the conditions and an empty one, so that people can add the next without JavaScript.
+// Rows returns the conditions plus an empty row, so that users can add a condition without JavaScript.
 func (s *search) Rows() []condition { return append(slices.Clone(s.Conditions), condition{Op: "="}) }
 
-// Operators returns the operators that the form offers.
 func (*search) Operators() []string { return operators }
 
-// query returns the search as the URL has it.
 func (s *search) query(stream string) url.Values {
 	q := url.Values{"stream": {stream}}
 	for name, value := range map[string]string{"type": s.Type, "key": s.Key, "since": s.Since, "before": s.Before, "error": s.Error} {
@@ -75,7 +70,6 @@ func (s *search) query(stream string) url.Values {
 	return q
 }
 
-// filter returns the search as Rheo needs it.
 func (s *search) filter() (rheo.Filter, error) {
 	var f rheo.Filter
 	var err error
@@ -92,7 +86,7 @@ func (s *search) filter() (rheo.Filter, error) {
 		return f, err
 	}
 	for _, c := range s.Conditions {
-		if c.Field == "" { // without the condition, the search would find more than the person wants
+		if c.Field == "" { // ignoring the condition would select more than the user intended
 			return f, fmt.Errorf("%w: the value %q needs a field, such as payload.customer", rheo.ErrInvalid, c.Value)
 		}
 		value, err := c.parseValue()
@@ -104,7 +98,8 @@ func (s *search) filter() (rheo.Filter, error) {
 	return f, nil
 }
 
-// withFixedTimes replaces durations such as "24h" by times, so that an action concerns the events that its confirmation page has counted.
+// withFixedTimes replaces relative times such as "24h" with absolute ones, so that an action applies to the events that
+// its confirmation page counted.
 func (s *search) withFixedTimes() search {
 	fix := func(text *string) {
 		if t, err := parseTime(*text); err == nil && !t.IsZero() {
@@ -123,7 +118,8 @@ func (s *search) withFixedTimes() search {
 	return fixed
 }
 
-// parseValue returns the value as the field has it. In a payload, a text that is JSON means that value: 5 is a number, "5" a text.
+// parseValue converts the value to the field's type. For a payload field, input that is a JSON scalar is decoded, so
+// that 5 is a number and "5" is a string.
 func (c *condition) parseValue() (any, error) {
 	if c.Op == "exists" {
 		return nil, nil
@@ -165,7 +161,7 @@ func parseWord(word string, isText bool) any {
 	return value
 }
 
-// parseTime reads a time or a duration before now. It returns the zero time for an empty text.
+// parseTime parses a time, or a duration before now. It returns the zero time for empty input.
 func parseTime(text string) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if text == "" {
@@ -178,7 +174,7 @@ func parseTime(text string) (time.Time, error) {
 	return t, nil
 }
 
-// flags returns the flags of the command line that select the same events.
+// flags returns the equivalent command-line flags.
 func (s *search) flags() []string {
 	var flags []string
 	for _, f := range [][2]string{{"--type", s.Type}, {"--key", s.Key}, {"--reason", s.Error}} {
@@ -201,7 +197,7 @@ func (s *search) flags() []string {
 	return flags
 }
 
-// String returns the condition as the command line has it.
+// String formats the condition for the --where flag.
 func (c *condition) String() string {
 	field := strings.NewReplacer(" ", `\ `, "=", `\=`, "!", `\!`, "<", `\<`, ">", `\>`).Replace(c.Field)
 	value, err := c.parseValue()

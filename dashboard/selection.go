@@ -11,23 +11,23 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
-// Between looking at dead letters and pressing a button, new ones can arrive. An action must concern only those that
-// the person has meant. So the URL of a button carries a selection: single events, or a reason and a search, and the
-// time up to which they count.
+// New dead letters can arrive between viewing a page and pressing a button, and an action must apply only to the ones
+// that the user meant. Each button's URL therefore carries a selection: either individual events, or a reason and a
+// search with a cutoff time.
 
-// selection says which failures of a group an action concerns. The URL carries it. A selection that names nothing is refused.
+// A selection says which of a group's failures an action applies to. An empty selection is rejected.
 type selection struct {
 	groupID
-	// Events selects single events. If there are any, Reason and Until do not count.
+	// Events selects individual events, and takes precedence over Reason and Until.
 	Events []place
-	// Reason is the text of a reason, if HasReason is true. It is empty for events that have failed without a text.
+	// Reason only applies if HasReason is true, because an event can fail with an empty error message.
 	Reason    string
 	HasReason bool
 	Search    search // only for dead letters
-	IsAll     bool   // the person has asked for all failures of the group
-	// Until selects only events that failed before, so that dead letters that the person has not seen stay. Optional.
+	IsAll     bool   // the user has explicitly selected all of the group's failures
+	// Until excludes later failures, which the user has not seen. Optional.
 	Until time.Time
-	// List is the query of the list to which the person returns. Optional.
+	// List is the URL query of the list to return to afterwards. Optional.
 	List string
 }
 
@@ -73,7 +73,7 @@ func parseSelection(q url.Values) (selection, error) {
 	return s, nil
 }
 
-// only returns the selection of one of its events. It remembers the others, for the page that offers the rest.
+// only narrows the selection to one event. It keeps the other criteria, so that the next page can offer the rest.
 func (s selection) only(at place) selection {
 	s.Events = []place{at}
 	return s
@@ -83,7 +83,7 @@ func (s selection) isEmpty() bool {
 	return len(s.Events) == 0 && !s.HasReason && !s.IsAll && s.Search.IsEmpty()
 }
 
-// choose returns the failures that an action concerns.
+// choose loads the failures that the selection applies to.
 func (d *Dashboard) choose(ctx context.Context, a action, s *selection) ([]failure, error) {
 	switch {
 	case s.isEmpty():
@@ -95,7 +95,7 @@ func (d *Dashboard) choose(ctx context.Context, a action, s *selection) ([]failu
 	return s.filter(failures), err
 }
 
-// filter returns the selected ones of the failures that the search has found.
+// filter applies Events, Until and Reason to failures that already match Search.
 func (s selection) filter(failures []failure) []failure {
 	return slices.DeleteFunc(slices.Clone(failures), func(f failure) bool {
 		switch {
@@ -111,7 +111,7 @@ func (s selection) filter(failures []failure) []failure {
 	})
 }
 
-// flags returns the flags of the command line that select the same failures. Ok is false if there are no such flags.
+// flags returns the equivalent command-line flags. ok is false if flags can't express the selection.
 func (s selection) flags() (flags []string, ok bool) {
 	flags = s.Search.flags()
 	if s.HasReason {
@@ -120,7 +120,7 @@ func (s selection) flags() (flags []string, ok bool) {
 	return flags, len(s.Events) == 0 && !s.isEmpty() && (!s.HasReason || s.Reason != "" && s.Search.Error == "")
 }
 
-// returnPage returns the page from which the person has begun an action.
+// returnPage returns the page to go back to after an action.
 func (s selection) returnPage(a action) (name string, q url.Values) {
 	list, _ := url.ParseQuery(s.List)
 	switch {
@@ -135,7 +135,6 @@ func (s selection) returnPage(a action) (name string, q url.Values) {
 	return "dead-letters", s.groupID.query()
 }
 
-// returnURL is like returnPage, for a link.
 func (s selection) returnURL(a action) string {
 	name, q := s.returnPage(a)
 	return name + "?" + q.Encode()

@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// describeLastChange says which revision the settings of a stream or a group have, and who has changed them last. It may be empty.
+// describeLastChange gives the revision of a stream's or group's settings and who last changed them, as far as known.
 func describeLastChange(revision int, change *rheo.ConfigChange) string {
 	var sentences []string
 	if revision > 0 {

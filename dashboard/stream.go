@@ -13,35 +13,32 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The page of a stream shows its newest events, or those that a search finds. It updates once a second, so it remembers
-// up to which sequence it has searched each partition, and reads only what is new.
+// The stream page shows the newest events that match a search. Because it updates every second, it remembers how far it
+// has searched each partition and reads only the new events.
 
-// streamPage has the newest events of a stream, or the results of a search, and one event in detail.
 type streamPage struct {
 	Title     string
 	Info      rheo.StreamInfo
 	Scheduled scheduleInfo
-	Keeps     string // which events the stream keeps
-	Changed   string // the last change of the settings
-	Advice    string // what to do about the group that keeps old events
+	Keeps     string // describes the retention policy
+	Changed   string // describes the last change to the settings
+	Advice    string // what to do about the group that is blocking retention
 	Search    search
 	Columns   []string // the chosen fields
 	Rows      []eventRow
-	Older     string // the URL of the events before these; "" if there are none
-	IsOld     bool   // the page does not show the newest events
+	Older     string // the URL of the next older page, or ""
+	IsOld     bool   // the user has paged back from the newest events
 	Fields    []string
 	Event     *eventView
-	Tables    []groupTable // one, of this stream
+	Tables    []groupTable // always one table
 	Parts     []partitionShare
 	Command   string
-	// KeptCommand makes the same search among the events beside the log.
+	// KeptCommand runs the same search on the retained copies of trimmed events.
 	KeptCommand string
 }
 
-// maxRows is how many events a page has.
 const maxRows = 40
 
-// loadStream returns the page of one stream.
 func (v *view) loadStream(ctx context.Context) (any, error) {
 	name := v.Query.Get("stream")
 	s := &streamProgress{}
@@ -103,7 +100,7 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	return page, nil
 }
 
-// searchCommand returns the command that shows the same events, if there is one.
+// searchCommand returns a command that shows the same events, or "" if no command can.
 func (v *view) searchCommand(page *streamPage) string {
 	name := "tail"
 	if page.IsOld || page.Search.Before != "" {
@@ -115,7 +112,6 @@ func (v *view) searchCommand(page *streamPage) string {
 	return v.Command(name, []string{page.Title}, page.Search.flags()...)
 }
 
-// query returns the search and the columns as the URL has them.
 func (p *streamPage) query() url.Values {
 	q := p.Search.query(p.Title)
 	if len(p.Columns) > 0 {
@@ -124,18 +120,17 @@ func (p *streamPage) query() url.Values {
 	return q
 }
 
-// ColumnsText returns the chosen fields as the form has them.
 func (p *streamPage) ColumnsText() string { return strings.Join(p.Columns, ", ") }
 
-// newest has the newest events that a search has found.
+// newest is the cached result of findNewest.
 type newest struct {
-	rows    []eventRow // the newest first
-	last    []int64    // of each partition, the sequence up to which it was searched
-	hasMore bool       // there are earlier ones
+	rows    []eventRow // newest first
+	last    []int64    // per partition, the last sequence that was searched
+	hasMore bool       // there are older matches
 }
 
-// findNewest returns the last events of a search, or the last ones before the given sequences. When it is called again, it reads only
-// what is new.
+// findNewest returns a search's newest matches. If before is set, it gives the last sequence to search in each
+// partition. Repeated calls read only the events that were appended in between.
 func (v *view) findNewest(ctx context.Context, s *streamProgress, page *streamPage, before []int64) (newest, error) {
 	filter, matches, err := v.parseShownSearch(&page.Search)
 	if err != nil {
@@ -185,7 +180,8 @@ func (v *view) findNewest(ctx context.Context, s *streamProgress, page *streamPa
 	})
 }
 
-// mergeNewest joins two lists of events, the newest first. The events of a partition keep their order, even if their times do not ascend.
+// mergeNewest merges two lists that are sorted newest first. Events from the same partition stay in sequence order,
+// even if their timestamps are out of order.
 func mergeNewest(a, b []eventRow) []eventRow {
 	merged := make([]eventRow, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
@@ -207,7 +203,7 @@ func isNewer(a, b *rheo.Event) bool {
 	return a.Timestamp.After(b.Timestamp)
 }
 
-// continueBefore returns, for each partition, the last sequence that is not in the rows and not newer.
+// continueBefore returns the sequence at which the next older page starts in each partition.
 func (n *newest) continueBefore() []int64 {
 	before := slices.Clone(n.last)
 	for i := range n.rows {
@@ -243,24 +239,22 @@ func parseSequences(text string, partitions int) ([]int64, error) {
 	return sequences, nil
 }
 
-// OverdueWidth returns how much of the stream only stays because a group needs it, in percent.
+// OverdueWidth returns the percentage of the stream that is past its retention limit but still needed by a group.
 func (p *streamPage) OverdueWidth() float64 {
 	return round(max(0.5, 100*float64(p.Info.Overdue)/float64(max(1, p.Info.Events))))
 }
 
-// URL returns the page with an event in detail.
+// URL returns the URL of the current page with e selected.
 func (p *streamPage) URL(e *rheo.Event) string {
 	q := p.query()
 	q.Set("event", placeOf(e).String())
 	return "stream?" + q.Encode() + "#event"
 }
 
-// IsSelected reports whether the page shows this event in detail.
 func (p *streamPage) IsSelected(e *rheo.Event) bool {
 	return p.Event != nil && placeOf(&p.Event.Event) == placeOf(e)
 }
 
-// fields returns the names of the fields in the first few rows.
 func (n *newest) fields() []string {
 	const few = 5
 	var events []rheo.Event
@@ -270,7 +264,7 @@ func (n *newest) fields() []string {
 	return listFields(events...)
 }
 
-// listFields returns the names of fields that the payloads have, so that the form can suggest them.
+// listFields returns the payloads' field names, for the search form to suggest.
 func listFields(events ...rheo.Event) []string {
 	const most = 40
 	fields := make(map[string]bool)
@@ -302,13 +296,12 @@ func addFields(fields map[string]bool, name string, value any) {
 	}
 }
 
-// partitionShare is how many events a partition has, compared to the largest one.
 type partitionShare struct {
 	Events int64
-	Width  float64 // in percent
+	Width  float64 // in percent of the largest partition
 }
 
-// compareParts returns nothing if all partitions have about the same number of events.
+// compareParts returns the partitions' sizes if they are clearly skewed, or else nil.
 func compareParts(s *rheo.StreamInfo) []partitionShare {
 	const (
 		few    = 100
@@ -333,7 +326,6 @@ func compareParts(s *rheo.StreamInfo) []partitionShare {
 	return shares
 }
 
-// describeRetention says which events a stream removes.
 func describeRetention(c *rheo.StreamConfig) string {
 	var limits []string
 	if c.MaxAge > 0 {

@@ -8,27 +8,26 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The page of an event and the search both show a trace: events with their causes and effects, and their state in each group.
+// The event page and the search page both show a trace: events with their causes, their effects and their state in each
+// group.
 
-// These limit the searches of a page. The command rheo trace goes further.
+// These limits keep pages fast. "rheo trace" searches further.
 const (
 	maxSearched  = 200_000
 	eventTimeout = 2 * time.Second
 	findTimeout  = 6 * time.Second
-	// deepestEffect is the depth from which effects are no longer indented, so that a long chain fits the page.
+	// deepestEffect is the depth at which we stop indenting effects, so that a long chain fits on the page.
 	deepestEffect = 6
 )
 
-// traceView shows a trace.
 type traceView struct {
 	Events    []*tracedView
 	Scheduled []rheo.ScheduledEvent
 	Notes     []string
-	// Command searches further. It is empty if the page has searched everything.
+	// Command suggests a more thorough search. It is empty if the trace is complete.
 	Command string
 }
 
-// tracedView is one event of a trace.
 type tracedView struct {
 	rheo.Event
 	IsErased bool
@@ -37,23 +36,22 @@ type tracedView struct {
 	Effects  []*tracedView
 	// OtherEffects is the number of effects that are not shown.
 	OtherEffects int64
-	// CausedBy is the ID of its cause, if the event is too deep to stand below that.
+	// CausedBy is the ID of the event's cause. It is set only beyond deepestEffect, where indentation no longer shows
+	// the cause.
 	CausedBy string
 }
 
-// stateView is the state of an event in a group.
 type stateView struct {
 	rheo.EventState
 	Stream string
 }
 
-// Text describes the state.
 func (s stateView) Text() string {
 	const longest = 300
 	return shorten(formatLine(s.String()), longest)
 }
 
-// Class returns the class that gives the state its colour.
+// Class returns the state's CSS class.
 func (s stateView) Class() string {
 	switch s.State {
 	case rheo.StateDeadLetter:
@@ -103,18 +101,17 @@ func viewEvents(events []*rheo.TracedEvent, depth int) (views []*tracedView) {
 	return views
 }
 
-// HasTree reports whether there is more than one event.
 func (v *traceView) HasTree() bool {
 	return len(v.Events) > 1 || len(v.Events) == 1 && len(v.Events[0].Effects) > 0
 }
 
-// eventTrace has the states of one event, and the trace around it.
 type eventTrace struct {
 	states []stateView
 	tree   *traceView
 }
 
-// traceEvent leaves only those states in the tree that may need attention, because the page is about one event.
+// traceEvent returns e's state in every group, and the trace around e. For the other events in the trace, it keeps only
+// the states that may need attention.
 func (d *Dashboard) traceEvent(ctx context.Context, e *rheo.Event) (eventTrace, error) {
 	key := fmt.Sprintf("trace %s %s", placeOf(e), e.Stream)
 	return share(ctx, d, key, func(ctx context.Context, _ eventTrace) (eventTrace, error) {
@@ -143,7 +140,6 @@ func (t *eventTrace) takeStates(events []*tracedView) {
 	}
 }
 
-// traceText returns the trace of an ID, a key or a correlation ID.
 func (d *Dashboard) traceText(ctx context.Context, text string) (*traceView, error) {
 	return share(ctx, d, "find "+text, func(ctx context.Context, _ *traceView) (*traceView, error) {
 		trace, err := d.client.Trace(ctx, text, &rheo.TraceOptions{MaxSearched: maxSearched, Timeout: findTimeout})
@@ -154,7 +150,6 @@ func (d *Dashboard) traceText(ctx context.Context, text string) (*traceView, err
 	})
 }
 
-// findState returns what a group has done with the event at a place.
 func (d *Dashboard) findState(ctx context.Context, id groupID, at place) (rheo.EventState, error) {
 	key := fmt.Sprintf("state %s %s\n%s", at, id.Stream, id.Group)
 	return share(ctx, d, key, func(ctx context.Context, _ rheo.EventState) (rheo.EventState, error) {

@@ -7,18 +7,16 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Before people redrive a thousand dead letters, they want to know whether their fix works. So they can redrive one,
-// watch on this page what becomes of it, and then redrive the rest.
+// Before redriving a thousand dead letters, users want to know whether their fix works. This page lets them redrive
+// one, watch the outcome, and then redrive the rest.
 
-// tryPage shows what becomes of one dead letter that was redriven, and then offers the rest.
 type tryPage struct {
 	Title, Text, Error string
-	State              string // stateDone or one of the others
+	State              string // one of the state constants below
 	Rest               *offer
 	Back               string
 }
 
-// loadTry returns the result of redriving one event.
 func (v *view) loadTry(ctx context.Context) (any, error) {
 	s, err := parseSelection(v.Query)
 	if err != nil {
@@ -60,7 +58,6 @@ func (v *view) loadTry(ctx context.Context) (any, error) {
 	return page, v.offerRest(ctx, page, s)
 }
 
-// The states of the page.
 const (
 	stateDone   = "done"
 	stateFlight = "flight"
@@ -69,7 +66,7 @@ const (
 	stateNew    = "new"
 )
 
-// offerRest adds the button that redrives the other events of the selection.
+// offerRest adds a button that redrives the rest of the selection.
 func (v *view) offerRest(ctx context.Context, page *tryPage, s selection) error {
 	s.Events = nil
 	if s.isEmpty() {

@@ -55,14 +55,14 @@ func Group(errors iter.Seq[string]) map[string]string {
 	return reasons
 }
 
-// values has the different texts that similar errors have in one place.
+// values collects the distinct texts that similar errors have in one variable part.
 type values struct {
 	distinct map[string]bool // at most maxCodes + 1
-	statuses int             // how many of them are HTTP statuses of failures
-	isCode   bool            // they follow a word such as "code"
+	statuses int             // how many values are HTTP statuses of 300 or above
+	isCode   bool            // the values follow a word such as "code"
 }
 
-// maxCodes is how many different codes a service plausibly answers with. More are the numbers of things.
+// maxCodes is how many different codes a service plausibly returns. More distinct values are probably IDs.
 const maxCodes = 16
 
 func (v *values) add(value string) {
@@ -75,7 +75,7 @@ func (v *values) add(value string) {
 	}
 }
 
-// areCauses reports whether each value stands for a cause of its own, and not for the event that has failed.
+// areCauses reports whether the values distinguish causes, like status codes, instead of identifying events.
 func (v *values) areCauses() bool {
 	const few = 3
 	n := len(v.distinct)

@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// To compare errors, this file finds the parts that usually name the event and not the cause:
+// To compare errors, this file finds the parts that usually identify the event instead of the cause:
 //
 //	order 1041 of "ann" was refused with status 402
 //	      ^^^^    ^^^^^ these are variable; the status is fixed, because it names a cause
 
-// splitVariable cuts a line into parts that are alternately fixed and variable. The first and the last part are fixed,
-// and may be empty. Variable is what often differs between errors with one cause: quoted text, and words with a digit.
+// splitVariable splits a line into alternating fixed and variable parts. Quoted text and words that contain a digit are
+// variable. The first and last parts are fixed, and may be empty.
 func splitVariable(line string) []string {
 	var parts []string
 	fixedFrom := 0
@@ -61,7 +61,8 @@ func isWordByte(c byte) bool {
 	return c == '_' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
 }
 
-// namesCause reports whether a token is a place in the source, or clearly an HTTP status: "status 404", or "404 Not Found".
+// namesCause reports whether a token is a source location, or clearly an HTTP status, as in "status 404" or "404 Not
+// Found".
 func namesCause(line string, start, end int) bool {
 	token := line[start:end]
 	if strings.HasSuffix(strings.TrimRight(token, digits), ".go:") {
@@ -83,13 +84,12 @@ func namesCause(line string, start, end int) bool {
 	return isWhole && endsWithLabel(line[:from], statusLabels)
 }
 
-// The words after which services write an HTTP status, and those after which they write a code of any kind.
+// statusLabels are the words that introduce an HTTP status, and codeLabels introduce any kind of error code.
 var (
 	statusLabels = []string{"status", "status code", "status_code", "statuscode", "http"}
 	codeLabels   = []string{"status", "code", "error", "errno", "sqlstate"}
 )
 
-// endsWithLabel reports whether one of the labels is the last thing in the text.
 func endsWithLabel(text string, labels []string) bool {
 	text = strings.TrimRight(text, ` :=("'`)
 	return slices.ContainsFunc(labels, func(label string) bool {

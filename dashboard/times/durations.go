@@ -12,7 +12,7 @@ import (
 
 const day = 24 * time.Hour
 
-// durationUnits has the length of each unit. A month has 30 days, and a year 365.
+// durationUnits maps unit names to their lengths.
 var durationUnits = func() map[string]time.Duration {
 	units := make(map[string]time.Duration)
 	for length, names := range map[time.Duration]string{
@@ -28,9 +28,9 @@ var durationUnits = func() map[string]time.Duration {
 }()
 
 var (
-	// amountOfUnit matches "1.5h", and "1,200 days" as Rheo prints it.
+	// amountOfUnit matches an amount such as "1.5h", or "1,200 days" in Rheo's own output.
 	amountOfUnit = regexp.MustCompile(`^([1-9]\d{0,2}(?:,\d{3})+ |\d+\.?\d*|\.\d+) ?(\pL+) ?`)
-	// clockDuration matches the end of an interval of PostgreSQL, and a TIME of MySQL.
+	// clockDuration matches the hh:mm:ss part of a PostgreSQL interval, or a MySQL TIME.
 	clockDuration = regexp.MustCompile(`(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
 	isoDuration   = regexp.MustCompile(`^P((?:\d+Y)?(?:\d+M)?(?:\d+W)?(?:\d+D)?)(?:T((?:\d+H)?(?:\d+M)?(?:[\d.]+S)?))?$`)
 )
@@ -43,7 +43,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	}
 	text, isNegative := strings.CutPrefix(text, "-")
 	if isNegative && clockDuration.MatchString(text) && strings.Contains(text, " ") {
-		text = "" // in "-1 days 02:00:00", PostgreSQL's sign belongs to the days only
+		text = "" // reject "-1 days 02:00:00", where PostgreSQL's sign applies only to the days
 	}
 	if m := isoDuration.FindStringSubmatch(text); m != nil {
 		text = strings.ToLower(strings.Replace(m[1], "M", "mon", 1) + m[2])
@@ -58,12 +58,12 @@ func ParseDuration(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// addUnits returns the sum of numbers that each have a unit.
+// addUnits sums a sequence of amounts with units, such as "1d 12h".
 func addUnits(text string) (sum time.Duration, ok bool) {
 	total := new(big.Rat)
 	for ok = text != ""; text != ""; {
 		m := amountOfUnit.FindStringSubmatch(text)
-		if len(m) < 3 || m[2] == "M" { // minutes for some, months for others
+		if len(m) < 3 || m[2] == "M" { // "M" could mean minutes or months
 			return 0, false
 		}
 		amount, isNumber := new(big.Rat).SetString(strings.TrimSpace(strings.ReplaceAll(m[1], ",", "")))

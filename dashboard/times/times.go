@@ -26,7 +26,7 @@ import (
 type Reader struct {
 	Unit     string         // the unit of Unix timestamps: s, ms, us or ns
 	Order    string         // the field order of dates such as 01/02/2026: dmy or mdy
-	HasFlags bool           // the command has flags for these fields
+	HasFlags bool           // errors should suggest the --time-unit and --date-order flags
 	Zone     *time.Location // the zone for times that do not specify one; default: UTC
 }
 
@@ -68,7 +68,7 @@ func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, err
 	return now.Add(-d.Abs()), nil
 }
 
-// Errors of a Reader continue a sentence that names the text.
+// These messages are worded to follow the quoted input.
 var (
 	errNoTime = errors.New("is not a time such as 2018-02-01T12:00:00Z, 2018-02-01 or 1517486400")
 	errYear   = errors.New("is not in the years 1 to 9999")
@@ -76,9 +76,11 @@ var (
 
 var (
 	decimal = regexp.MustCompile(`^-?\d+(\.\d+)?([eE][+-]?\d{1,3})?$`)
-	// dateAndClock splits a text into the date, the time of the day, AM or PM, the zone, and a year that follows them.
+	// dateAndClock captures the date, the time of day, AM or PM, and the zone. The year may also come just before or
+	// after the zone.
 	dateAndClock = regexp.MustCompile(`(?i)^(.*?\d)(?:T|,? )(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?: ?([AP]M)\b)?( \d{4}\b)? ?(.*?)( \d{4})?$`)
-	// zoneOffset matches +02, +0200 and +02:00. Go adds the name of the zone, and a reading of its monotonic clock.
+	// zoneOffset matches +02, +0200 and +02:00, optionally followed by the zone name and monotonic clock reading that
+	// Go prints.
 	zoneOffset = regexp.MustCompile(`^(?:UTC|GMT)?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?::?([0-5]\d))?(?: [\w+-]+| \(.*\))?(?: m=[+-][\d.]+)?$`)
 	slashDate  = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d{4}$`)
 )
@@ -106,7 +108,8 @@ func (r Reader) Parse(text string) (time.Time, error) {
 	return t, err
 }
 
-// parseNumber reads a time since 1970. Without a unit it is seconds from 10⁹ on, and milliseconds from 10¹¹ on.
+// parseNumber parses a Unix timestamp. Without a Unit, it assumes seconds from 10⁹ and milliseconds from 10¹¹, and
+// rejects smaller numbers.
 func (r Reader) parseNumber(text string) (time.Time, error) {
 	n, _ := new(big.Rat).SetString(text)
 	unit := time.Second
@@ -163,7 +166,7 @@ func (r Reader) parseText(text string) (time.Time, error) {
 	return applyZone(t, m[5])
 }
 
-// inZone returns the time at which clocks in the zone of the reader show what t shows in UTC.
+// inZone reinterprets t's wall-clock time in the reader's zone.
 func (r Reader) inZone(t time.Time) time.Time {
 	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), cmp.Or(r.Zone, time.UTC))
 }
@@ -187,7 +190,7 @@ func (r Reader) parseDate(text string) (time.Time, error) {
 	return time.Time{}, errNoTime
 }
 
-// applyZone returns the time at which clocks in the zone show what t shows in UTC.
+// applyZone reinterprets t's wall-clock time, which was parsed as UTC, in the given zone.
 func applyZone(t time.Time, zone string) (time.Time, error) {
 	switch strings.ToUpper(zone) {
 	case "Z", "UTC", "GMT":
@@ -204,7 +207,7 @@ func applyZone(t time.Time, zone string) (time.Time, error) {
 		}
 		return t.Add(offset), nil
 	}
-	// A name such as CST means different zones in different countries, so only the names of this machine's zone are known.
+	// Abbreviations such as CST are ambiguous, so we only accept those of the local zone.
 	const layout = "2006-01-02 15:04:05.999999999"
 	local, err := time.ParseInLocation(layout+" MST", t.Format(layout)+" "+zone, time.Local)
 	switch {
