@@ -13,14 +13,14 @@ import (
 // This file wraps the smaller optional store interfaces and provides their fallbacks.
 
 // Notify returns a nil channel if the store sends no notifications.
-func (b *backend) Notify(stream string) (hints <-chan struct{}, stop func()) {
+func (b *backend) Notify(stream string) (notifications <-chan struct{}, stop func()) {
 	if b.direct.notifier == nil {
 		return nil, func() {}
 	}
 	return b.direct.notifier.Notify(stream)
 }
 
-func (b *backend) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
+func (b *backend) NotifyGroup(stream, group string) (notifications <-chan struct{}, stop func()) {
 	if b.direct.groupNotifier == nil {
 		return b.Notify(stream)
 	}
@@ -43,16 +43,16 @@ func (b *backend) FindDue(ctx context.Context, groups []store.GroupName) ([]stor
 	}, nil)
 }
 
-func (b *backend) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasHints bool, err error) {
+func (b *backend) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasNotifications bool, err error) {
 	if b.direct.quiet == nil {
 		return nil, false, nil
 	}
 	operation := observe.Operation{Name: "store.find_quiet"}
 	err = b.observe(ctx, operation, func(ctx context.Context) error {
-		quiet, hasHints, err = b.direct.quiet.FindQuiet(ctx, groups)
+		quiet, hasNotifications, err = b.direct.quiet.FindQuiet(ctx, groups)
 		return err
 	})
-	return quiet, hasHints, err
+	return quiet, hasNotifications, err
 }
 
 func (b *backend) FinishTx(ctx context.Context, stream, group string, leases []store.Lease) error {

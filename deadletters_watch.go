@@ -67,7 +67,7 @@ type letterWatch struct {
 
 // letterID includes the failure time, because a redriven event can become a dead letter again.
 type letterID struct {
-	place
+	offset
 	failedAt int64
 }
 
@@ -109,7 +109,7 @@ func (w *letterWatch) handleNew(ctx context.Context) (hasFailed bool, err error)
 		if err != nil || ctx.Err() != nil {
 			return false, err
 		}
-		id := letterID{place{letter.Partition, letter.Sequence}, letter.FailedAt.UnixMicro()}
+		id := letterID{offset{letter.Partition, letter.Sequence}, letter.FailedAt.UnixMicro()}
 		if !w.handled[id] {
 			err := w.handle(ctx, letter)
 			if err != nil && !hasFailed && ctx.Err() == nil {

@@ -41,7 +41,7 @@ func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *G
 	if wanted.Filter.isEmpty() || !selectsMore(&info.Config.Filter, &wanted.Filter) {
 		return nil
 	}
-	return g.notePassed(ctx, info, &info.Config.Filter)
+	return g.noteMaybeSkipped(ctx, info, &info.Config.Filter)
 }
 
 // noteFilterChange records the events that the old filter may have skipped, if the new filter selects more.
@@ -51,7 +51,7 @@ func (g *Group) noteFilterChange(ctx context.Context, before, after *Filter) err
 	}
 	info, err := g.readInfo(ctx)
 	if err == nil {
-		err = g.notePassed(ctx, &info, before)
+		err = g.noteMaybeSkipped(ctx, &info, before)
 	}
 	return markAmbiguous(err, true)
 }
@@ -60,8 +60,8 @@ func selectsMore(before, after *Filter) bool {
 	return !reflect.DeepEqual(before, after) && !before.covers(after)
 }
 
-// notePassed records that the filter may have made the group skip events up to its current cursors.
-func (g *Group) notePassed(ctx context.Context, info *GroupInfo, filter *Filter) error {
+// noteMaybeSkipped records that the filter may have made the group skip events up to its current cursors.
+func (g *Group) noteMaybeSkipped(ctx context.Context, info *GroupInfo, filter *Filter) error {
 	skipped := make(map[int]store.Span)
 	for partition := range info.Partitions {
 		if cursor := cursorOf(&info.Partitions[partition]); cursor > 0 {
@@ -77,7 +77,7 @@ func (g *Group) notePassed(ctx context.Context, info *GroupInfo, filter *Filter)
 // mayHaveSkipped reports whether a seek or an earlier filter may have kept the event from the group's handlers.
 func mayHaveSkipped(history *store.History, e *Event) bool {
 	for cause, spans := range changes.ListSkips(history) {
-		if !isInSpans(spans, place{e.Partition, e.Sequence}) {
+		if !isInSpans(spans, offset{e.Partition, e.Sequence}) {
 			continue
 		}
 		filter := decodeFilter(cause)

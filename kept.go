@@ -102,10 +102,10 @@ func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filte
 	if len(ranges) == 0 {
 		return nil, nil
 	}
-	places, isKnown, err := s.findKept(ctx, filter)
+	offsets, isKnown, err := s.findKept(ctx, filter)
 	if err != nil || isKnown {
 		ranges = nil
-		for _, at := range sortPlaces(places) {
+		for _, at := range sortOffsets(offsets) {
 			ranges = append(ranges, keptRange{at.partition, at.sequence - 1, at.sequence})
 		}
 		return ranges, err
@@ -125,7 +125,7 @@ func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filte
 // filter.
 func (g *Group) findKeptToReplay(
 	ctx context.Context, group *GroupInfo, filter Filter, own []store.Predicate,
-) (open, dead []place, err error) {
+) (open, dead []offset, err error) {
 	mayBeOpen := group.InFlight+group.Retrying > 0 && g.stream.client.store.Capabilities().KeepsOpen
 	if !mayBeOpen && group.DeadLetters == 0 {
 		return nil, nil, nil
@@ -137,7 +137,7 @@ func (g *Group) findKeptToReplay(
 		if event.Partition >= len(group.Partitions) {
 			continue
 		}
-		at := place{event.Partition, event.Sequence}
+		at := offset{event.Partition, event.Sequence}
 		if mayBeOpen {
 			open = append(open, at)
 		}
@@ -146,11 +146,11 @@ func (g *Group) findKeptToReplay(
 		}
 	}
 	progress, err := g.readProgress(ctx, group, open)
-	isOpen := func(at place) bool {
+	isOpen := func(at offset) bool {
 		_, ok := progress.pending[at]
 		return ok
 	}
-	open = slices.DeleteFunc(open, func(at place) bool { return !isOpen(at) })
+	open = slices.DeleteFunc(open, func(at offset) bool { return !isOpen(at) })
 	return open, slices.DeleteFunc(dead, isOpen), err
 }
 
@@ -176,7 +176,7 @@ const maxLookups = 50
 // findKept looks up the offsets of retained copies by the filter's IDs or keys. The result isKnown is false if the
 // store can't answer, or if there are more than maxLookups copies. In the latter case the partial list is still
 // returned, because traces use it.
-func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
+func (s *Stream) findKept(ctx context.Context, filter *Filter) (offsets []offset, isKnown bool, err error) {
 	const maxValues = 1000 // databases limit the parameters per statement
 	r := store.KeptRequest{Stream: s.name, IDs: filter.IDs, Limit: maxLookups + 1}
 	if len(r.IDs) == 0 {
@@ -189,9 +189,9 @@ func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, 
 	}
 	found, err := s.client.store.FindKept(ctx, r)
 	for _, p := range found {
-		places = append(places, place{p.Partition, p.Sequence})
+		offsets = append(offsets, offset{p.Partition, p.Sequence})
 	}
-	return places, len(places) <= maxLookups, err
+	return offsets, len(offsets) <= maxLookups, err
 }
 
 func wasTrimmed(s *StreamInfo) bool {

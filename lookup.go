@@ -12,7 +12,7 @@ import (
 // This file reads individual events by ID or by offset.
 //
 // To find an ID, start with readByID or readByIDOrKept. They use the fast Scheduler.FindIDs if the store has it, but
-// can miss old IDs. searchLogFor finds those too, at the risk of scanning the whole log. findPlace tries both ways for
+// can miss old IDs. searchLogFor finds those too, at the risk of scanning the whole log. findOffset tries both ways for
 // one event, and findLogged calls only FindIDs, for scheduled and recurring events.
 
 // idsPerCall stays below every database's limit on parameters per statement.
@@ -68,7 +68,7 @@ type keyedID struct {
 
 // searchLogFor returns the events' offsets, or [ErrNotFound] if any is missing. If an ID occurs twice, the later event
 // wins. An event without a key is accepted from any partition, because scheduled events are partitioned by name.
-func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventID]place, error) {
+func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventID]offset, error) {
 	var filter Filter
 	missing := make(map[eventID]bool)
 	keyless := make(map[string]eventID)
@@ -83,7 +83,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 	if len(keyless) > 0 { // events without a key are not in the key index
 		filter.Keys = nil
 	}
-	places := make(map[eventID]place)
+	offsets := make(map[eventID]offset)
 	for event, err := range s.query(ctx, filter, QueryOptions{Descending: true}) {
 		if err != nil {
 			return nil, err
@@ -93,7 +93,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 			id = wanted
 		}
 		if missing[id] {
-			places[id] = place{event.Partition, event.Sequence}
+			offsets[id] = offset{event.Partition, event.Sequence}
 			delete(missing, id)
 		}
 		if len(missing) == 0 {
@@ -106,7 +106,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 				ErrNotFound, e.id, e.key)
 		}
 	}
-	return places, nil
+	return offsets, nil
 }
 
 // checkFindable requires either a sequence number or an ID. In an event from the user, a Sequence of 0 means unset.
@@ -127,25 +127,25 @@ func (s *Stream) checkFindable(e *Event) error {
 	return checkText("key", e.Key, store.MaxKeyBytes)
 }
 
-// findPlace looks the event up by ID, and falls back to scanning the log, because the store may have forgotten an old
+// findOffset looks the event up by ID, and falls back to scanning the log, because the store may have forgotten an old
 // ID.
-func (s *Stream) findPlace(ctx context.Context, event *Event, partitions int) (place, error) {
+func (s *Stream) findOffset(ctx context.Context, event *Event, partitions int) (offset, error) {
 	wanted := eventID{partitionOf(cmp.Or(event.Key, event.ID), partitions), event.ID}
 	events, err := s.readByIDOrKept(ctx, []eventID{wanted})
 	if err != nil {
-		return place{}, err
+		return offset{}, err
 	}
 	for _, e := range slices.Backward(events) {
 		if idOf(&e) == wanted && e.Sequence > 0 {
-			return place{wanted.partition, e.Sequence}, nil
+			return offset{wanted.partition, e.Sequence}, nil
 		}
 	}
-	places, err := s.searchLogFor(ctx, []keyedID{{wanted, event.Key}})
-	return places[wanted], err
+	offsets, err := s.searchLogFor(ctx, []keyedID{{wanted, event.Key}})
+	return offsets[wanted], err
 }
 
 // readAt returns nil if the event was erased, or was trimmed without leaving a retained copy.
-func (s *Stream) readAt(ctx context.Context, at place) (*Event, error) {
+func (s *Stream) readAt(ctx context.Context, at offset) (*Event, error) {
 	events, err := s.client.store.Read(ctx, store.ReadRequest{Stream: s.name, Partition: at.partition, After: at.sequence - 1, Limit: 1})
 	if err != nil || len(events) == 0 || events[0].Sequence != at.sequence {
 		return nil, err

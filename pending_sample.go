@@ -40,7 +40,7 @@ func (g *Group) samplePending(ctx context.Context, r store.PendingRequest, reads
 	events := make([]PendingEvent, len(states))
 	for i := range states {
 		s := &states[i]
-		e, isRead := sample[place{s.Partition, s.Sequence}]
+		e, isRead := sample[offset{s.Partition, s.Sequence}]
 		if !isRead {
 			e = Event{Stream: g.stream.name, Partition: s.Partition, Sequence: s.Sequence}
 		}
@@ -53,8 +53,8 @@ func (g *Group) samplePending(ctx context.Context, r store.PendingRequest, reads
 // After that, it reads where most events are waiting. It modifies unread.
 //
 // A slow store gets fewer reads: the sample ends once it has used a quarter of the time between began and the deadline.
-func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, reads int, began time.Time) (map[place]Event, error) {
-	sample := make(map[place]Event)
+func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, reads int, began time.Time) (map[offset]Event, error) {
+	sample := make(map[offset]Event)
 	size := newExactPageSize(pendingPage)
 	start := findMostAttempts(unread)
 	for ; reads > 0 && len(unread) > 0; reads-- {
@@ -69,7 +69,7 @@ func (g *Group) readSample(ctx context.Context, unread []store.PendingEvent, rea
 			bytes += sizeOf(&e)
 			e.Payload = nil
 			e.Metadata = nil
-			sample[place{e.Partition, e.Sequence}] = e
+			sample[offset{e.Partition, e.Sequence}] = e
 		}
 		if deadline, ok := ctx.Deadline(); ok && time.Since(began) > deadline.Sub(began)/4 {
 			break

@@ -47,7 +47,7 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 		return 0, err
 	}
 	// Some of these events may not be dead letters, which is harmless because Redrive ignores them.
-	redriven, err := g.repairInSteps(ctx, store.Redrive, func(yield func(place, error) bool) {
+	redriven, err := g.repairInSteps(ctx, store.Redrive, func(yield func(offset, error) bool) {
 		for _, at := range dead {
 			if !yield(at, nil) {
 				return
@@ -57,14 +57,14 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err != nil {
 		return redriven, err
 	}
-	return g.continueRepair(ctx, redriven, store.Replay, func(yield func(place, error) bool) {
+	return g.continueRepair(ctx, redriven, store.Replay, func(yield func(offset, error) bool) {
 		for _, at := range open {
 			if !yield(at, nil) {
 				return
 			}
 		}
 		for event, err := range g.stream.query(ctx, filter, QueryOptions{}) {
-			if (err != nil || meetsAll(own, &event)) && !yield(place{event.Partition, event.Sequence}, err) {
+			if (err != nil || meetsAll(own, &event)) && !yield(offset{event.Partition, event.Sequence}, err) {
 				return
 			}
 		}

@@ -71,15 +71,15 @@ func (g *Group) GiveUpKey(ctx context.Context, key string) (int64, error) {
 }
 
 // findWaiting yields the offsets of the key's pending events that are not in flight and that isSelected accepts.
-func (g *Group) findWaiting(ctx context.Context, key string, isSelected func(*PendingEvent) bool) iter.Seq2[place, error] {
-	return func(yield func(place, error) bool) {
+func (g *Group) findWaiting(ctx context.Context, key string, isSelected func(*PendingEvent) bool) iter.Seq2[offset, error] {
+	return func(yield func(offset, error) bool) {
 		for event, err := range g.pendingEvents(ctx, 0) {
 			if err != nil {
-				yield(place{}, err)
+				yield(offset{}, err)
 				return
 			}
 			isWaiting := event.Key == key && event.Consumer == ""
-			if isWaiting && isSelected(&event) && !yield(place{event.Partition, event.Sequence}, nil) {
+			if isWaiting && isSelected(&event) && !yield(offset{event.Partition, event.Sequence}, nil) {
 				return
 			}
 		}

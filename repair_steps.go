@@ -27,14 +27,14 @@ func WithProgress(ctx context.Context, report func(changed int64)) context.Conte
 
 // repairInSteps applies action to the events at the offsets, which must ascend within each partition. It returns the
 // number changed, even on an error.
-func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, places iter.Seq2[place, error]) (changed int64, err error) {
-	return g.continueRepair(ctx, 0, action, places)
+func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, offsets iter.Seq2[offset, error]) (changed int64, err error) {
+	return g.continueRepair(ctx, 0, action, offsets)
 }
 
 // continueRepair is like repairInSteps, but counts on from the events that the caller has already changed.
-func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, places iter.Seq2[place, error]) (int64, error) {
+func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, offsets iter.Seq2[offset, error]) (int64, error) {
 	report, _ := ctx.Value(progressKey{}).(func(int64))
-	for ranges, err := range splitIntoSteps(action, places) {
+	for ranges, err := range splitIntoSteps(action, offsets) {
 		if err == nil {
 			err = g.noteRepair(ctx, action, ranges)
 		}
@@ -53,17 +53,17 @@ func (g *Group) continueRepair(ctx context.Context, changed int64, action store.
 	return changed, nil
 }
 
-func splitIntoSteps(action store.RepairAction, places iter.Seq2[place, error]) iter.Seq2[map[int][]store.Range, error] {
+func splitIntoSteps(action store.RepairAction, offsets iter.Seq2[offset, error]) iter.Seq2[map[int][]store.Range, error] {
 	return func(yield func(map[int][]store.Range, error) bool) {
 		ranges := make(map[int][]store.Range)
 		size := 0
-		previous := place{partition: -1}
-		for p, err := range places {
+		previous := offset{partition: -1}
+		for p, err := range offsets {
 			if err != nil {
 				yield(nil, err)
 				return
 			}
-			continuesRange := p == place{previous.partition, previous.sequence + 1}
+			continuesRange := p == offset{previous.partition, previous.sequence + 1}
 			if action != store.Replay || !continuesRange {
 				size++
 			}
@@ -84,12 +84,12 @@ func splitIntoSteps(action store.RepairAction, places iter.Seq2[place, error]) i
 }
 
 // repairEvents applies action to offsets in any order, ignoring events to which the action doesn't apply.
-func (g *Group) repairEvents(ctx context.Context, action store.RepairAction, places []place) (int, error) {
-	if err := g.checkCall(ctx); err != nil || len(places) == 0 {
+func (g *Group) repairEvents(ctx context.Context, action store.RepairAction, offsets []offset) (int, error) {
+	if err := g.checkCall(ctx); err != nil || len(offsets) == 0 {
 		return 0, err
 	}
-	n, err := g.repairInSteps(ctx, action, func(yield func(place, error) bool) {
-		for _, p := range sortPlaces(places) {
+	n, err := g.repairInSteps(ctx, action, func(yield func(offset, error) bool) {
+		for _, p := range sortOffsets(offsets) {
 			if !yield(p, nil) {
 				return
 			}

@@ -133,7 +133,7 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	if err := r.reopenLostTimes(ctx, info.Last[r.partition]); err != nil {
 		return 0, err
 	}
-	next, err := r.openPassedTimes(due.now)
+	next, err := r.queueDueTimes(due.now)
 	if err != nil {
 		return 0, err
 	}
@@ -186,9 +186,9 @@ func (r *repetition) noteStart(info *StreamInfo, now time.Time) {
 	r.logged = nil
 }
 
-// openPassedTimes adds the due occurrences to r.open, stopping when the queue reaches timesPerAppend. It returns the
+// queueDueTimes adds the due occurrences to r.open, stopping when the queue reaches timesPerAppend. It returns the
 // first occurrence not queued, or zero if the schedule has ended.
-func (r *repetition) openPassedTimes(now time.Time) (next time.Time, err error) {
+func (r *repetition) queueDueTimes(now time.Time) (next time.Time, err error) {
 	for {
 		next = r.times.Next(r.passed.UTC())
 		switch {
@@ -310,7 +310,7 @@ func (r *repetition) checkLogged(
 // keepScheduled makes sure that the next occurrence is stored as a scheduled event.
 func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 	if next.Equal(r.scheduled) {
-		waits, err := r.stillWaits(ctx)
+		waits, err := r.isStillScheduled(ctx)
 		if waits || err != nil {
 			return err
 		}
@@ -333,9 +333,9 @@ func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 	return err
 }
 
-// stillWaits reports whether the event that this process scheduled is still stored, and warns if it was replaced or
-// cancelled.
-func (r *repetition) stillWaits(ctx context.Context) (bool, error) {
+// isStillScheduled reports whether the event that this process scheduled is still stored, and warns if it was replaced
+// or cancelled.
+func (r *repetition) isStillScheduled(ctx context.Context) (bool, error) {
 	// Keep the page small, because thousands of keys may be due at the same time, each with a Repeat that reads it.
 	const limit = 20
 	page, err := r.stream.client.store.Scheduled(ctx, store.ScheduledRequest{

@@ -98,11 +98,11 @@ func (c *Client) readTimelines(ctx context.Context, groups []GroupInfo) ([]Timel
 	if err != nil {
 		return nil, err
 	}
-	offset := time.Since(now)
+	clockOffset := time.Since(now)
 	for i := range groups {
 		t := stored.Find(names[i], groups[i].ID)
 		t.AddActivity(groups[i].sumActivity())
-		timelines[i] = describeTimeline(t, offset)
+		timelines[i] = describeTimeline(t, clockOffset)
 	}
 	return timelines, nil
 }
@@ -113,13 +113,13 @@ func keepsNoTimelines(err error) bool {
 	return errors.Is(err, ErrUnsupported) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid)
 }
 
-// describeTimeline converts the store's times to the local clock by adding offset.
-func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
+// describeTimeline converts the store's times to the local clock by adding clockOffset.
+func describeTimeline(t *timeline.Timeline, clockOffset time.Duration) Timeline {
 	convert := func(millis int64) time.Time {
 		if millis == 0 {
 			return time.Time{}
 		}
-		return time.UnixMilli(millis).Add(offset).UTC()
+		return time.UnixMilli(millis).Add(clockOffset).UTC()
 	}
 	described := Timeline{
 		LastRun: convert(t.LastRun), LastCall: convert(t.LastCall), LastProgress: convert(t.LastProgress),

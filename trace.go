@@ -297,5 +297,8 @@ func (t *tracer) addStates(ctx context.Context, events []*TracedEvent) error {
 }
 
 func compareTraced(a, b *Event) int {
-	return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.Stream, b.Stream), comparePlaces(place{a.Partition, a.Sequence}, place{b.Partition, b.Sequence}))
+	return cmp.Or(
+		a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.Stream, b.Stream),
+		compareOffsets(offset{a.Partition, a.Sequence}, offset{b.Partition, b.Sequence}),
+	)
 }

@@ -47,9 +47,9 @@ func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, er
 	if err != nil {
 		return nil, err
 	}
-	at := place{event.Partition, event.Sequence}
+	at := offset{event.Partition, event.Sequence}
 	if at.sequence == 0 {
-		at, err = s.findPlace(ctx, event, len(info.Last))
+		at, err = s.findOffset(ctx, event, len(info.Last))
 		if err != nil {
 			return nil, err
 		}
@@ -74,16 +74,16 @@ func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*Trace
 	if err != nil {
 		return nil, err
 	}
-	var unsure []place
+	var unsure []offset
 	for _, e := range events {
 		if e.Partition >= len(info.Partitions) {
 			return nil, errGroupReplaced
 		}
-		if needsLook(info, &e.Event) {
-			unsure = append(unsure, place{e.Partition, e.Sequence})
+		if mayBePendingOrDead(info, &e.Event) {
+			unsure = append(unsure, offset{e.Partition, e.Sequence})
 		}
 	}
-	look, err := g.readLook(ctx, info, sortPlaces(unsure))
+	snapshot, err := g.readSnapshot(ctx, info, sortOffsets(unsure))
 	if err != nil {
 		return nil, err
 	}
@@ -93,15 +93,15 @@ func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*Trace
 	}
 	states := make([]EventState, len(events))
 	for i, e := range events {
-		at := place{e.Partition, e.Sequence}
-		facts := eventFacts{group: info, filter: filter, limits: limits, isPassed: look.finished[at]}
-		if !needsLook(info, &e.Event) {
-			facts.isPassed = at.sequence <= info.Partitions[at.partition].Frontier
+		at := offset{e.Partition, e.Sequence}
+		facts := eventFacts{group: info, filter: filter, limits: limits, isFinished: snapshot.finished[at]}
+		if !mayBePendingOrDead(info, &e.Event) {
+			facts.isFinished = at.sequence <= info.Partitions[at.partition].Frontier
 		}
-		if pending, ok := look.pending[at]; ok {
+		if pending, ok := snapshot.pending[at]; ok {
 			facts.pending = &pending
 		}
-		if letter, ok := look.deadLetters[at]; ok {
+		if letter, ok := snapshot.deadLetters[at]; ok {
 			facts.deadLetter = &letter
 		}
 		states[i] = concludeState(e, &facts)
@@ -109,8 +109,9 @@ func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*Trace
 	return states, nil
 }
 
-// needsLook reports whether e may be pending or a dead letter. For any other event, info alone determines the state.
-func needsLook(info *GroupInfo, e *Event) bool {
+// mayBePendingOrDead reports whether e may be pending or a dead letter. For any other event, info alone determines the
+// state.
+func mayBePendingOrDead(info *GroupInfo, e *Event) bool {
 	p := &info.Partitions[e.Partition]
 	return e.Sequence <= cursorOf(p) && (e.Sequence > p.Frontier || info.DeadLetters > 0)
 }

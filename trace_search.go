@@ -232,13 +232,13 @@ func (t *tracer) findKept(ctx context.Context, info *StreamInfo, filter Filter) 
 		t.searches.kept[info.Name] = sample
 	}
 	candidates := slices.Clip(sample.events)
-	var places []place
+	var offsets []offset
 	if sample.isCut {
-		places, _, err = s.findKept(ctx, &filter)
+		offsets, _, err = s.findKept(ctx, &filter)
 	}
-	for i := 0; i < len(places) && err == nil; i++ {
+	for i := 0; i < len(offsets) && err == nil; i++ {
 		var e *Event
-		e, err = s.readAt(ctx, places[i])
+		e, err = s.readAt(ctx, offsets[i])
 		if e != nil {
 			candidates = append(candidates, *e)
 		}

@@ -20,7 +20,7 @@ type eventFacts struct {
 	filter []store.Predicate // the group's filter
 	limits []Limit           // group-wide and per key, possibly including other keys
 
-	isPassed   bool                // the group has handled or skipped the event
+	isFinished bool                // the group has handled or skipped the event
 	pending    *store.PendingEvent // nil unless the event is pending
 	deadLetter *DeadLetter         // nil unless the event is a dead letter
 }
@@ -37,7 +37,7 @@ func concludeState(e *TracedEvent, facts *eventFacts) EventState {
 
 // chooseState depends on the order of its cases: records about the event itself take precedence over inferences.
 func chooseState(e *TracedEvent, facts *eventFacts) EventState {
-	at := place{e.Partition, e.Sequence}
+	at := offset{e.Partition, e.Sequence}
 	history := &facts.group.History
 	isRemoved := e.Payload == nil // trimmed or erased, so check IsErased first
 	switch {
@@ -48,11 +48,11 @@ func chooseState(e *TracedEvent, facts *eventFacts) EventState {
 		return EventState{State: StateDeadLetter, Attempts: letter.Attempts, Error: letter.Reason, At: letter.FailedAt}
 	case facts.pending != nil:
 		return describePending(facts.pending)
-	case facts.isPassed && at.partition < len(history.Start) && at.sequence <= history.Start[at.partition]:
+	case facts.isFinished && at.partition < len(history.Start) && at.sequence <= history.Start[at.partition]:
 		return EventState{State: StateBeforeStart}
 	case !isRemoved && !meetsAll(facts.filter, &e.Event):
 		return EventState{State: StateFiltered}
-	case !facts.isPassed:
+	case !facts.isFinished:
 		return EventState{State: StateNotReached}
 	case isInSpans(history.Discarded, at):
 		return EventState{State: StateHandledOrDiscarded, At: history.DiscardedAt}
@@ -76,7 +76,7 @@ func describePending(p *store.PendingEvent) EventState {
 	return s
 }
 
-func isInSpans(spans map[int]store.Span, at place) bool {
+func isInSpans(spans map[int]store.Span, at offset) bool {
 	span := spans[at.partition]
 	return span.First <= at.sequence && at.sequence <= span.Last
 }

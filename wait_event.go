@@ -8,7 +8,7 @@ import (
 // awaitedEvent is an event that Wait is waiting for. If the caller passed no sequence number, it stays 0 until a poll
 // finds the event by key and ID. Only one goroutine uses an awaitedEvent at a time, so it needs no lock.
 type awaitedEvent struct {
-	place
+	offset
 	id, key   string
 	isUnknown bool // the last poll did not find the ID
 	// verifiedError is the last handler error at this offset that we confirmed to belong to this event.
@@ -36,16 +36,16 @@ func (e *awaitedEvent) noteLookup(sequences map[eventID]int64) {
 }
 
 // noteSearch applies the result of a log scan, which must have found the event.
-func (e *awaitedEvent) noteSearch(places map[eventID]place) {
-	e.place = places[eventID{e.partition, e.id}]
+func (e *awaitedEvent) noteSearch(offsets map[eventID]offset) {
+	e.offset = offsets[eventID{e.partition, e.id}]
 	e.isUnknown = false
 }
 
-// verifyPlace checks that e is still at its offset, using the two maps from identifyEvents. If another event has taken
+// verifyOffset checks that e is still at its offset, using the two maps from identifyEvents. If another event has taken
 // the offset, e was lost. That is an error unless e has been appended again, in which case it adopts the new sequence
 // number.
-func (e *awaitedEvent) verifyPlace(sequences map[eventID]int64, ids map[place]string, lastError string) error {
-	id, isKnown := ids[e.place]
+func (e *awaitedEvent) verifyOffset(sequences map[eventID]int64, ids map[offset]string, lastError string) error {
+	id, isKnown := ids[e.offset]
 	sequence, isElsewhere := sequences[eventID{e.partition, e.id}]
 	switch {
 	case !isKnown || id == e.id: // an unknown offset is fine, because the event may have been trimmed or erased

@@ -29,24 +29,24 @@ func (g *Group) dropExcluded(ctx context.Context, waiters []*waiter, info *Group
 	if !slices.ContainsFunc(where, isOnPayload) {
 		ctx = storehook.AllowOmittedPayloads(ctx)
 	}
-	unreached := make(map[int][]place) // by partition
+	unreached := make(map[int][]offset) // by partition
 	for _, w := range waiters {
-		if w.looks == 0 {
+		if w.polls == 0 {
 			continue
 		}
 		for _, at := range w.takeUnreached(info) {
 			unreached[at.partition] = append(unreached[at.partition], at)
 		}
 	}
-	excluded := make(map[place]string) // event IDs
-	for partition, places := range unreached {
-		places = sortPlaces(places)
-		limit := min(len(places), maxPageSize)
-		readPage := func(after place) ([]Event, error) {
+	excluded := make(map[offset]string) // event IDs
+	for partition, offsets := range unreached {
+		offsets = sortOffsets(offsets)
+		limit := min(len(offsets), maxPageSize)
+		readPage := func(after offset) ([]Event, error) {
 			request := store.ReadRequest{Stream: g.stream.name, Partition: partition, After: after.sequence, Limit: limit}
 			return g.stream.client.store.Read(ctx, request)
 		}
-		found, _ := findInPages(places, limit, readPage, func(e *Event) place { return place{e.Partition, e.Sequence} })
+		found, _ := findInPages(offsets, limit, readPage, func(e *Event) offset { return offset{e.Partition, e.Sequence} })
 		for at, e := range found {
 			if !meetsAll(where, &e) {
 				excluded[at] = e.ID
@@ -60,16 +60,16 @@ func (g *Group) dropExcluded(ctx context.Context, waiters []*waiter, info *Group
 
 // takeUnreached returns the awaited events that the group has not reached. It returns each of them only once, so that
 // a long wait does not keep reading them.
-func (w *waiter) takeUnreached(info *GroupInfo) (places []place) {
+func (w *waiter) takeUnreached(info *GroupInfo) (offsets []offset) {
 	for i := range w.events {
 		e := &w.events[i]
 		if !e.isCompared && e.sequence > 0 && e.sequence > cursorOf(&info.Partitions[e.partition]) {
 			e.isCompared = true
-			places = append(places, e.place)
+			offsets = append(offsets, e.offset)
 		}
 	}
-	if !isAtSecondLook(w) {
-		return places
+	if !isAtSecondPoll(w) {
+		return offsets
 	}
 	for partition, last := range w.through {
 		cursor := cursorOf(&info.Partitions[partition])
@@ -77,21 +77,21 @@ func (w *waiter) takeUnreached(info *GroupInfo) (places []place) {
 			continue
 		}
 		for sequence := cursor + 1; sequence <= last; sequence++ {
-			places = append(places, place{partition, sequence})
+			offsets = append(offsets, offset{partition, sequence})
 		}
 	}
-	return places
+	return offsets
 }
 
 // dropEvents stops waiting for the events in ids. For Wait, the ID must match too, because after a failover another
 // event can have the awaited sequence number. For WaitFor, the position moves back to the last remaining event.
-func (w *waiter) dropEvents(ids map[place]string) {
+func (w *waiter) dropEvents(ids map[offset]string) {
 	w.events = slices.DeleteFunc(w.events, func(e awaitedEvent) bool {
-		id, ok := ids[e.place]
+		id, ok := ids[e.offset]
 		return ok && (e.id == "" || e.id == id)
 	})
 	for partition := range w.through {
-		for ids[place{partition, w.through[partition]}] != "" {
+		for ids[offset{partition, w.through[partition]}] != "" {
 			w.through[partition]--
 		}
 	}

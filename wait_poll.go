@@ -77,7 +77,7 @@ func (ws *groupWatches) startWatch(g *Group) *groupWatch {
 		ws.byGroup = make(map[store.GroupName]*groupWatch)
 	}
 	ws.byGroup[g.storeName()] = watch
-	watch.running.Go(func() { ws.lookRegularly(ctx, watch) })
+	watch.running.Go(func() { ws.pollRegularly(ctx, watch) })
 	return watch
 }
 
@@ -121,8 +121,8 @@ func (ws *groupWatches) listWaiters(watch *groupWatch) []*waiter {
 	return withoutDone(slices.Collect(maps.Keys(watch.waiters)))
 }
 
-// lookRegularly is the watch's goroutine.
-func (ws *groupWatches) lookRegularly(ctx context.Context, watch *groupWatch) {
+// pollRegularly is the watch's goroutine.
+func (ws *groupWatches) pollRegularly(ctx context.Context, watch *groupWatch) {
 	var calls timing.CallTime
 	failures := 0
 	for ctx.Err() == nil {
@@ -130,20 +130,20 @@ func (ws *groupWatches) lookRegularly(ctx context.Context, watch *groupWatch) {
 		waiters := ws.listWaiters(watch)
 		if len(waiters) > 0 {
 			limited, end := calls.WithTimeout(ctx, timing.MaxCallTime)
-			err = watch.group.lookOnce(limited, waiters)
+			err = watch.group.pollOnce(limited, waiters)
 			end()
 		}
 		switch {
 		case err == nil:
 			failures = 0
-			ws.waitForNextLook(ctx, watch)
+			ws.waitForNextPoll(ctx, watch)
 		case errkind.IsPermanent(err):
 			for _, w := range waiters {
 				w.end(err)
 			}
 		default:
 			for _, w := range waiters {
-				w.noteFailedLook(err)
+				w.noteFailedPoll(err)
 			}
 			failures++
 			timing.WaitUnlessEnded(timing.StoreBackoff.Delay(failures), ctx.Done())
@@ -151,15 +151,15 @@ func (ws *groupWatches) lookRegularly(ctx context.Context, watch *groupWatch) {
 	}
 }
 
-func (ws *groupWatches) waitForNextLook(ctx context.Context, watch *groupWatch) {
-	lastLook := time.Now()
-	interval := lookInterval(ws.listWaiters(watch), lastLook)
+func (ws *groupWatches) waitForNextPoll(ctx context.Context, watch *groupWatch) {
+	lastPoll := time.Now()
+	interval := choosePollInterval(ws.listWaiters(watch), lastPoll)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
 	for {
 		select {
 		case <-watch.joined:
-			timer.Reset(time.Until(lastLook.Add(minLookInterval)))
+			timer.Reset(time.Until(lastPoll.Add(minPollInterval)))
 		case <-watch.settled:
 			return
 		case <-timer.C:
@@ -171,29 +171,29 @@ func (ws *groupWatches) waitForNextLook(ctx context.Context, watch *groupWatch) 
 }
 
 const (
-	minLookInterval = 20 * time.Millisecond
-	maxLookInterval = time.Second
+	minPollInterval = 20 * time.Millisecond
+	maxPollInterval = time.Second
 )
 
-// lookInterval grows with the age of the newest waiter, so that a request gets a quick answer, while a deploy script
-// that waits for an hour polls only once per second.
-func lookInterval(waiters []*waiter, now time.Time) time.Duration {
-	interval := maxLookInterval
+// choosePollInterval grows with the age of the newest waiter, so that a request gets a quick answer, while a deploy
+// script that waits for an hour polls only once per second.
+func choosePollInterval(waiters []*waiter, now time.Time) time.Duration {
+	interval := maxPollInterval
 	for _, w := range waiters {
 		interval = min(interval, now.Sub(w.since)/200)
 	}
-	return max(interval, minLookInterval)
+	return max(interval, minPollInterval)
 }
 
-// lookOnce reads the group's progress, and ends the waiters whose wait is over.
-func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
+// pollOnce reads the group's progress, and ends the waiters whose wait is over.
+func (g *Group) pollOnce(ctx context.Context, waiters []*waiter) error {
 	// If we know all sequence numbers, the store need not number newly committed events first.
 	if !slices.ContainsFunc(waiters, lacksSequences) {
 		ctx = store.AllowPending(ctx)
 	}
 	// By a waiter's second poll, the group has usually reached its events, unless the filter excludes them. MarkAwaited
 	// makes pgstore wake the group to skip such events, even if there are too many for dropExcluded.
-	if slices.ContainsFunc(waiters, isAtSecondLook) {
+	if slices.ContainsFunc(waiters, isAtSecondPoll) {
 		ctx = storehook.MarkAwaited(ctx)
 	}
 	info, err := g.readInfo(ctx)
@@ -210,23 +210,23 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 	}
 	waiters = withoutDone(waiters)
 	g.dropExcluded(store.AllowPending(ctx), waiters, &info)
-	var places []place
+	var offsets []offset
 	for _, w := range waiters {
 		for _, e := range w.listAwaited(&info) {
 			if e.sequence > 0 {
-				places = append(places, e.place)
+				offsets = append(offsets, e.offset)
 			}
 		}
 	}
-	look, err := g.readLook(store.AllowPending(ctx), &info, sortPlaces(places))
+	snapshot, err := g.readSnapshot(store.AllowPending(ctx), &info, sortOffsets(offsets))
 	if err != nil {
 		return err
 	}
-	if err := g.verifyPlaces(store.AllowPending(ctx), waiters, look); err != nil {
+	if err := g.verifyOffsets(store.AllowPending(ctx), waiters, snapshot); err != nil {
 		return err
 	}
 	for _, w := range withoutDone(waiters) {
-		w.update(look)
+		w.update(snapshot)
 	}
 	return nil
 }

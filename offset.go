@@ -7,26 +7,26 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// place identifies an event within a stream.
-type place struct {
+// offset identifies an event within a stream. Unlike a Kafka offset, it includes the partition.
+type offset struct {
 	partition int
 	sequence  int64
 }
 
-func comparePlaces(a, b place) int {
+func compareOffsets(a, b offset) int {
 	return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.sequence, b.sequence))
 }
 
-// sortPlaces sorts the slice in place into log order, and returns it without duplicates.
-func sortPlaces(places []place) []place {
-	slices.SortFunc(places, comparePlaces)
-	return slices.Compact(places)
+// sortOffsets sorts the slice in place into log order, and returns it without duplicates.
+func sortOffsets(offsets []offset) []offset {
+	slices.SortFunc(offsets, compareOffsets)
+	return slices.Compact(offsets)
 }
 
 // rangesOf merges the offsets into ranges per partition. It sorts the slice in place.
-func rangesOf(places []place) map[int][]store.Range {
+func rangesOf(offsets []offset) map[int][]store.Range {
 	ranges := make(map[int][]store.Range)
-	for _, p := range sortPlaces(places) {
+	for _, p := range sortOffsets(offsets) {
 		ranges[p.partition] = store.ExtendRanges(ranges[p.partition], p.sequence)
 	}
 	return ranges
@@ -34,21 +34,21 @@ func rangesOf(places []place) map[int][]store.Range {
 
 // findInPages looks up sorted offsets in a sorted, paginated list. Each page starts at the next offset still wanted,
 // which skips the stretches in between. A page with fewer than limit elements ends the list.
-func findInPages[T any](places []place, limit int, readPage func(after place) ([]T, error), placeOf func(*T) place) (map[place]T, error) {
-	found := make(map[place]T)
-	for len(places) > 0 {
-		page, err := readPage(place{places[0].partition, places[0].sequence - 1})
+func findInPages[T any](offsets []offset, limit int, readPage func(after offset) ([]T, error), offsetOf func(*T) offset) (map[offset]T, error) {
+	found := make(map[offset]T)
+	for len(offsets) > 0 {
+		page, err := readPage(offset{offsets[0].partition, offsets[0].sequence - 1})
 		if err != nil {
 			return nil, err
 		}
 		for i := range page {
-			at := placeOf(&page[i])
-			next, isWanted := slices.BinarySearchFunc(places, at, comparePlaces)
+			at := offsetOf(&page[i])
+			next, isWanted := slices.BinarySearchFunc(offsets, at, compareOffsets)
 			if isWanted {
 				found[at] = page[i]
 				next++
 			}
-			places = places[next:]
+			offsets = offsets[next:]
 		}
 		if len(page) < limit {
 			break
