@@ -6,13 +6,14 @@ import (
 	"database/sql/driver"
 	"errors"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -75,19 +76,21 @@ func TestQueueingForTheDatabaseCostsNoAttempt(t *testing.T) {
 		b.append(numbered("early", 10)...) // the circuit breaker learns how quick the handler is
 		b.pass(time.Second)
 
-		free := occupy()
-		_, err := b.direct.Stream().Append(b.t.Context(), slices.Repeat([]rheo.Event{{Key: "alice"}}, 30)...)
+		_, err := b.direct.Stream().Append(b.t.Context(), slices.Repeat([]rheo.Event{{Key: "alice"}}, 200)...)
 		b.must(err)
-		b.pass(time.Minute)
-		free()
-		b.pass(time.Second)
-		for _, settlement := range b.settlements() {
-			if !strings.HasPrefix(settlement, "acknowledge") {
-				b.t.Fatalf("an event was retried or deferred: %s", settlement)
+		for range 8 {
+			free := occupy()
+			b.pass(5 * time.Second)
+			free()
+		}
+		b.pass(5 * time.Second)
+		for _, call := range b.store.Calls(faultstore.Settle) {
+			if slices.ContainsFunc(call.Settlements, func(s store.Settlement) bool { return s.Held }) {
+				b.t.Fatal("the circuit breaker has deferred an event")
 			}
 		}
-		if calls.Load() != 40 || handled.Load() != 40 {
-			b.t.Errorf("%d calls have handled %d events, want 40 of each", calls.Load(), handled.Load())
+		if calls.Load() != 210 || handled.Load() != 210 {
+			b.t.Errorf("%d calls have handled %d events, want 210 of each", calls.Load(), handled.Load())
 		}
 	})
 }
