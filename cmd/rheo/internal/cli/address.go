@@ -7,31 +7,30 @@ import (
 	"strings"
 )
 
-// People copy the address of their database from wherever they have it, and that is often no URL. This file finds out
-// which store is meant:
+// Users paste their database address from wherever they keep it, and it often isn't a URL. This file works out which
+// store they mean:
 //
 //	postgres://app@db/shop         a URL
-//	host=db user=app               PostgreSQL's own form
-//	app:secret@tcp(db:3306)/shop   the form of the MySQL driver
+//	host=db user=app               a PostgreSQL connection string
+//	app:secret@tcp(db:3306)/shop   a MySQL DSN
 //	shop.db                        a SQLite file
 
 var (
-	urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]*:`)
-	// postgresSettings matches the start of "host=db user=app", and mysqlDataSource "app:secret@tcp(db:3306)/shop".
+	urlScheme        = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]*:`)
 	postgresSettings = regexp.MustCompile(`^[a-z_]+\s*=`)
 	mysqlDataSource  = regexp.MustCompile(`(?s)^(.*@)?(tcp[46]?|unix)(\(.*\))?/|^[^/]*@/`)
 	sqliteFile       = regexp.MustCompile(`^[^:]*\.(db|sqlite3?)(\?|$)`)
 )
 
-// schemeAliases has the names that other tools give to stores.
+// schemeAliases maps the URL schemes of other tools to ours.
 var schemeAliases = map[string]string{"sqlite3": "sqlite", "mariadb": "mysql", "unix": "redis"}
 
-// parseAddress is the reader for the addresses of all stores. It reads a URL, or a connection string of a driver. It returns the kind
-// of store as a scheme, and the rest; the scheme is empty if the address has no known form.
+// parseAddress parses a URL or a driver's connection string. The result's scheme identifies the kind of store, and is
+// empty if the format is not recognized.
 func parseAddress(address string) (r request) {
 	r.url = strings.Trim(strings.TrimLeft(address, " \t"), "\r\n")
 	if text := strings.TrimSpace(r.url); len(text) > 1 && strings.ContainsAny(text[:1], `"'`) && text[len(text)-1] == text[0] {
-		r.url = text[1 : len(text)-1] // as Docker passes it on from a .env file
+		r.url = text[1 : len(text)-1] // Docker keeps the quotes from a .env file
 	}
 	scheme := urlScheme.FindString(r.url)
 	r.scheme = strings.ToLower(strings.TrimSuffix(scheme, ":"))
@@ -39,7 +38,7 @@ func parseAddress(address string) (r request) {
 	if isLocalScheme(r.scheme) {
 		r.scheme = strings.TrimSuffix(r.scheme, "3")
 		if file, _, _ := strings.Cut(r.location, "?"); r.scheme == "file" && isRegularFile(findLocalPath(file, isRegularFile)) {
-			r.scheme = "sqlite" // the drivers of SQLite write file:, too
+			r.scheme = "sqlite" // SQLite drivers also use file:
 		}
 		return r
 	}
@@ -68,11 +67,10 @@ func isLocalScheme(scheme string) bool {
 	return scheme == "file" || scheme == "embedded" || scheme == "sqlite" || scheme == "sqlite3"
 }
 
-// isConnectionString reports whether the address is in a driver's own form, and not a URL.
 func (r request) isConnectionString() bool { return r.location == r.url }
 
-// findLocalPath returns the path that follows a scheme. Two slashes do not make it absolute, and ~ is the home directory. But if
-// there is a store at the path as it is written, that one counts.
+// findLocalPath converts the text after a scheme to a path, by dropping a leading "//" and expanding "~". If a store
+// exists at the path as written, that path wins.
 func findLocalPath(location string, isStore func(path string) bool) string {
 	if strings.HasPrefix(location, "///") || !isStore(location) {
 		location = strings.TrimPrefix(location, "//")
@@ -88,7 +86,6 @@ func isRegularFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// findDirectory returns the directory of a file store.
 func (r request) findDirectory() (string, error) {
 	dir := findLocalPath(r.location, func(dir string) bool { return isRegularFile(filepath.Join(dir, "rheo.db")) })
 	if dir == "" {

@@ -43,42 +43,39 @@ stay in the stream, and the error says how many there are.
 With --at or --delay, the events wait outside the stream until they are due.
 "rheo scheduled" shows them.`
 
-// appendOptions has the flags of append.
 type appendOptions struct {
 	paths     fieldPaths
 	format    records.Options
 	batchSize int
-	partition int // -1 if the key decides
+	partition int // or routeByKey
 	at        time.Time
 	delay     time.Duration
 }
 
 func (o *appendOptions) isScheduled() bool { return !o.at.IsZero() || o.delay > 0 }
 
-// appender appends an event for each record of its input.
 type appender struct {
 	appendOptions
 	app    *app
-	stream *rheo.Stream // stores events
-	dryRun *rheo.Stream // checks events and stores nothing
+	stream *rheo.Stream
+	dryRun *rheo.Stream // validates events without storing them
 
-	checked                 bool // all lines were checked before the first append
+	checked                 bool // the whole input was validated before the first append
 	counter                 appendCounter
-	read                    int64         // events that were appended, or were in the stream already
-	last                    records.Place // of the last of them
-	withoutKey, withoutType int64         // of them, although there is a path
+	read                    int64         // events appended so far, including duplicates
+	last                    records.Place // the input position of the last appended event
+	withoutKey, withoutType int64         // events whose line lacked the --key or --type path
 }
 
-// appendResult is what append prints with --json.
+// appendResult is the --json output of append.
 type appendResult struct {
-	Stream     string `json:"stream"`
-	Appended   int64  `json:"appended"`
-	Duplicates int64  `json:"duplicates"`
-	// These are left out if they are 0.
-	Scheduled   int64 `json:"scheduled,omitzero"`
-	Erased      int64 `json:"erased,omitzero"`
-	WithoutKey  int64 `json:"without_key,omitzero"`
-	WithoutType int64 `json:"without_type,omitzero"`
+	Stream      string `json:"stream"`
+	Appended    int64  `json:"appended"`
+	Duplicates  int64  `json:"duplicates"`
+	Scheduled   int64  `json:"scheduled,omitzero"`
+	Erased      int64  `json:"erased,omitzero"`
+	WithoutKey  int64  `json:"without_key,omitzero"`
+	WithoutType int64  `json:"without_type,omitzero"`
 }
 
 func (a *app) newAppendCommand() *cobra.Command {
@@ -127,7 +124,7 @@ func (a *app) newAppendCommand() *cobra.Command {
 const (
 	defaultBatchSize = 100
 	maxBatchBytes    = 2 << 20
-	routeByKey       = -1 // in place of a partition
+	routeByKey       = -1
 )
 
 func (a *app) newAppender(s rheo.Store, stream string) *appender {
@@ -137,10 +134,10 @@ func (a *app) newAppender(s rheo.Store, stream string) *appender {
 	return ap
 }
 
-// dryRunStore accepts events and does not store them. So a client with this store only checks events.
+// dryRunStore accepts events without storing them, so that we can run a client's validation on its own.
 type dryRunStore struct {
 	rheo.Store
-	rheo.Scheduler // nil: the client calls only the methods below
+	rheo.Scheduler // nil; the client calls only the methods below
 }
 
 func (dryRunStore) Schedule(context.Context, store.ScheduleRequest, []rheo.ScheduledEvent) error {
@@ -155,7 +152,7 @@ func (dryRunStore) Append(_ context.Context, _ store.AppendRequest, events []rhe
 	return events, 0, nil
 }
 
-// appendCounter counts what a client has appended.
+// appendCounter is an observer that counts appended events and duplicates.
 type appendCounter struct{ appended, duplicates atomic.Int64 }
 
 func (*appendCounter) Start(ctx context.Context, _ observe.Operation) context.Context { return ctx }
@@ -226,7 +223,7 @@ func (ap *appender) newReader(in *input) *records.Reader {
 	return records.NewReader(in, o)
 }
 
-// checkLines reads a whole file and appends nothing.
+// checkLines validates a whole file without appending anything.
 func (ap *appender) checkLines(ctx context.Context, in *input) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -249,7 +246,7 @@ func (ap *appender) checkLines(ctx context.Context, in *input) error {
 	return nil
 }
 
-// newEvent returns the event for a line, or what is wrong with it.
+// newEvent converts a record to an event, and validates it unless checkLines already has.
 func (ap *appender) newEvent(ctx context.Context, r readResult) (rheo.ScheduledEvent, error) {
 	if r.err != nil {
 		return rheo.ScheduledEvent{}, r.err
@@ -264,7 +261,7 @@ func (ap *appender) newEvent(ctx context.Context, r readResult) (rheo.ScheduledE
 	return e, err
 }
 
-// appendEvents returns errors without the name of the stream, because the message names the line.
+// appendEvents strips the stream's name from errors, because the caller names the input line instead.
 func (ap *appender) appendEvents(ctx context.Context, to *rheo.Stream, batch ...rheo.ScheduledEvent) (err error) {
 	events := make([]rheo.Event, len(batch))
 	for i := range batch {
@@ -328,7 +325,7 @@ func (ap *appender) appendRecords(ctx context.Context, in *input, next func() (r
 			return fmt.Errorf("%w; %s", context.Cause(ctx), ap.describeProgress(nil))
 		}
 		if len(b.events) > 0 {
-			// After a Ctrl-C, finish this batch, so that the message can say what is in the stream.
+			// Finish this batch even after Ctrl-C, so that we can tell the user exactly what was appended.
 			if err := ap.appendEvents(context.WithoutCancel(ctx), ap.stream, b.events...); err != nil {
 				return fmt.Errorf("%s:%d-%d: %w; %s", in.name, b.first.Line, b.last.Line, err, ap.describeProgress(err))
 			}
@@ -356,12 +353,12 @@ func (ap *appender) countBatch(b *lineBatch) {
 	}
 }
 
-// lineBatch is what one append stores, and why no line was added to it.
+// lineBatch holds the events for one append, and the reason why the batch ended.
 type lineBatch struct {
 	events      []rheo.ScheduledEvent
-	first, last records.Place // of the events
-	wrongPlace  records.Place // the line after them, if it is wrong
-	wrong       error         // what is wrong with it
+	first, last records.Place
+	wrongPlace  records.Place // the invalid line that ended the batch, if any
+	wrong       error         // that line's error
 	isLast      bool          // the input has ended
 }
 
@@ -400,9 +397,9 @@ func (ap *appender) collectBatch(ctx context.Context, results <-chan readResult)
 	return b
 }
 
-// describeProgress says what is in the stream if the append stops before the end, and how to continue.
+// describeProgress says what was appended before a failure, and how to continue.
 func (ap *appender) describeProgress(failure error) string {
-	// Some stores write one partition after the other, so a part of the last batch may be in the stream.
+	// Some stores write one partition at a time, so part of the failed batch may have been appended.
 	isUnsure := errors.Is(failure, rheo.ErrAmbiguous) || ap.counter.appended.Load()+ap.counter.duplicates.Load() > ap.read
 	var texts []string
 	if ap.read > 0 {

@@ -14,14 +14,14 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 )
 
-// With a typing error in --key, all events would be stored without their key, and events cannot be edited. But a single
-// line may rightly lack the path. So nothing is appended until some line has each of the paths. A file is read twice
-// for that; the lines of a pipe are held back.
+// A typo in --key would store every event without its key, and events cannot be edited afterwards. Individual lines may
+// legitimately lack the path, though, so we append nothing until each path has appeared in at least one line. To check
+// that, we read a file twice, and buffer the lines of a pipe.
 
-// pathSearch looks for the paths that some lines may lack. If all lines lack one, it is a typing error, and events cannot be edited.
+// pathSearch tracks which of the optional paths have not appeared in any record yet.
 type pathSearch struct {
 	missing []flagPath
-	first   []byte // the first record
+	first   []byte // the first record, used to suggest a path
 }
 
 type flagPath struct {
@@ -34,7 +34,7 @@ func newPathSearch(paths *fieldPaths) *pathSearch {
 	return &pathSearch{missing: slices.DeleteFunc(optional, func(f flagPath) bool { return f.path == nil })}
 }
 
-// add returns false if it had to read the record, and that is not JSON.
+// add looks for the missing paths in r. It returns false if paths were missing and r is not valid JSON.
 func (s *pathSearch) add(r records.Record) bool {
 	if len(s.missing) == 0 {
 		return true
@@ -50,7 +50,7 @@ func (s *pathSearch) add(r records.Record) bool {
 	return ok
 }
 
-// checkFound returns an error if there were records, and none had one of the paths.
+// checkFound returns an error if the input had records, but one of the paths never appeared.
 func (s *pathSearch) checkFound() error {
 	if len(s.missing) == 0 || s.first == nil {
 		return nil
@@ -61,7 +61,7 @@ func (s *pathSearch) checkFound() error {
 		f.path.String(), f.flag, suggestPath(document, f.path, "the first line"))
 }
 
-// heldRecords holds back the records of a pipe until each path was found. They wait in a temporary file, so that memory does not grow.
+// heldRecords buffers a pipe's records until every path has appeared. It uses a temporary file to bound its memory use.
 type heldRecords struct {
 	app    *app
 	source func() (records.Record, error)
@@ -69,7 +69,7 @@ type heldRecords struct {
 	count  int // records in the file
 	found  *records.Record
 
-	mu       sync.Mutex // close may be called while next waits for the pipe
+	mu       sync.Mutex // close can run while next is blocked on the pipe
 	file     *os.File
 	isClosed bool
 	note     *time.Timer
@@ -88,7 +88,7 @@ func (h *heldRecords) next() (r records.Record, err error) {
 			return records.Record{Place: records.Place{Line: 1}}, h.search.checkFound()
 		}
 		if err != nil || !h.search.add(r) {
-			return r, err // the caller refuses it, and stops
+			return r, err // the caller rejects the record and stops
 		}
 		if len(h.search.missing) == 0 {
 			h.found = new(r)
@@ -117,7 +117,7 @@ func (h *heldRecords) holdRecord(r records.Record) (err error) {
 		if h.file, err = os.CreateTemp("", "rheo-append-"); err != nil {
 			return err
 		}
-		_ = os.Remove(h.file.Name()) // where this works, not even a kill leaves the file
+		_ = os.Remove(h.file.Name()) // where possible, unlink it now so that a kill can't leave it behind
 		h.writer = gob.NewEncoder(h.file)
 		f := h.search.missing[0]
 		h.note = time.AfterFunc(2*time.Second, func() {
@@ -149,7 +149,7 @@ func (h *heldRecords) close() {
 	h.isClosed = true
 	if h.file != nil {
 		h.note.Stop()
-		_ = h.file.Close() // nobody needs its content
+		_ = h.file.Close() // the content is no longer needed
 		_ = os.Remove(h.file.Name())
 	}
 }

@@ -77,7 +77,7 @@ func (a *app) newBenchCommand() *cobra.Command {
 	return cmd
 }
 
-// benchReport is what bench prints with --json.
+// benchReport is the --json output of bench.
 type benchReport struct {
 	Go         string        `json:"go"`
 	System     string        `json:"system"`
@@ -98,15 +98,15 @@ type benchResult struct {
 	AllocsPerEvent  float64  `json:"allocs_per_event"`
 	P50Milliseconds *float64 `json:"p50_ms,omitempty"`
 	P99Milliseconds *float64 `json:"p99_ms,omitempty"`
-	// These are only for --processes:
+	// Set only with --processes:
 	Processes    int      `json:"processes,omitempty"`
-	SpeedUp      float64  `json:"speed_up,omitempty"`      // compared with one process
+	SpeedUp      float64  `json:"speed_up,omitempty"`      // relative to one process
 	HandlersBusy *float64 `json:"handlers_busy,omitempty"` // 0 to 1
 }
 
 func (a *app) runBenchmark(ctx context.Context, o *benchOptions) error {
 	o.payloadJSON = []byte(`"` + strings.Repeat("x", o.payload-2) + `"`)
-	if o.maxInFlight > 0 { // otherwise the consumer chooses
+	if o.maxInFlight > 0 { // 0 means the consumer's default
 		o.maxInFlight = max(o.maxInFlight, o.concurrency)
 	}
 	o.streamPrefix = "bench-" + time.Now().UTC().Format("20060102-150405.000")
@@ -161,7 +161,6 @@ func (a *app) benchStores(ctx context.Context, o *benchOptions, report func(benc
 	return errors.Join(a.benchStore(ctx, "file:"+dir, o, report), os.RemoveAll(dir))
 }
 
-// benchStore measures all rows for one store.
 func (a *app) benchStore(ctx context.Context, url string, o *benchOptions, report func(benchResult) error) (err error) {
 	c, err := a.connect(ctx, url, creating)
 	if err != nil {
@@ -218,7 +217,7 @@ func (r *benchResult) formatRow() string {
 		formatMilliseconds(r.P50Milliseconds), formatMilliseconds(r.P99Milliseconds)), " ")
 }
 
-// formatMilliseconds returns three digits or more.
+// formatMilliseconds formats a latency with at least three digits.
 func formatMilliseconds(ms *float64) string {
 	switch {
 	case ms == nil:

@@ -15,10 +15,11 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A fleet is several simulated processes, each with its own connections and its own client. `rheo bench --processes 20` measures the same work
-// with 1, 10 and 20 of them, so that people can see whether more replicas help before they deploy them.
+// A fleet is a set of simulated processes, each with its own connections and client. `rheo bench --processes 20` runs
+// the same workload with 1, 10 and 20 processes, so that users can see whether more replicas would help before
+// deploying them.
 
-// completeFleetOptions checks the flags for --processes, and gives those that were left out the values that an untuned service has.
+// completeFleetOptions validates the flags for --processes, and changes the defaults to those of an untuned service.
 func (a *app) completeFleetOptions(o *benchOptions, flags *pflag.FlagSet) error {
 	if len(o.processes) == 0 {
 		if flags.Changed("handler-time") {
@@ -53,7 +54,6 @@ func (a *app) completeFleetOptions(o *benchOptions, flags *pflag.FlagSet) error 
 	return nil
 }
 
-// benchFleets measures appends with each number of processes, and then consumers.
 func (a *app) benchFleets(ctx context.Context, o *benchOptions, report func(benchResult) error) (err error) {
 	var processes []*connection
 	defer func() {
@@ -93,22 +93,22 @@ func (a *app) benchFleets(ctx context.Context, o *benchOptions, report func(benc
 	return nil
 }
 
-// fleet measures one row.
+// A fleet measures one row of the table.
 type fleet struct {
 	options   *benchOptions
 	operation string
 	processes []*connection
-	streams   []*rheo.Stream // the same stream, as each process sees it
+	streams   []*rheo.Stream // the same stream, through each process's client
 }
 
-// measureThroughput runs the processes once, and returns how fast they have appended or handled the events.
 func (f *fleet) measureThroughput(ctx context.Context) (r benchResult, err error) {
 	name := fmt.Sprintf("%s-%s-%d", f.options.streamPrefix, f.operation, len(f.processes))
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // also after Ctrl-C
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // even after Ctrl-C
 		defer cancel()
 		if len(f.streams) > 0 {
-			err = errors.Join(err, f.processes[0].store.DeleteStream(ctx, name)) // the client would warn of the consumers that have just stopped
+			// Bypass the client, which would warn about the consumers that have just stopped.
+			err = errors.Join(err, f.processes[0].store.DeleteStream(ctx, name))
 		}
 	}()
 	for _, c := range f.processes {
@@ -128,7 +128,6 @@ func (f *fleet) measureThroughput(ctx context.Context) (r benchResult, err error
 	return r, errors.Join(err, ctx.Err())
 }
 
-// measureAppends lets the callers of all processes append without a break.
 func (f *fleet) measureAppends(ctx context.Context) (benchResult, error) {
 	o := f.options
 	m := &measurement{options: o}
@@ -138,7 +137,7 @@ func (f *fleet) measureAppends(ctx context.Context) (benchResult, error) {
 		_, err := f.streams[caller%len(f.streams)].Append(ctx, m.newEvents(m.batchSize)...)
 		return err
 	}
-	if err := m.runCallers(appendAs); err != nil { // opens the connections
+	if err := m.runCallers(appendAs); err != nil { // warm up the connections
 		return benchResult{}, err
 	}
 	latencies := make([][]time.Duration, m.callers)
@@ -159,11 +158,12 @@ func (f *fleet) measureAppends(ctx context.Context) (benchResult, error) {
 	return m.newResult(), err
 }
 
-// measureConsumers lets all processes handle a backlog. It counts from the first event that reaches a handler.
+// measureConsumers times the processes as they work off a backlog, starting when the first event reaches a handler.
 func (f *fleet) measureConsumers(ctx context.Context) (benchResult, error) {
 	o := f.options
 	handlers := len(f.streams) * o.concurrency
-	backlog := min(o.events, handlers*(int(o.limit/o.handlerTime)+10)) // so that the handlers never run out of events
+	// Append enough events that the handlers don't run out.
+	backlog := min(o.events, handlers*(int(o.limit/o.handlerTime)+10))
 	m := &measurement{options: o}
 	for left := backlog; left > 0; left -= fillBatch {
 		if _, err := f.streams[0].Append(ctx, m.newEvents(min(left, fillBatch))...); err != nil {
@@ -233,7 +233,7 @@ func (r *benchResult) formatFleetRow() string {
 		fmt.Sprintf("%.1f", r.SpeedUp), busy, formatMilliseconds(r.P50Milliseconds), formatMilliseconds(r.P99Milliseconds)), " ")
 }
 
-// judgeFleet says for each operation whether the last step to more processes has helped.
+// judgeFleet says, for appends and for consumers, whether the last increase in processes helped.
 func judgeFleet(results []benchResult) string {
 	rows := len(results) / 2
 	if rows < 2 {

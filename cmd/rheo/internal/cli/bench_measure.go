@@ -15,10 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file measures one row of rheo bench. Each kind of row has a method whose name begins with measure. bench.go has
-// the flags and prints the table.
-
-// measurement measures one row of the benchmark.
+// A measurement produces one row of the benchmark.
 type measurement struct {
 	benchRow
 	connection *connection
@@ -62,13 +59,13 @@ func (m *measurement) newResult() benchResult {
 	return r
 }
 
-// findPercentile returns milliseconds. The latencies must be sorted.
+// findPercentile returns a latency percentile in milliseconds. m.latencies must be sorted.
 func (m *measurement) findPercentile(p int) *float64 {
 	ms := float64(m.latencies[len(m.latencies)*p/100].Microseconds()) / 1000
 	return &ms
 }
 
-// measureCall measures the time and the allocations of a call.
+// measureCall records the duration and allocations of call.
 func (m *measurement) measureCall(call func() error) error {
 	runtime.GC()
 	var before, after runtime.MemStats
@@ -83,7 +80,7 @@ func (m *measurement) measureCall(call func() error) error {
 
 func (m *measurement) isOverdue() bool { return time.Since(m.began) >= m.options.limit }
 
-// runCallers makes the call in as many goroutines as the row has callers.
+// runCallers runs call in m.callers goroutines and waits for them.
 func (m *measurement) runCallers(call func(caller int) error) error {
 	errs := make([]error, m.callers)
 	var callers sync.WaitGroup
@@ -103,7 +100,7 @@ func (m *measurement) newEvents(n int) []rheo.Event {
 	return events
 }
 
-// appendEvents lets all callers append until the time or the number of events is reached.
+// appendEvents appends from all callers until the time limit or the event limit is reached.
 func (m *measurement) appendEvents(ctx context.Context, appended *atomic.Int64) error {
 	var claimed atomic.Int64
 	return m.runCallers(func(int) error {
@@ -126,7 +123,7 @@ func (m *measurement) measureAppend(ctx context.Context) error {
 	return m.measureCall(func() error { return m.appendEvents(ctx, &m.done) })
 }
 
-// fillBatch is the size of the appends that make a backlog.
+// fillBatch is the batch size for building a backlog.
 const fillBatch = 1000
 
 // measureFetch calls the store directly, without a consumer.
@@ -150,7 +147,7 @@ func (m *measurement) measureFetch(ctx context.Context) error {
 	})
 }
 
-// fetchBatch fetches and acknowledges events, and returns how many.
+// fetchBatch fetches and acknowledges one batch, and returns its size.
 func (m *measurement) fetchBatch(ctx context.Context, consumer string) (int, error) {
 	const leaseDuration = 30 * time.Second
 	deliveries, _, err := m.connection.store.Fetch(ctx, store.FetchRequest{
@@ -169,8 +166,7 @@ func (m *measurement) fetchBatch(ctx context.Context, consumer string) (int, err
 	return len(deliveries), errors.Join(append(errs, err)...)
 }
 
-// consumeWhile runs a consumer while produce appends events, and until the consumer has handled all of them. Produce returns how
-// many it has appended.
+// consumeWhile runs a consumer until produce has returned and all the events that it appended have been handled.
 func (m *measurement) consumeWhile(
 	ctx context.Context, handler rheo.Handler, produce func(ctx context.Context) (appended int64, err error),
 ) error {
@@ -207,7 +203,6 @@ func (m *measurement) consumeWhile(
 	return errors.Join(err, failure)
 }
 
-// measureCycle appends and handles events at the same time.
 func (m *measurement) measureCycle(ctx context.Context) error {
 	latencies := make([]time.Duration, m.options.events)
 	var next atomic.Int64
@@ -227,7 +222,6 @@ func (m *measurement) measureCycle(ctx context.Context) error {
 	return err
 }
 
-// measureLatency appends one event at a time, and waits until it is handled.
 func (m *measurement) measureLatency(ctx context.Context) error {
 	arrived := make(chan time.Duration, 1)
 	return m.measureCall(func() error {

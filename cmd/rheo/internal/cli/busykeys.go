@@ -9,10 +9,9 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
-// In a group that keeps the order of keys, one failing event can hold up thousands. The store reports only that they
-// wait. This file finds the events behind which they wait, so that people know which one to repair.
+// In a group that is ordered by key, one failing event can hold up thousands. The store only reports that they are
+// waiting, so this file finds the events that block them, which are the ones to repair.
 
-// busyKeys finds out which events hold up later ones with the same key.
 type busyKeys map[string]*busyKey
 
 type busyKey struct {
@@ -20,7 +19,8 @@ type busyKey struct {
 	inFlight, behind int
 }
 
-// add must get the events in the order of the log. It reports whether the event waits only for earlier ones with its key.
+// add records an event, and reports whether it is waiting only for earlier events with the same key. Events must be
+// added in log order.
 func (k busyKeys) add(e *rheo.PendingEvent, c *rheo.GroupConfig) (isBehind bool) {
 	isOrdered := c.Ordering != rheo.OrderingNone
 	if e.Key == "" || !isOrdered && c.MaxPerKey <= 0 {
@@ -42,7 +42,7 @@ func (k busyKeys) add(e *rheo.PendingEvent, c *rheo.GroupConfig) (isBehind bool)
 	return isBehind
 }
 
-// print shows the keys behind which most events wait.
+// print lists the keys with the most waiting events.
 func (k busyKeys) print(a *app) error {
 	const most = 5
 	var busy []*busyKey
@@ -77,7 +77,7 @@ func describeHolder(e *rheo.PendingEvent) string {
 	return "waits for a consumer"
 }
 
-// printFailingKeys shows the keys whose events fail, even if no circuit breaker is open for them.
+// printFailingKeys lists the keys whose events are failing, even if no circuit breaker is open for them.
 func (a *app) printFailingKeys(keys []reasons.Key) error {
 	if len(keys) == 0 {
 		return nil

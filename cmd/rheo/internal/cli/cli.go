@@ -1,19 +1,19 @@
-// Package cli implements the command rheo. [Run] does everything except ending the process, so that tests can call it.
+// Package cli implements the rheo command. [Run] returns an exit code instead of exiting, so that tests can call it.
 //
-// An app is one run of the command, with its outputs and global flags. Most files have one command: its help, a
-// function such as newTrimCommand that newRootCommand lists, and its work. They share these files:
+// An app is one invocation, with its outputs and global flags. Most files implement one command: its help text, a
+// constructor such as newTrimCommand that newRootCommand lists, and its logic. They share these files:
 //
-//	store.go, store_*.go   withStore opens the store of the URL, and passes a connection with its client
-//	flags.go, times.go     kinds of flags, which check their values
-//	output*.go, table.go   printResult and printTable write data to stdout, and printNote advice to stderr
-//	confirm.go, repair.go  the question before a command destroys something, and the steps of all repairs
-//	errors.go              messages and exit codes; usagef makes the error for a wrong command line
+//	store.go, store_*.go   withStore opens the store and provides a client
+//	flags.go, times.go     flag types, which validate their values
+//	output*.go, table.go   printResult and printTable write data to stdout; printNote writes advice to stderr
+//	confirm.go, repair.go  confirmation prompts, and the steps that all repair commands share
+//	errors.go              error messages and exit codes; usagef reports an invalid command line
 //	command*.go            the child processes of consume --exec
 //
-// Scripts rely on commands, flags, exit codes and the fields of --json, so add to them and change none. Texts for
-// people may change, but the docs and the tests quote some. They must fit into 80 columns. A text from an event passes
-// formatText, a word of a suggested command quoteWord, and a URL hidePasswords. The rules about events belong in
-// package rheo, and the verdicts about groups in package diagnosis.
+// Scripts rely on commands, flags, exit codes and --json fields, so you may add to them but not change them.
+// Human-readable text may change, although the docs and tests quote some of it, and it must fit in 80 columns. Pass
+// text from events through formatText, words of suggested commands through quoteWord, and URLs through hidePasswords.
+// Rules about events belong in package rheo, and verdicts about groups in package diagnosis.
 package cli
 
 import (
@@ -31,40 +31,38 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// The exit codes.
 const (
 	exitDone   = 0
 	exitFailed = 1
-	exitUsage  = 2 // the command line is wrong, and nothing was tried
+	exitUsage  = 2 // the command line is invalid, and nothing was attempted
 )
 
-// app is one run of the command.
 type app struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
-	width          int  // of stdout if it is a terminal, or else 0
+	width          int  // stdout's width if it is a terminal, or else 0
 	noteWidth      int  // the same for stderr
-	canAsk         bool // a person can answer questions
+	canAsk         bool // stdin and stderr are terminals
 
 	stores   map[string]storeKind
-	history  diagnosis.History // of the groups that the command has read
-	children children          // the commands of consume --exec that run now
-	exit     func(code int)    // ends the process at once
+	history  diagnosis.History // earlier readings of groups, for trends
+	children children          // the running commands of consume --exec
+	exit     func(code int)    // os.Exit, except in tests
 
-	logLevel      slog.Level     // only more serious messages are printed
-	storeFlag     string         // --store
-	json          bool           // --json
-	processName   string         // --process-name
-	watch         bool           // --watch
-	watchInterval time.Duration  // --interval
-	sample        *time.Duration // --sample; nil if it is not given
+	logLevel      slog.Level
+	storeFlag     string
+	json          bool
+	processName   string
+	watch         bool
+	watchInterval time.Duration
+	sample        *time.Duration // nil unless --sample was given
 	commandLine   []string
-	args          []string // the arguments of the command, without flags
-	began         bool     // the command line is correct, and the command has begun
+	args          []string // the positional arguments
+	began         bool     // cobra accepted the command line, so later errors aren't usage errors by default
 }
 
-// Run runs the command and returns its exit code: 0 for done, 1 for failed, 2 if the command line is wrong. Args are the
-// arguments without the name of the program. The end of ctx is like a first Ctrl-C: the command finishes what it has begun.
+// Run runs the command and returns its exit code: 0 for success, 1 for failure, and 2 for an invalid command line. args
+// excludes the program name. Cancelling ctx acts like a first Ctrl-C, which lets the command finish its current work.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := &app{
 		stdin: stdin, stdout: &sharedWriter{w: stdout}, stderr: &sharedWriter{w: stderr},
@@ -128,7 +126,7 @@ func (a *app) newRootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(suggestFlag)
 	printHelp := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		cmd.Long = wrapLines(cmd.Long, terminalWidth) // cobra's own commands have longer lines
+		cmd.Long = wrapLines(cmd.Long, terminalWidth) // cobra's built-in commands have long lines
 		printHelp(cmd, args)
 	})
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", ".FlagUsagesWrapped 80 "))
@@ -164,7 +162,8 @@ func (a *app) newRootCommand() *cobra.Command {
 	return root
 }
 
-// newCommand returns a command. Use names its arguments, as in "info STREAM GROUP", and args checks them.
+// newCommand returns a command. use must name its arguments, as in "info STREAM GROUP", because shell completion
+// depends on those names.
 func (a *app) newCommand(
 	use, short string, args cobra.PositionalArgs, run func(ctx context.Context, args []string) error,
 ) *cobra.Command {
@@ -182,7 +181,7 @@ func (a *app) newCommand(
 	}
 }
 
-// newParentCommand returns a command that only has other commands below it.
+// newParentCommand returns a command that only groups subcommands.
 func newParentCommand(use, short string, below ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   use,

@@ -16,19 +16,19 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// With rheo consume --exec, a shell command is the handler. This file runs it for an event, turns its exit code into
-// the outcome, and makes sure that it does not outlive this process, which holds its lease.
+// With rheo consume --exec, the handler is a shell command. This file runs the command for an event and converts its
+// exit code to an outcome. It also makes sure that the command doesn't outlive this process, which holds the event's
+// lease.
 
 // exitReject is the exit code with which a command rejects its event. It is EX_DATAERR of sysexits.h.
 const exitReject = 65
 
-// isRejection reports whether the error comes from a command that has rejected its event.
 func isRejection(err error) bool {
 	exit, ok := errors.AsType[*exec.ExitError](err)
 	return ok && exit.ExitCode() == exitReject
 }
 
-// runCommand runs the command of --exec. If it fails, the last lines of its standard error are the reason.
+// runCommand runs the --exec command. If the command fails, the end of its stderr becomes the error message.
 func (c *consumption) runCommand(ctx context.Context, stdin []byte, environment []string) error {
 	cmd := newShellCommand(ctx, c.options.exec)
 	cmd.Env = append(os.Environ(), environment...)
@@ -37,7 +37,8 @@ func (c *consumption) runCommand(ctx context.Context, stdin []byte, environment 
 	stderr := &lineWriter{to: c.app.stderr}
 	cmd.Stdout = stdout
 	cmd.Stderr = stderr
-	// Processes that the command has left in the background may keep the output open. They are killed, so do not wait for them.
+	// The command's background processes may keep its output open. We kill them afterwards, so don't wait long for
+	// them.
 	cmd.WaitDelay = time.Second
 	err := c.app.children.run(cmd)
 	if failure := errors.Join(stdout.flush(), stderr.flush()); failure != nil {
@@ -76,7 +77,7 @@ func describeDelivery(d *rheo.Delivery) []string {
 	}
 }
 
-// children has the commands that run now, so that they end with this process.
+// children tracks the running commands, so that we can kill them before exiting.
 type children struct {
 	mu      sync.Mutex
 	running map[*exec.Cmd]struct{}
@@ -90,7 +91,7 @@ func (c *children) run(cmd *exec.Cmd) error {
 		return err
 	}
 	err := cmd.Wait()
-	_ = killProcessGroup(cmd) // what it has left in the background
+	_ = killProcessGroup(cmd) // kill any background processes that it left
 	c.mu.Lock()
 	delete(c.running, cmd)
 	c.mu.Unlock()
@@ -113,7 +114,7 @@ func (c *children) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// killAll kills all commands. After that, none can start.
+// killAll kills all commands and prevents new ones from starting.
 func (c *children) killAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -123,11 +124,11 @@ func (c *children) killAll() {
 	}
 }
 
-// lineWriter passes on whole lines, so that the lines of commands that run at the same time do not mix.
+// lineWriter forwards only whole lines, so that the output of concurrent commands doesn't interleave within a line.
 type lineWriter struct {
 	to   io.Writer
 	part []byte // an incomplete line
-	end  []byte // the last bytes of everything that was written
+	end  []byte // the last maxEnd bytes written
 	err  error
 }
 
@@ -136,7 +137,7 @@ const (
 	maxEnd  = 400
 )
 
-// Write implements [io.Writer]. Its errors come from flush, so that the command does not get them.
+// Write never fails. flush returns any error instead, so that a broken output doesn't make the command fail.
 func (w *lineWriter) Write(p []byte) (int, error) {
 	w.end = lastBytes(append(w.end, lastBytes(p)...))
 	w.part = append(w.part, p...)
@@ -148,7 +149,6 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// passOn writes the first n bytes of part.
 func (w *lineWriter) passOn(n int) {
 	if n == 0 || w.err != nil {
 		return

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// newShellCommand returns a command in a process group of its own. So a Ctrl-C at the terminal reaches only this process, and
-// killing the command also kills what it has started.
+// newShellCommand puts the command in its own process group, so that Ctrl-C in the terminal doesn't reach it, and so
+// that killing it also kills its children.
 func newShellCommand(ctx context.Context, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", line)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -4,5 +4,5 @@ package cli
 
 import "syscall"
 
-// killWithParent does nothing, because this kernel cannot do it.
+// killWithParent does nothing, because it relies on Linux's Pdeathsig.
 func killWithParent(*syscall.SysProcAttr) {}

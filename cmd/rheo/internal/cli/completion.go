@@ -9,10 +9,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionTimeout gives the shell back to you if the store does not answer.
+// completionTimeout keeps an unresponsive store from hanging the user's shell.
 const completionTimeout = 5 * time.Second
 
-// completeArgument returns the names that exist when somebody presses Tab. The use line of the command says which names.
+// completeArgument implements shell completion. It infers what kind of argument is expected from the command's usage
+// line.
 func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	const noFiles = cobra.ShellCompDirectiveNoFileComp
 	words := strings.Fields(cmd.Use)[1:]
@@ -35,7 +36,7 @@ func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]s
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
 	var names []string
-	_ = a.withStore(ctx, func(c *connection) error { // if it fails, there are no names
+	_ = a.withStore(ctx, func(c *connection) error { // on failure, just offer no names
 		if wanted == "STREAM" {
 			streams, err := c.Streams(ctx)
 			for i := range streams {

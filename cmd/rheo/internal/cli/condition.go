@@ -11,18 +11,18 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file reads the conditions of --where. It refuses what a person has probably meant otherwise, such as two
-// conditions joined by "and", because commands also erase and replay what a condition selects.
+// This file parses --where conditions. It rejects input that probably doesn't mean what the user intended, such as two
+// conditions joined by "and", because conditions also select events to erase or replay.
 
-// parseCondition reads 'FIELD OP VALUE'. There may be spaces around OP:
+// parseCondition parses 'FIELD OP VALUE', with optional spaces around OP:
 //
 //	payload.properties.mag >= 5
 //	type="quarry blast"
 //	payload.properties.net in ["us", "ak"]
 //	metadata.tenant exists
 //
-// VALUE is JSON, text in single quotes, or else text as it is written. A backslash before a space or before a character of an operator makes it part of
-// the field.
+// VALUE is JSON, text in single quotes, or else literal text. In FIELD, a backslash escapes a space or an operator
+// character.
 func parseCondition(s string) (rheo.Condition, error) {
 	field, rest := cutField(strings.TrimSpace(s))
 	if field == "" {
@@ -41,7 +41,7 @@ func parseCondition(s string) (rheo.Condition, error) {
 
 const operatorCharacters = "=!<>"
 
-// cutField cuts at the first space or operator that has no backslash before it.
+// cutField splits s at the first unescaped space or operator character.
 func cutField(s string) (field, rest string) {
 	const ends = " \t" + operatorCharacters
 	isMetadata := strings.HasPrefix(s, "metadata.")
@@ -49,7 +49,7 @@ func cutField(s string) (field, rest string) {
 	for i := 0; i < len(s); i++ {
 		switch {
 		case s[i] == '\\' && i+1 < len(s):
-			// Rheo removes the backslashes in the path to a payload, but the name of a metadata entry is taken as it is.
+			// Rheo unescapes payload paths itself, but takes metadata names literally, so we must unescape those here.
 			if !isMetadata || !strings.ContainsRune(ends, rune(s[i+1])) {
 				b.WriteByte(s[i])
 			}
@@ -64,7 +64,6 @@ func cutField(s string) (field, rest string) {
 	return b.String(), ""
 }
 
-// cutOperator splits the operator from the value.
 func cutOperator(s string) (op, value string, err error) {
 	if s == "" {
 		return "", "", errors.New("has no operator; use one of = != > >= < <= in exists")
@@ -86,10 +85,10 @@ func cutOperator(s string) (op, value string, err error) {
 	return "", "", fmt.Errorf("has the operator %q; use one of = != > >= < <= in exists", s[:n])
 }
 
-// secondCondition matches text that looks like the rest of several conditions: " and total > 5".
+// secondCondition matches a value that seems to contain another condition, such as "x and total > 5".
 var secondCondition = regexp.MustCompile(`(?i)\s(and|or|&&|\|\|)\s+\S+?\s*([=!<>]|\s(in|exists)\b)`)
 
-// singleQuoted matches a text as SQL writes it.
+// singleQuoted matches a SQL string literal.
 var singleQuoted = regexp.MustCompile(`^'([^']|'')*'$`)
 
 func parseValue(field, op, text string) (any, error) {
@@ -126,7 +125,7 @@ func parseValue(field, op, text string) (any, error) {
 	return convertValue(field, value)
 }
 
-// decodeJSON returns the value of a text that is one JSON value. Numbers stay as they are written.
+// decodeJSON decodes exactly one JSON value, preserving numbers as json.Number.
 func decodeJSON(text []byte) (value any, ok bool) {
 	d := json.NewDecoder(strings.NewReader(string(text)))
 	d.UseNumber()
@@ -137,7 +136,7 @@ func decodeJSON(text []byte) (value any, ok bool) {
 	return value, errors.Is(err, io.EOF)
 }
 
-// convertValue returns the value as the field has it. Outside the payload most fields are text, so there 7 means "7".
+// convertValue converts a value to the field's type. Most fields outside the payload are strings, where 7 means "7".
 func convertValue(field string, value any) (any, error) {
 	switch value.(type) {
 	case []any, map[string]any:

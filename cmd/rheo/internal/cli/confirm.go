@@ -12,15 +12,13 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A command that destroys something names it first, and asks. A script has nobody to ask, so it must pass --confirm.
-
 var errNotConfirmed = errors.New("nothing has changed")
 
 func addConfirm(cmd *cobra.Command, to *bool) {
 	cmd.Flags().BoolVar(to, "confirm", false, "do not ask for confirmation")
 }
 
-// noteConsumers tells a person who is about to delete groups that they have consumers.
+// noteConsumers warns if groups that are about to be deleted still have consumers.
 func (a *app) noteConsumers(groups ...rheo.GroupInfo) {
 	const mostNames = 3
 	var names []string
@@ -42,7 +40,7 @@ func (a *app) noteConsumers(groups ...rheo.GroupInfo) {
 		"delete when they restart. First deploy a version that does not use it.", which)
 }
 
-// noteUnfinished tells a person who is about to delete a stream how much work its groups have left.
+// noteUnfinished warns if the groups of a stream that is about to be deleted still have work.
 func (a *app) noteUnfinished(groups []rheo.GroupInfo) {
 	var unfinished, dead int64
 	for i := range groups {
@@ -54,7 +52,8 @@ func (a *app) noteUnfinished(groups []rheo.GroupInfo) {
 	}
 }
 
-// confirm asks whether to go on. Warning says what the command will do. If there is nobody to ask, the flag --confirm is needed.
+// confirm prints a warning about a destructive action and asks whether to continue. Without a terminal there is nobody
+// to ask, so it returns an error that tells the user to pass --confirm.
 func (a *app) confirm(ctx context.Context, warning string) error {
 	if !a.canAsk {
 		return usagef("%s; to do it, add --confirm", warning)
@@ -62,7 +61,7 @@ func (a *app) confirm(ctx context.Context, warning string) error {
 	a.printNote("%s%s.", strings.ToUpper(warning[:1]), warning[1:])
 	fmt.Fprint(a.stderr, "Go on? [y/N] ")
 	answers := make(chan string, 1)
-	go func() { // if ctx ends first, it stays until the process ends
+	go func() { // leaks until exit if ctx is cancelled first
 		answer, _ := bufio.NewReader(a.stdin).ReadString('\n')
 		answers <- strings.ToLower(strings.TrimSpace(answer))
 	}()

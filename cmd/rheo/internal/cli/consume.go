@@ -58,7 +58,7 @@ Ctrl-C stops everything immediately.`
 type consumeOptions struct {
 	exec         string
 	webhookURL   string
-	webhook      rheo.Handler // posts to webhookURL
+	webhook      rheo.Handler
 	limit        int
 	untilEmpty   bool
 	drain        bool
@@ -77,7 +77,7 @@ func (a *app) newConsumeCommand() *cobra.Command {
 			if err := o.prepareWebhook(a.newLogger()); err != nil {
 				return err
 			}
-			a.logLevel = slog.LevelInfo // so that people learn when an event fails for the first time
+			a.logLevel = slog.LevelInfo // also log an event's first failure
 			return a.withStore(ctx, func(c *connection) error {
 				return a.runConsumer(ctx, c.Stream(args[0]).Group(args[1]), o)
 			})
@@ -111,28 +111,28 @@ func (a *app) newConsumeCommand() *cobra.Command {
 	flags.StringVar(&a.processName, "process-name", "", "the `NAME` of the consumer (default: machine and process ID)")
 	flags.Var(durationFlag{&o.consumer.LeaseDuration, 10 * time.Millisecond, time.Hour}, "lease-duration",
 		"how soon others take over this process's events if it is killed (default 15s)")
-	return a.refuseEmptyFlags(cmd) // without its --exec or --webhook, it would print the events and finish them
+	// An empty --exec or --webhook would otherwise print the events and acknowledge them.
+	return a.refuseEmptyFlags(cmd)
 }
 
-// noStopTimeout is longer than anybody waits. A second Ctrl-C ends a command that does not end.
+// noStopTimeout effectively means no timeout. A second Ctrl-C still kills a hanging command.
 const noStopTimeout = 365 * 24 * time.Hour
 
-// The reasons why a consumer stops without a failure.
+// These causes stop the consumer without failing the command.
 var (
 	errLimitReached = errors.New("the limit is reached")
 	errAllFinished  = errors.New("the group has finished all events")
 	errDrained      = errors.New("no more events are due")
 )
 
-// consumption is one run of consume.
 type consumption struct {
 	app     *app
 	options consumeOptions
-	stop    context.CancelCauseFunc // stops the consumer
+	stop    context.CancelCauseFunc
 
 	begun                                 atomic.Int64
 	acknowledged, failed, rejected, tried atomic.Int64
-	putOff                                atomic.Int64 // how often a webhook has made an event wait
+	putOff                                atomic.Int64 // events that were released, for example after HTTP 429
 }
 
 func (a *app) runConsumer(ctx context.Context, group *rheo.Group, o consumeOptions) error {
@@ -182,7 +182,7 @@ func (c *consumption) runOrDrain(ctx context.Context, consumer *rheo.Consumer) (
 	if err == nil && result.Interrupted && ctx.Err() == nil {
 		c.app.printNote("--drain-timeout has expired; the next run continues")
 	}
-	c.stop(errDrained) // an earlier cause, such as Ctrl-C, stays
+	c.stop(errDrained) // doesn't override an earlier cause, such as Ctrl-C
 	return result, err
 }
 
@@ -221,7 +221,6 @@ func (o consumeOptions) withDefaults() consumeOptions {
 	return o
 }
 
-// handleEvent implements [rheo.Handler].
 func (c *consumption) handleEvent(ctx context.Context, d *rheo.Delivery) error {
 	n := c.begun.Add(1)
 	switch {
@@ -239,7 +238,6 @@ func (c *consumption) handleEvent(ctx context.Context, d *rheo.Delivery) error {
 	return c.printEvent(d)
 }
 
-// handleBatch implements [rheo.BatchHandler].
 func (c *consumption) handleBatch(ctx context.Context, batch []*rheo.Delivery) error {
 	var lines bytes.Buffer
 	for _, d := range batch {
@@ -251,7 +249,7 @@ func (c *consumption) handleBatch(ctx context.Context, batch []*rheo.Delivery) e
 	return c.countOutcome(c.runCommand(ctx, lines.Bytes(), environment), batch...)
 }
 
-// printEvent prints the event. If this fails, the event is for another consumer.
+// printEvent prints the event. If stdout is broken, it stops the consumer and releases the event for another one.
 func (c *consumption) printEvent(d *rheo.Delivery) error {
 	var line bytes.Buffer
 	if err := writeJSON(&line, d.Event); err != nil {
@@ -264,7 +262,7 @@ func (c *consumption) printEvent(d *rheo.Delivery) error {
 	return c.countOutcome(nil, d)
 }
 
-// countOutcome counts what happens to the events, and returns err.
+// countOutcome updates the counters and returns err unchanged.
 func (c *consumption) countOutcome(err error, deliveries ...*rheo.Delivery) error {
 	outcome := &c.failed
 	switch {
@@ -285,7 +283,7 @@ func (c *consumption) countOutcome(err error, deliveries ...*rheo.Delivery) erro
 	return err
 }
 
-// explainWait says after a Ctrl-C why the process does not end yet.
+// explainWait tells the user why the process hasn't exited yet after Ctrl-C.
 func (c *consumption) explainWait(ctx context.Context, consumer *rheo.Consumer) {
 	if n := consumer.Health().InFlight; n > 0 && errors.Is(context.Cause(ctx), errInterrupted) && c.options.exec != "" {
 		fmt.Fprintln(c.app.stderr, "waiting for running commands; press Ctrl-C again to kill them")
@@ -313,7 +311,7 @@ func (c *consumption) printSummary(waiting int64) {
 	}
 }
 
-// checkCause returns an error if the consumer has stopped before it has done what the user asked for.
+// checkCause returns an error if the consumer stopped before completing what the user asked for.
 func (c *consumption) checkCause(cause error) error {
 	switch {
 	case errors.Is(cause, errLimitReached), errors.Is(cause, errAllFinished), errors.Is(cause, errDrained):
@@ -327,8 +325,8 @@ func (c *consumption) checkCause(cause error) error {
 	return cause
 }
 
-// keepPipeErrors makes a write to a closed pipe return an error. Otherwise it would end the process, and the leases would stay
-// until they expire.
+// keepPipeErrors makes a write to a closed pipe return an error. By default SIGPIPE would kill the process, and its
+// events would stay leased until the leases expire.
 func keepPipeErrors() (stop func()) {
 	ignored := make(chan os.Signal, 1)
 	signal.Notify(ignored, syscall.SIGPIPE)

@@ -33,7 +33,6 @@ succeeded, a paused group keeps retention from removing events from the source.
 Events get new sequence numbers, so saved positions are not valid in the new
 stream.`
 
-// copyCommand has the flags of copy.
 type copyCommand struct {
 	app             *app
 	options         rheocopy.Options
@@ -41,7 +40,7 @@ type copyCommand struct {
 	follow, compare bool
 }
 
-// copyResult is what copy prints with --json.
+// copyResult is the --json output of copy.
 type copyResult struct {
 	Stream string `json:"stream"`
 	Target string `json:"target"`
@@ -74,7 +73,8 @@ func (a *app) newCopyCommand() *cobra.Command {
 }
 
 func (c *copyCommand) run(ctx context.Context, from *connection, stream string) (err error) {
-	if _, err := from.Stream(stream).Info(ctx); err != nil { // before a target store is created for a typing error
+	// Check the source first, so that a typo doesn't leave a new, empty target store behind.
+	if _, err := from.Stream(stream).Info(ctx); err != nil {
 		return err
 	}
 	operation := rheocopy.Copy
@@ -105,7 +105,7 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 	return c.printResult(&copyResult{stream, cmp.Or(c.options.As, stream), !c.follow, result})
 }
 
-// showProgress shows a bar on a terminal, and otherwise a line from time to time.
+// showProgress shows a progress bar on a terminal, and otherwise prints a line periodically.
 func (c *copyCommand) showProgress(stream string) (stop func()) {
 	const (
 		whole    = 1000

@@ -31,7 +31,7 @@ func (a *app) newDashboardCommand() *cobra.Command {
 	var canChange bool
 	cmd := a.newCommand("dashboard [flags]", "Show streams and groups in a browser", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
-			a.logLevel = slog.LevelInfo // it says who has changed something
+			a.logLevel = slog.LevelInfo // show the audit log
 			return a.withStore(ctx, func(c *connection) error { return a.serveDashboard(ctx, c, address, canChange) })
 		})
 	cmd.Long = dashboardHelp
@@ -40,7 +40,6 @@ func (a *app) newDashboardCommand() *cobra.Command {
 	return cmd
 }
 
-// serveDashboard serves the pages until ctx is cancelled.
 func (a *app) serveDashboard(ctx context.Context, c *connection, address string, canChange bool) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 )
 
-// openDatabase returns the database below a store, for doctor and prove.
+// openDatabase connects to a store's underlying database, for doctor and prove.
 func openDatabase(ctx context.Context, r request, wrap database.WrapConn) (database.Database, error) {
 	switch r.scheme {
 	case "memory":

@@ -41,12 +41,12 @@ func (a *app) newDemoCommand() *cobra.Command {
 	return cmd
 }
 
-// runTour ignores RHEO_STORE, because that store may be in use.
+// runTour ignores RHEO_STORE, because that may be a store in real use.
 func (a *app) runTour(ctx context.Context) error {
-	a.logLevel = slog.LevelError // the tour makes a dead letter on purpose
+	a.logLevel = slog.LevelError // hide the warning about the tour's deliberate dead letter
 	options := demo.Options{
 		Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdout),
-		// The leases are short because the tour waits until those of the killed process end.
+		// Use short leases, because the tour has to wait for the killed process's leases to expire.
 		Consume: []string{"consume", "quakes", "alarms", "--lease-duration", "1s"},
 	}
 	if url := a.storeFlag; url != "" {

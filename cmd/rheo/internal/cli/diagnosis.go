@@ -14,19 +14,20 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// This file reads and prints what package diagnosis finds. No command has rules of its own, so all of them name the same cause.
+// This file loads and prints the findings of package diagnosis. Commands have no diagnostic rules of their own, so that
+// they all name the same cause.
 
-// defaultSample is for how long a command measures the rates of a backlog.
+// defaultSample is how long a command measures a backlog's rates.
 const defaultSample = 3 * time.Second
 
-// detailsTimeout is how long a command waits for the details of groups before it prints what it has.
+// detailsTimeout is how long a command waits for group details before printing what it has.
 const detailsTimeout = 10 * time.Second
 
 const sampleHelp = `Backlog rates come from the last few minutes of history that consumers record.
 If there is none, the command first measures for 3 seconds. With --json, it
 measures only if you give --sample.`
 
-// diagnosedGroup is also the JSON output for a group.
+// diagnosedGroup is also the --json output for a group.
 type diagnosedGroup struct {
 	rheo.GroupInfo
 	Diagnosis diagnosis.Report `json:"diagnosis"`
@@ -38,7 +39,7 @@ func newDiagnosedGroup(s *diagnosis.State) diagnosedGroup {
 	return diagnosedGroup{GroupInfo: s.Group, Diagnosis: diagnosis.Diagnose(s), countedAt: s.Now}
 }
 
-// formatAge returns the age that an event had when the group was counted, however long the command has run since.
+// formatAge returns an event's age at the time when the group was counted, so that a slow command doesn't inflate it.
 func (g *diagnosedGroup) formatAge(t time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -46,7 +47,7 @@ func (g *diagnosedGroup) formatAge(t time.Time) string {
 	return formatDuration(g.countedAt.Sub(t))
 }
 
-// addSample gives --sample to a command that calls [app.diagnoseGroups].
+// addSample adds --sample to a command that calls [app.diagnoseGroups].
 func (a *app) addSample(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().Var(sampleFlag{a}, "sample", "measure the rates for this long; 0 skips measuring (default 3s, if none are stored)")
 	return cmd
@@ -65,7 +66,7 @@ func (f sampleFlag) Set(text string) error {
 	return durationFlag{f.app.sample, time.Second, 10 * time.Minute}.Set(text)
 }
 
-// diagnoseGroups diagnoses the groups that list returns. If that needs a trend, it waits, and calls list again.
+// diagnoseGroups diagnoses the groups that list returns. If it needs to measure a trend, it waits and calls list again.
 func (a *app) diagnoseGroups(ctx context.Context, client *rheo.Client, list func() ([]rheo.GroupInfo, error)) ([]diagnosedGroup, error) {
 	states, err := a.readStates(ctx, client, list)
 	if err != nil {
@@ -100,18 +101,20 @@ func (a *app) readStates(ctx context.Context, client *rheo.Client, list func() (
 	limited, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
 	states, err := diagnosis.Reader{Client: client, At: askedAt, History: &a.history}.Read(limited, groups...)
-	if err != nil && limited.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // the findings say what is missing
+	// Don't print timeouts, because the findings already say what is missing.
+	if err != nil && limited.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 		a.printError(err)
 	}
 	return states, ctx.Err()
 }
 
-// chooseSample returns for how long to measure. A script that polls with --json must not become slower when a backlog appears.
+// chooseSample returns how long to measure. With --json we only measure on request, so that a polling script doesn't
+// slow down when a backlog appears.
 func (a *app) chooseSample(states []diagnosis.State) time.Duration {
 	switch {
 	case a.sample != nil:
 		sample := *a.sample
-		*a.sample = 0 // with --watch, the later readings have the earlier ones
+		*a.sample = 0 // later --watch updates can use the earlier readings
 		return sample
 	case !a.json && slices.ContainsFunc(states, func(s diagnosis.State) bool { return s.NeedsTrend() }):
 		return defaultSample
@@ -134,14 +137,14 @@ func listOne(ctx context.Context, group *rheo.Group) func() ([]rheo.GroupInfo, e
 	}
 }
 
-// groupFinding is a finding with its group. The first one of a group also has its outlook.
+// groupFinding is a finding with its group. Only one finding per group carries the outlook.
 type groupFinding struct {
 	diagnosis.Finding
 	group   *rheo.GroupInfo
 	outlook *diagnosis.Outlook
 }
 
-// sortFindings returns the findings of all groups, the worst first.
+// sortFindings returns the findings of all groups, most severe first.
 func sortFindings(groups ...diagnosedGroup) (all []groupFinding) {
 	for i := range groups {
 		g := &groups[i]
@@ -159,7 +162,7 @@ func sortFindings(groups ...diagnosedGroup) (all []groupFinding) {
 	return all
 }
 
-// describe says all but the advice, in whole sentences.
+// describe returns the finding as full sentences, without its advice.
 func (f *groupFinding) describe() string {
 	parts := []string{fmt.Sprintf("%s/%s %s.", f.group.Stream, f.group.Name, f.Summary)}
 	if f.Detail != "" {
@@ -174,7 +177,7 @@ func (f *groupFinding) describe() string {
 	return strings.Join(parts, " ")
 }
 
-// formatAdvised returns the command of a finding as a line for a shell, or "" if it has none.
+// formatAdvised formats a finding's suggested command for a shell. It returns "" if c is nil.
 func (a *app) formatAdvised(c *diagnosis.Command) string {
 	if c == nil {
 		return ""
@@ -189,7 +192,6 @@ func (a *app) formatAdvised(c *diagnosis.Command) string {
 	return a.formatCommand(words...)
 }
 
-// formatGroupFinding returns the lines of a finding with its advice.
 func (a *app) formatGroupFinding(f *groupFinding) string {
 	label := string(f.Severity)
 	if f.Severity == diagnosis.Critical {
@@ -198,7 +200,6 @@ func (a *app) formatGroupFinding(f *groupFinding) string {
 	return a.formatFinding(fmt.Sprintf("%-8s  ", label), a.convertFinding(f))
 }
 
-// printFindings prints the findings after an empty line.
 func (a *app) printFindings(findings []groupFinding) error {
 	var err error
 	for i := range findings {
@@ -207,12 +208,12 @@ func (a *app) printFindings(findings []groupFinding) error {
 	return err
 }
 
-// printCurrentFindings is for a list of groups.
+// printCurrentFindings omits historical findings, which would clutter a list of many groups.
 func (a *app) printCurrentFindings(groups ...diagnosedGroup) error {
 	return a.printFindings(slices.DeleteFunc(sortFindings(groups...), func(f groupFinding) bool { return f.IsPast() }))
 }
 
-// describeUnfinished names those of the five counts that are not 0.
+// describeUnfinished breaks the unfinished events down by state, omitting zero counts.
 func describeUnfinished(g *rheo.GroupInfo) string {
 	about := ""
 	if g.Estimated {

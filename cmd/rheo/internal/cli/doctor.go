@@ -45,16 +45,15 @@ func (a *app) newDoctorCommand() *cobra.Command {
 	return a.addSample(cmd)
 }
 
-// doctor is one run of rheo doctor.
 type doctor struct {
 	app    *app
 	counts map[database.Level]int
 
-	// The check of the schema sets these.
+	// Set by checkSchema.
 	conn    *connection
 	streams []streamState
 
-	deadLetters database.Findings // the check of the groups sets them
+	deadLetters database.Findings // set by checkGroups
 }
 
 func (d *doctor) examineStore(ctx context.Context) (err error) {
@@ -99,14 +98,14 @@ func (d *doctor) printFinding(f database.Finding) error {
 	return d.app.printResult(f, "%s", d.app.formatFinding(fmt.Sprintf("%-7s  %-12s  ", level, f.Check), f))
 }
 
-// formatFinding returns the lines of a finding. Its command keeps its lines, so that it can be copied.
+// formatFinding formats a finding. It doesn't wrap the suggested command, so that the command can be copied.
 func (a *app) formatFinding(label string, f database.Finding) string {
 	lines := []string{a.formatAfter(label, f.Text)}
 	if f.Advice != "" {
 		lines = append(lines, a.formatAfter(strings.Repeat(" ", len(label)), f.Advice))
 	}
 	indent := len(label) + 2
-	for line := range strings.SplitSeq(f.Command, "\n") { // a long command begins further left
+	for line := range strings.SplitSeq(f.Command, "\n") { // indent a long command less, so that it fits
 		indent = max(2, min(indent, terminalWidth-len(line)))
 	}
 	for line := range strings.Lines(f.Command) {
@@ -115,7 +114,8 @@ func (a *app) formatFinding(label string, f database.Finding) string {
 	return strings.Join(lines, "\n")
 }
 
-// formatAfter returns the label and the text. In a pipe they are one line, so that grep for the label shows the whole text.
+// formatAfter joins a label and its text. In a pipe they stay on one line, so that grepping for the label shows the
+// whole text.
 func (a *app) formatAfter(label, text string) string {
 	if a.width == 0 {
 		return label + strings.TrimSpace(formatText(text))
@@ -123,7 +123,7 @@ func (a *app) formatAfter(label, text string) string {
 	return wrapAfter(label, text)
 }
 
-// wrapAfter returns the label, and the text in a column beside it that fits every terminal.
+// wrapAfter wraps text to 80 columns, with a hanging indent after label.
 func wrapAfter(label, text string) string {
 	lines := fillLines(strings.Fields(formatText(text)), terminalWidth-len(label))
 	return label + strings.Join(lines, "\n"+strings.Repeat(" ", len(label)))

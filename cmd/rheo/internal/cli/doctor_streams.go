@@ -14,18 +14,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The limits at which doctor reports something. The guide docs/guides/doctor.md names them.
+// The thresholds for doctor's findings. Keep them in sync with docs/guides/doctor.md.
 const (
-	unreadAfter    = 10 * time.Minute // running consumers tell the store of themselves more often
+	unreadAfter    = 10 * time.Minute // running consumers check in more often than this
 	manyRemovable  = 10_000
 	retentionGrace = 2 * time.Second
 	largeStream    = 1_000_000
-	hotFactor      = 3    // times the average of the other partitions
-	hotEvents      = 1000 // with fewer in the partition, it may be chance
+	hotFactor      = 3    // relative to the average of the other partitions
+	hotEvents      = 1000 // below this, skew may be chance
 	sampledEvents  = 200
 )
 
-// streamState is a stream and its groups at one moment.
 type streamState struct {
 	rheo.StreamInfo
 	groups []rheo.GroupInfo
@@ -42,7 +41,7 @@ func (d *doctor) listStreamChecks() []database.Check {
 	}
 }
 
-// checkSchema opens the store, and reads what the later checks look at.
+// checkSchema opens the store, and loads the streams and groups for the later checks.
 func (d *doctor) checkSchema(ctx context.Context, found *database.Findings) (err error) {
 	d.conn, err = d.app.connect(ctx, d.app.storeURL(), using)
 	if advised, ok := errors.AsType[*advisedError](err); ok {
@@ -65,10 +64,11 @@ func (d *doctor) checkSchema(ctx context.Context, found *database.Findings) (err
 		byStream[g.Stream] = append(byStream[g.Stream], g)
 	}
 	for _, info := range streams {
-		if info.Events > 0 && (info.Config.MaxAge > 0 || info.Config.MaxEvents > 0) { // only Info says what is overdue
+		// The list of streams lacks the overdue counts, which only Info returns.
+		if info.Events > 0 && (info.Config.MaxAge > 0 || info.Config.MaxEvents > 0) {
 			info, err = d.conn.Stream(info.Name).Info(ctx)
 			if errors.Is(err, rheo.ErrNotFound) {
-				continue // somebody has just deleted it
+				continue // it was just deleted
 			} else if err != nil {
 				return err
 			}
@@ -117,8 +117,9 @@ func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) e
 	return nil
 }
 
-// findRetentionBehind returns the streams that have many removable events. A busy stream always has those of the last seconds. So it waits
-// a moment, and leaves out the streams from which retention has removed that many meanwhile.
+// findRetentionBehind returns the streams whose retention is not keeping up. A busy stream always has a few seconds'
+// worth of removable events, so we wait briefly and clear the streams from which retention has removed that many in the
+// meantime.
 func (d *doctor) findRetentionBehind(ctx context.Context) (map[string]bool, error) {
 	candidates := make(map[string]*streamState)
 	for i := range d.streams {
@@ -152,7 +153,7 @@ func sumOf(sequences []int64) (sum int64) {
 	return sum
 }
 
-// checkGroups also finds what checkDeadLetters reports.
+// checkGroups also collects the findings that checkDeadLetters reports.
 func (d *doctor) checkGroups(ctx context.Context, found *database.Findings) error {
 	groups, err := d.app.diagnoseGroups(ctx, d.conn.Client, func() ([]rheo.GroupInfo, error) { return d.conn.Groups(ctx) })
 	if err != nil {
@@ -191,7 +192,8 @@ func (d *doctor) checkDeadLetters(_ context.Context, found *database.Findings) e
 	return nil
 }
 
-// checkPartitions compares how many events the partitions have ever got. Their present size says less, because MaxEvents evens it out.
+// checkPartitions looks for hot partitions. It compares how many events each has ever received, because MaxEvents evens
+// out their current sizes.
 func (d *doctor) checkPartitions(ctx context.Context, found *database.Findings) error {
 	for _, s := range d.streams {
 		total := sumOf(s.Last)

@@ -11,17 +11,16 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// This file turns the error of a command into a message and an exit code. A message should tell people what to do next:
-// after a name that does not exist, for example, it suggests the nearest existing name.
+// This file turns a command's error into a message and an exit code. Messages should say what to do next, for example
+// by suggesting the closest existing name after a typo.
 
-// usageError means that the command line is wrong.
+// A usageError means that the command line is invalid.
 type usageError struct{ text string }
 
 func (e *usageError) Error() string { return e.text }
 
 func usagef(format string, args ...any) error { return &usageError{fmt.Sprintf(format, args...)} }
 
-// advisedError is an error with advice on what to do next.
 type advisedError struct {
 	error
 	advice string
@@ -33,7 +32,6 @@ func withAdvice(err error, format string, args ...any) error {
 	return &advisedError{err, fmt.Sprintf(format, args...)}
 }
 
-// reportError prints the error, if there is one, and returns the exit code.
 func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) int {
 	if err == nil {
 		return exitDone
@@ -46,7 +44,7 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 		return exitUsage
 	}
 	if errors.Is(context.Cause(ctx), errInterrupted) && errors.Is(err, context.Canceled) {
-		err = errInterrupted // a shorter text for the same
+		err = errInterrupted // print just "interrupted"
 	}
 	a.printError(err)
 	if advised, ok := errors.AsType[*advisedError](err); ok {
@@ -57,14 +55,15 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 
 func (a *app) printError(err error) {
 	text := shortenMessage(a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: ")))
-	a.printNote("rheo: %s", strings.ReplaceAll(text, "\n\t", "\n")) // drivers indent details, and indented lines are not wrapped
+	// Drivers indent their details, but printNote doesn't wrap indented lines.
+	a.printNote("rheo: %s", strings.ReplaceAll(text, "\n\t", "\n"))
 }
 
-// messagePart matches a text in quotes, or else a word.
+// messagePart matches a quoted string or a word.
 var messagePart = regexp.MustCompile(`"(?:\\.|[^"\\\n])*"|\S+`)
 
-// shortenMessage keeps a message readable if it repeats a huge input, as those of flags, files and drivers do. Hide passwords first, because
-// nobody would find a part of one.
+// shortenMessage keeps an error readable when it quotes a huge input. Call hidePasswords first, because it would not
+// recognize a truncated password.
 func shortenMessage(text string) string {
 	const (
 		longestPart    = 400
@@ -83,12 +82,12 @@ func shortenMessage(text string) string {
 	return text
 }
 
-// cutMiddle keeps so many bytes of a longer text: its beginning says what has failed, and its end why.
+// cutMiddle shortens text to size bytes. It keeps both ends, because the start says what failed and the end says why.
 func cutMiddle(text string, size int) string {
 	return strings.ToValidUTF8(text[:size/2]+"…"+text[len(text)-size/2:], "")
 }
 
-// explainNotFound says which streams or groups exist, because a name that does not exist is often a typing error.
+// explainNotFound adds the existing streams or groups to a not-found error, because the cause is often a typo.
 func (a *app) explainNotFound(ctx context.Context, c *connection, err error) error {
 	if len(a.args) == 0 {
 		return err
@@ -121,7 +120,7 @@ func (a *app) explainNotFound(ctx context.Context, c *connection, err error) err
 	return missingNameError(fmt.Sprintf("stream %q has no group", stream), group, names, create)
 }
 
-// missingNameError suggests the nearest of the existing names. If none is near, it suggests the command create.
+// missingNameError suggests the closest existing name or, if no name is close, the create command.
 func missingNameError(problem, name string, existing []string, create string) error {
 	if nearest, ok := findNearest(name, existing); ok {
 		return fmt.Errorf("%s %q; did you mean %s?", problem, name, quoteWord(nearest))
@@ -133,7 +132,7 @@ func missingNameError(problem, name string, existing []string, create string) er
 	return withAdvice(fmt.Errorf("%s %q%s", problem, name, listNames(quoted)), "To create it:\n  %s", create)
 }
 
-// listNames returns the end of a sentence that says what does not exist.
+// listNames continues a message such as `there is no stream "x"` with the names that do exist.
 func listNames(names []string) string {
 	const most = 10
 	switch {

@@ -33,7 +33,7 @@ func (a *app) newExportCommand() *cobra.Command {
 		func(ctx context.Context, args []string) error {
 			file := args[1]
 			if a.isStdout(file) {
-				file = "-" // so that no summary follows the events
+				file = "-" // keep the summary out of the exported data
 			}
 			if file == "-" && isTerminal(a.stdout) {
 				return errExportToTerminal
@@ -68,7 +68,7 @@ func (a *app) newExportCommand() *cobra.Command {
 	return cmd
 }
 
-// exportResult is what export prints with --json.
+// exportResult is the --json output of export.
 type exportResult struct {
 	Stream    string `json:"stream"`
 	File      string `json:"file"`
@@ -77,7 +77,7 @@ type exportResult struct {
 	Erased    int64  `json:"erased,omitzero"`
 }
 
-// writeOutput writes lines of JSON to a file, or to standard output if the name is "-".
+// writeOutput writes to the named file, or to stdout if name is "-".
 func (a *app) writeOutput(ctx context.Context, name string, compress bool, write func(io.Writer) error) error {
 	if name == "-" {
 		return writeBuffered(a.stdout, compress, write)
@@ -105,7 +105,7 @@ func writeBuffered(to io.Writer, compress bool, write func(io.Writer) error) err
 	return outputError(errors.Join(finish(), out.Flush()))
 }
 
-// escapingWriter escapes control characters in lines of JSON. Each write must have whole lines.
+// escapingWriter escapes control characters in JSON Lines. Each write must consist of whole lines.
 type escapingWriter struct{ w io.Writer }
 
 func (e escapingWriter) Write(p []byte) (int, error) {

@@ -14,21 +14,20 @@ import (
 	"github.com/rheo-go/rheo/dashboard/times"
 )
 
-// Flags such as --key customer.id say where a line of input has the fields of its event. This file follows these paths,
-// and makes the event:
+// Flags such as --key customer.id say where to find an event's fields in a line of input. This file follows those paths
+// to build the event:
 //
 //	{"customer":{"id":7},"total":12}   with --key customer.id   gets the key "7"
 
-// fieldPaths says where a line of input has the fields of its event. An empty path means nowhere.
+// fieldPaths holds the path flags. A path is nil if its flag was not given.
 type fieldPaths struct {
 	id, key, eventType, time, name path
 	times                          times.Reader
 }
 
-// path leads to a value in a JSON document, as in "properties.net". A backslash before a dot makes it part of a name.
+// A path locates a value in a JSON document, as in "properties.net". A backslash escapes a dot.
 type path []string
 
-// String implements [github.com/spf13/pflag.Value].
 func (p *path) String() string {
 	names := make([]string, len(*p))
 	for i, name := range *p {
@@ -39,10 +38,8 @@ func (p *path) String() string {
 
 var pathEscapes = strings.NewReplacer(`\`, `\\`, ".", `\.`)
 
-// Type implements [github.com/spf13/pflag.Value].
 func (*path) Type() string { return "PATH" }
 
-// Set implements [github.com/spf13/pflag.Value].
 func (p *path) Set(s string) error {
 	var name strings.Builder
 	*p = nil
@@ -71,7 +68,7 @@ func (f *fieldPaths) isEmpty() bool {
 	return !slices.ContainsFunc(f.listAll(), func(p path) bool { return p != nil })
 }
 
-// hasAny reports whether a JSON value has something at one of the paths.
+// hasAny reports whether a JSON document contains any of the paths.
 func (f *fieldPaths) hasAny(text []byte) bool {
 	document, _ := decodeJSON(text)
 	return slices.ContainsFunc(f.listAll(), func(p path) bool {
@@ -80,7 +77,7 @@ func (f *fieldPaths) hasAny(text []byte) bool {
 	})
 }
 
-// newEvent returns the event for a line of input. If the line is not JSON, it leaves it to the client to say so.
+// newEvent builds the event for a line of input. Invalid JSON is passed through, for the client's validation to report.
 func (f *fieldPaths) newEvent(text []byte) (e rheo.ScheduledEvent, err error) {
 	e.Payload = text
 	if f.isEmpty() {
@@ -107,7 +104,7 @@ func (f *fieldPaths) newEvent(text []byte) (e rheo.ScheduledEvent, err error) {
 	return e, err
 }
 
-// findText returns the text at the path, or a number as it is written. If there is nothing or null, it returns "".
+// findText returns the string or number at p as text, or "" if the value is missing or null.
 func findText(document any, p path, flag string) (string, error) {
 	if p == nil {
 		return "", nil
@@ -125,7 +122,6 @@ func findText(document any, p path, flag string) (string, error) {
 	}
 }
 
-// findTime returns the time at the path.
 func findTime(document any, p path, reader times.Reader) (time.Time, error) {
 	if p == nil {
 		return time.Time{}, nil
@@ -141,7 +137,7 @@ func findTime(document any, p path, reader times.Reader) (time.Time, error) {
 	return t, nil
 }
 
-// findValue returns the value at the path. In a list, a name is an index that counts from 0.
+// findValue returns the value at p. Array elements are addressed by their zero-based index.
 func findValue(document any, p path) (value any, exists bool) {
 	value = document
 	for _, name := range p {
@@ -162,7 +158,8 @@ func findValue(document any, p path) (value any, exists bool) {
 	return value, true
 }
 
-// suggestPath continues a message about a path at which a document has nothing. Where names the document.
+// suggestPath returns a suffix for a missing-path error, which lists the document's fields and suggests the closest.
+// where names the document, as in "this line".
 func suggestPath(document any, p path, where string) string {
 	const most = 20
 	if _, exists := findValue(document, p); exists {
@@ -185,7 +182,7 @@ func suggestPath(document any, p path, where string) string {
 	return text
 }
 
-// listFields returns the paths of the values in a document. Of a list, it shows the first element.
+// listFields returns the paths of a document's leaf values, looking only at the first element of each array.
 func listFields(value any, at path) (fields []string) {
 	switch container := value.(type) {
 	case map[string]any:
@@ -203,7 +200,7 @@ func listFields(value any, at path) (fields []string) {
 	return fields
 }
 
-// formatJSON returns the beginning of a value, for a message.
+// formatJSON formats a value for an error message, truncating it if it is long.
 func formatJSON(value any) string {
 	const most = 60
 	text := []rune(string(rheo.JSON(value)))

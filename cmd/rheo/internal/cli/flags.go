@@ -17,10 +17,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the kinds of flags that several commands share. Each checks its value while the command line is read,
-// so that a wrong one ends the command before it has opened a store.
+// This file defines the flag types that several commands share. Each validates its value during parsing, so that a bad
+// value fails the command before it opens a store.
 
-// intFlag is a whole number within limits.
 type intFlag struct {
 	to        *int
 	low, high int
@@ -44,7 +43,6 @@ func (f intFlag) Set(s string) error {
 	return nil
 }
 
-// countFlag is a number of events.
 type countFlag struct{ to *int64 }
 
 func (countFlag) String() string { return "" }
@@ -63,7 +61,7 @@ func addCount(cmd *cobra.Command, to *int64, name, usage string) {
 	cmd.Flags().Var(limitFlag{countFlag{to}, func() { *to = -1 }}, name, usage)
 }
 
-// intsFlag is a list of whole numbers, separated by commas.
+// intsFlag is a comma-separated list of integers.
 type intsFlag struct {
 	to        *[]int
 	low, high int
@@ -81,7 +79,7 @@ func (intsFlag) Type() string { return "N,..." }
 
 func (f intsFlag) Set(s string) error {
 	if !*f.isSet {
-		// remove the default
+		// The first explicit value replaces the default.
 		*f.to = nil
 		*f.isSet = true
 	}
@@ -105,7 +103,7 @@ func addInts(cmd *cobra.Command, to *[]int, name string, value []int, low, high 
 	cmd.Flags().Var(intsFlag{to, low, high, new(bool)}, name, usage)
 }
 
-// limitFlag is a limit. The value "none" removes it.
+// limitFlag wraps another flag so that it also accepts "none", which removes the limit.
 type limitFlag struct {
 	pflag.Value
 	remove func()
@@ -126,15 +124,13 @@ func addAge(cmd *cobra.Command, to *time.Duration, low time.Duration, name, usag
 	cmd.Flags().Var(limitFlag{durationFlag{to, low, maxAge}, func() { *to = -1 }}, name, usage)
 }
 
-// maxAge is longer than anybody keeps events, and a time.Duration can have it.
+// maxAge is longer than anyone keeps events, but still fits in a time.Duration.
 const maxAge = 32767 * day
 
-// addDelay adds a flag for the time until a retry.
 func addDelay(cmd *cobra.Command, to *time.Duration, name, usage string) {
 	cmd.Flags().Var(durationFlag{to, time.Millisecond, store.MaxDelay}, name, usage)
 }
 
-// positionFlag is a place in a stream.
 type positionFlag struct{ to *rheo.Position }
 
 func (f positionFlag) String() string { return "" }
@@ -149,7 +145,7 @@ const positionHelp = `POSITION is "beginning", "end", a time such as 2018-02-01 
 a position printed by "rheo tail", or the last sequence of each partition, such
 as 12.0.7.`
 
-// sequences matches a position that [rheo.Stream.Tail] has set.
+// sequences matches a position as reported by [rheo.Stream.Tail].
 var sequences = regexp.MustCompile(`^\d+(\.\d+)*(@\w+)?$`)
 
 func parsePosition(s string) (rheo.Position, error) {
@@ -174,7 +170,6 @@ func addChoice(cmd *cobra.Command, to *string, name string, choices []string, us
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// choiceFlag is one of a few words.
 type choiceFlag struct {
 	to      *string
 	choices []string
@@ -223,7 +218,8 @@ func addFilter(cmd *cobra.Command, f *rheo.Filter) {
 	cmd.Flags().Var(whereFlag{&f.Where}, "where", "events that meet this condition")
 }
 
-// newFilterCommand returns a command that needs a flag of addFilter. Advice says what to do instead if the person means all events.
+// newFilterCommand returns a command that requires at least one filter flag. advice completes the error for a missing
+// filter, by saying how to act on all events.
 func (a *app) newFilterCommand(
 	use, short string, args cobra.PositionalArgs, filter *rheo.Filter, advice func(args []string) string,
 	run func(ctx context.Context, args []string) error,
@@ -240,12 +236,11 @@ func (a *app) newFilterCommand(
 	return cmd
 }
 
-// hasFilter reports whether the command line has a flag of addFilter.
+// hasFilter reports whether any of addFilter's flags was given.
 func hasFilter(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"id", "key", "type", "since", "before", "where"}, cmd.Flags().Changed)
 }
 
-// whereFlag collects conditions.
 type whereFlag struct{ to *[]rheo.Condition }
 
 func (f whereFlag) String() string { return "" }

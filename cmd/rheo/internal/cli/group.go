@@ -80,7 +80,7 @@ func (a *app) newGroupSetCommand() *cobra.Command {
 	return a.asSetCommand(cmd)
 }
 
-// addGroupSettings adds the flags for the settings that can be changed later.
+// addGroupSettings adds the flags for the settings that can change after a group is created.
 func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *string) {
 	const (
 		mostAttempts = 1_000_000
@@ -155,17 +155,19 @@ func (a *app) ensureGroup(ctx context.Context, stream *rheo.Stream, name string,
 	return a.printResult(info, text, name, stream.Name(), countOf(info.Unfinished, "event"))
 }
 
-// changeOrdering gives a group that exists the ordering of config. If the other settings are invalid, it changes nothing.
+// changeOrdering sets an existing group's ordering to config.Ordering. It checks MaxPerKey and the filter first, so
+// that an invalid command isn't half applied.
 func changeOrdering(ctx context.Context, stream *rheo.Stream, before *rheo.GroupInfo, config *rheo.GroupConfig) error {
 	if config.MaxPerKey > 0 && config.Ordering != rheo.OrderingNone {
-		return nil // EnsureGroup refuses that
+		return nil // EnsureGroup will report the conflict
 	}
 	if _, err := config.Filter.Predicates(); err != nil {
 		return err
 	}
-	err := stream.Group(before.Name).SetOrdering(ctx, config.Ordering) // even if it is the same, because an earlier call may have been cut off
+	// Set the ordering even if it looks unchanged, because an earlier attempt may have been interrupted.
+	err := stream.Group(before.Name).SetOrdering(ctx, config.Ordering)
 	if errors.Is(err, rheo.ErrUnsupported) && config.Ordering == before.Config.Ordering {
-		return nil // the process that uses the directory has an earlier release
+		return nil // the process that owns the file store runs an older release
 	}
 	return err
 }
@@ -240,13 +242,11 @@ func describeAttempts(most int) string {
 	return countOf(most, "attempt") + ", then a dead letter"
 }
 
-// printVerdict says whether the work of a group gets done, and how much is left.
 func (a *app) printVerdict(g *diagnosedGroup) error {
 	return a.printText("group %s of stream %s, created %s\n%s\n%s; %s", g.Name, g.Stream, formatTime(g.CreatedAt),
 		g.Diagnosis.VerdictText, describeUnfinished(&g.GroupInfo), countOf(g.DeadLetters, "dead letter"))
 }
 
-// describeGroup prints the settings and the partitions.
 func (a *app) describeGroup(g *diagnosedGroup) error {
 	if err := a.printText("\n%s; retries after %s to %s; ordering %s", describeAttempts(g.Config.MaxAttempts),
 		formatDuration(g.Config.MinRetryDelay), formatDuration(g.Config.MaxRetryDelay), g.Config.Ordering,
@@ -320,10 +320,11 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 	return a.refuseEmptyFlags(cmd)
 }
 
-// confirmSeek says what a seek cannot redeliver and what it destroys, and then asks unless the seek is confirmed.
+// confirmSeek warns about what a seek will skip, discard or be unable to redeliver, and asks for confirmation unless
+// --confirm was given.
 func (a *app) confirmSeek(ctx context.Context, group *rheo.Group, position rheo.Position, confirmed bool) error {
 	info, err := group.Info(ctx)
-	if err != nil && !errors.Is(err, rheo.ErrRefused) { // a seek also repairs a group whose progress cannot be read
+	if err != nil && !errors.Is(err, rheo.ErrRefused) { // a seek can repair a group whose progress is unreadable
 		return err
 	}
 	a.noteRemovedAfter(ctx, group.Stream(), position)
@@ -361,7 +362,7 @@ func (a *app) newGroupDeleteCommand() *cobra.Command {
 					return err
 				}
 				a.noteConsumers(info)
-				a.logLevel = slog.LevelError // the library would repeat that
+				a.logLevel = slog.LevelError // the library would log the same warning
 				if !confirmed {
 					warning := fmt.Sprintf("this deletes group %s, with %s unfinished and %s", args[1],
 						countOf(info.Unfinished, "event"), countOf(info.DeadLetters, "dead letter"))

@@ -25,7 +25,7 @@ func (h leaseHolders) add(e *rheo.PendingEvent) {
 	}
 }
 
-// print shows the counts. IsPartial says that the group may have more events than were added.
+// print shows the counts. isPartial means that only some of the group's events were counted.
 func (h leaseHolders) print(a *app, isPartial bool) error {
 	if len(h) == 0 {
 		return nil
@@ -46,13 +46,13 @@ func (h leaseHolders) print(a *app, isPartial bool) error {
 	return a.printTable(t)
 }
 
-// pseudoVersion finds the commit in a version that is too wide for a table.
+// pseudoVersion extracts the commit from a Go pseudo-version, which is too wide for a table.
 var pseudoVersion = regexp.MustCompile(`^v.*\d{14}-([0-9a-f]{8}).*`)
 
-// printProcesses lists the processes that run the group, also idle ones.
+// printProcesses lists the group's processes, including idle ones.
 func (a *app) printProcesses(info *rheo.GroupInfo) error {
 	if len(info.Processes) == 0 {
-		if info.HasConsumers || info.InFlight > 0 { // they send no heartbeats
+		if info.HasConsumers || info.InFlight > 0 { // there are consumers, but without heartbeats
 			return nil
 		}
 		return a.printText("\nconsumers: none")
@@ -81,7 +81,7 @@ func (a *app) printProcesses(info *rheo.GroupInfo) error {
 	return a.printActivity(info.Processes)
 }
 
-// printActivity shows what the handlers of each process have lately done, as far as the processes report it.
+// printActivity shows the recent call statistics of the processes that report any.
 func (a *app) printActivity(processes []rheo.ProcessInfo) error {
 	atWork := slices.DeleteFunc(slices.Clone(processes), func(p rheo.ProcessInfo) bool {
 		return p.Activity == nil || *p.Activity == rheo.Activity{}

@@ -14,34 +14,31 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 )
 
-// This file opens what rheo append and rheo import read: a file, or standard input. Package records splits it into JSON
-// values.
-
 const (
-	maxPayload = 1 << 20 // the limit of rheo.Options.MaxPayload
-	// maxLine limits the memory that a line of input can take. A payload that is a little too large is still read, so that the
-	// message can say how large it is.
+	maxPayload = 1 << 20 // matches the limit of rheo.Options.MaxPayload
+	// maxLine bounds the memory for one line of input. It exceeds maxPayload, so that a slightly oversized payload is
+	// still read and the error can give its size.
 	maxLine = 2 * maxPayload
 )
 
-// input has events to append.
+// input is the file or stdin that append and import read. Package records splits it into JSON values.
 type input struct {
 	name   string
 	reader io.Reader
 	close  func() error
-	file   io.Seeker // nil if it can only be read once
+	file   io.Seeker // nil if the input can only be read once
 	size   int64     // 0 if unknown
 	read   atomic.Int64
 }
 
-// Read implements [io.Reader]. It counts the bytes.
+// Read counts the bytes for the progress bar.
 func (in *input) Read(p []byte) (int, error) {
 	n, err := in.reader.Read(p)
 	in.read.Add(int64(n))
 	return n, err
 }
 
-// inputName returns the file that the arguments "STREAM [FILE|-]" name.
+// inputName returns the FILE argument of "STREAM [FILE|-]".
 func inputName(args []string) string {
 	if len(args) < 2 {
 		return "-"
@@ -81,23 +78,21 @@ func (a *app) openInput(name string) (*input, error) {
 	return in, nil
 }
 
-// rewind goes back to where the input began.
 func (in *input) rewind(start int64) error {
 	in.read.Store(0)
 	_, err := in.file.Seek(start, io.SeekStart)
 	return err
 }
 
-// readResult is a record, or why there is none.
 type readResult struct {
 	records.Record
 	err error
 }
 
-// readAhead calls next in a goroutine, so that neither a batch nor the end of ctx has to wait for it. An error is the last result. If a
-// read blocks when ctx is cancelled, the goroutine stays until the process ends.
+// readAhead calls next in a goroutine, so that a blocked read delays neither a partial batch nor cancellation. It stops
+// after the first error. If ctx is cancelled during a blocked read, the goroutine leaks until the process exits.
 func readAhead(ctx context.Context, next func() (records.Record, error)) <-chan readResult {
-	const ahead = 8 // each may be large
+	const ahead = 8 // few, because records can be large
 	results := make(chan readResult, ahead)
 	go func() {
 		defer close(results)
@@ -119,7 +114,7 @@ func readAhead(ctx context.Context, next func() (records.Record, error)) <-chan 
 	return results
 }
 
-// formatPlace returns where a record is, as editors understand it.
+// formatPlace returns a record's position in the file:line format that editors understand.
 func (in *input) formatPlace(p records.Place) string {
 	if p.Element > 0 {
 		return fmt.Sprintf("%s:%d (%v)", in.name, p.Line, p)
@@ -127,7 +122,7 @@ func (in *input) formatPlace(p records.Place) string {
 	return fmt.Sprintf("%s:%d", in.name, p.Line)
 }
 
-// textFlag is a text that a function checks and stores.
+// textFlag is a flag that is parsed and stored by a function.
 type textFlag struct {
 	kind string
 	set  func(string) error
@@ -144,7 +139,6 @@ func addEncoding(cmd *cobra.Command, to *string) {
 	}}, "encoding", "input encoding, such as windows-1252 (default: UTF-8 or UTF-16)")
 }
 
-// addFormat adds the flags that say how to read a file.
 func addFormat(cmd *cobra.Command, o *records.Options) {
 	addChoice(cmd, &o.Format, "format", []string{records.Lines, records.JSON, records.CSV, records.TSV}, "input format (default: detected)")
 	addEncoding(cmd, &o.Encoding)

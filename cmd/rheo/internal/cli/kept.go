@@ -8,15 +8,15 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Retention keeps an old event beside the log while a group needs it, and a query does not find it there. Commands
-// include such events, or say how many they leave out.
+// When retention trims an event that a group still needs, it keeps a copy outside the log, where queries don't find it.
+// Commands must either include these retained copies or say how many they left out.
 
-// findStored returns the selected events of the log, and then the kept ones. A limit of 0 means all.
+// findStored returns the matching events in the log, followed by the retained copies. A limit of 0 means no limit.
 func findStored(ctx context.Context, stream *rheo.Stream, filter rheo.Filter, limit int) iter.Seq2[rheo.Event, error] {
 	return joinEvents(limit, stream.Query(ctx, filter, &rheo.QueryOptions{Limit: limit}), stream.KeptEvents(ctx, filter))
 }
 
-// joinEvents returns the events of one source after the other, up to the limit or the first error.
+// joinEvents concatenates the sources, stopping at the limit or the first error.
 func joinEvents(limit int, sources ...iter.Seq2[rheo.Event, error]) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
 		n := 0
@@ -31,7 +31,7 @@ func joinEvents(limit int, sources ...iter.Seq2[rheo.Event, error]) iter.Seq2[rh
 	}
 }
 
-// findByID looks among the kept events only if the log lacks the ID.
+// findByID searches the retained copies only if the ID is not in the log.
 func findByID(ctx context.Context, stream *rheo.Stream, id string) ([]rheo.Event, error) {
 	filter := rheo.Filter{IDs: []string{id}}
 	events, err := rheo.Collect(stream.Query(ctx, filter, nil))
@@ -41,10 +41,10 @@ func findByID(ctx context.Context, stream *rheo.Stream, id string) ([]rheo.Event
 	return rheo.Collect(stream.KeptEvents(ctx, filter))
 }
 
-// noteKept says how many kept events a query has left out, and reports whether there may be any.
+// noteKept prints how many retained copies a query left out, and reports whether there may be any.
 func (a *app) noteKept(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) bool {
 	const (
-		patience = 5 * time.Second // there can be millions
+		patience = 5 * time.Second // there can be millions to count
 		note     = "This leaves out %s that retention keeps outside the log, waiting or dead-lettered. " +
 			"To see such events, use --kept."
 	)

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// logHandler writes each message of the library as one line for people: the time, the message, the reason, and then the rest. It leaves
-// out what the person has named, and the place of an event, because its ID is enough.
+// logHandler prints each of the library's log records as one readable line: the time, the message, the error, and the
+// remaining attributes. It omits the stream and group, which the user typed, and the event's position, because its ID
+// is enough.
 type logHandler struct {
 	app   *app
 	attrs []slog.Attr
@@ -18,20 +19,17 @@ type logHandler struct {
 
 func (a *app) newLogger() *slog.Logger { return slog.New(&logHandler{app: a}) }
 
-// Enabled implements [slog.Handler].
 func (h *logHandler) Enabled(_ context.Context, level slog.Level) bool {
 	return level >= h.app.logLevel
 }
 
-// WithAttrs implements [slog.Handler].
 func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return &logHandler{h.app, append(slices.Clip(h.attrs), attrs...)}
 }
 
-// WithGroup implements [slog.Handler]. It ignores the group, because the names of the library are unique without it.
+// WithGroup ignores the group, because the library's attribute names are unique without it.
 func (h *logHandler) WithGroup(string) slog.Handler { return h }
 
-// Handle implements [slog.Handler].
 func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	var reason, rest []string
 	isForPrograms := false
@@ -39,7 +37,8 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 		text := formatText(attr.Value.Resolve().String())
 		switch attr.Key {
 		case "stream", "group", "partition", "sequence", "outcome":
-		case "only_stored": // a command names only the settings that it changes, so it lacks all the others
+		// This warning is about settings that a program omits, but a command names only the settings that it changes.
+		case "only_stored":
 			isForPrograms = true
 		case "reason", "error":
 			reason = append(reason, ": ", text)
@@ -59,10 +58,9 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	if len(rest) > 0 {
 		line += " [" + strings.Join(rest, ", ") + "]"
 	}
-	// The error of a driver may quote the URL with its password.
+	// A driver's error may quote the URL, including its password.
 	_, err := fmt.Fprintln(h.app.stderr, wrapLines(shortenMessage(h.app.hidePasswords(line)), h.app.noteWidth))
 	return err
 }
 
-// formatClock returns the time of the day.
 func formatClock(t time.Time) string { return t.UTC().Format("15:04:05Z") }

@@ -74,7 +74,8 @@ func (a *app) migrateStore(ctx context.Context, kind storeKind, r request) error
 		"the store %s is ready (%s)", a.hidePasswords(r.url), formatDuration(time.Since(began)))
 }
 
-// settingsLogger returns the logger for the warnings of a store about its settings. Migrate prints them as advice instead.
+// settingsLogger returns the logger for a store's warnings about its settings. During migrate it discards them, because
+// printAdvice prints them instead.
 func (r request) settingsLogger() *slog.Logger {
 	if r.purpose == migrating {
 		return slog.New(slog.DiscardHandler)
@@ -82,8 +83,8 @@ func (r request) settingsLogger() *slog.Logger {
 	return r.logger
 }
 
-// printAdvice prints which settings of the server can lose events, if the store looks at them. A store that inspects its schema
-// has logged them already, together with its repairs.
+// printAdvice warns about server settings that can lose events, if the store checks them. It skips stores that
+// implement Inspector, which have already logged this advice along with their schema repairs.
 func (a *app) printAdvice(ctx context.Context, c *connection) error {
 	adviser, ok := c.store.(interface {
 		Advise(ctx context.Context) ([]string, error)
@@ -119,15 +120,15 @@ func (a *app) printSchema(ctx context.Context, kind storeKind, r request, after 
 	if schema == "" {
 		return a.printText("-- %s: has no schema to print; the store creates what it needs", r.scheme)
 	}
-	_, err = fmt.Fprintln(a.stdout, schema) // printText would break long comments
+	_, err = fmt.Fprintln(a.stdout, schema) // printText would wrap long SQL comments
 	return outputError(err)
 }
 
 // migrationTitle matches the comment above each SQL migration. The payload index has no version.
 var migrationTitle = regexp.MustCompile(`(?m)^-- (?:(\d{4})_\w+|payload_index)$`)
 
-// selectMigrations returns the migrations of a SQL script that follow a version, with the comments that goose needs. It returns any
-// other script as it is.
+// selectMigrations returns the migrations in script that are newer than version after, annotated for goose. A script
+// that has no SQL migrations is returned unchanged.
 func selectMigrations(script string, after int) (string, error) {
 	titles := migrationTitle.FindAllStringSubmatchIndex(script, -1)
 	if len(titles) == 0 {
@@ -141,7 +142,7 @@ func selectMigrations(script string, after int) (string, error) {
 	for i, title := range titles {
 		if title[2] >= 0 {
 			latest, _ = strconv.Atoi(script[title[2]:title[3]])
-			if latest <= after { // it has four digits
+			if latest <= after {
 				continue
 			}
 		}
@@ -167,14 +168,13 @@ func selectMigrations(script string, after int) (string, error) {
 		}
 	}
 	for i, text := range texts {
-		if dollarQuote.MatchString(text) { // goose would end a statement at each semicolon inside
+		if dollarQuote.MatchString(text) { // goose would otherwise split the body at each semicolon
 			texts[i] = "-- +goose StatementBegin\n" + text + "\n-- +goose StatementEnd"
 		}
 	}
 	return strings.Join(append([]string{header}, texts...), "\n\n"), nil
 }
 
-// surroundMigrations puts statements before and after each migration.
 func surroundMigrations(before string, migrations iter.Seq2[string, string], after string) iter.Seq2[string, string] {
 	return func(yield func(name, sql string) bool) {
 		for name, sql := range migrations {
@@ -185,5 +185,5 @@ func surroundMigrations(before string, migrations iter.Seq2[string, string], aft
 	}
 }
 
-// dollarQuote matches the quotes around the body of a function in PostgreSQL.
+// dollarQuote matches PostgreSQL's dollar quoting, as used around function bodies.
 var dollarQuote = regexp.MustCompile(`\$[a-z_]*\$`)

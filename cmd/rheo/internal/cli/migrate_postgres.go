@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// By default psql commits each statement by itself, and goes on after an error. Then the limit for locks would not apply, or would leave
-// half a migration. So each transaction of a migration becomes one statement.
+// By default, psql commits each statement separately and continues after errors. The lock timeout would then either not
+// apply or leave a migration half applied, so we wrap each of a migration's transactions in a single DO statement.
 //
-// Each statement looks at the version first. So it cannot overtake a failed statement, and you can run the script
-// again, also in a database that has some or all of the migrations.
+// Each statement first checks the schema version. That stops it from running after an earlier migration has failed, and
+// makes the script safe to rerun on a database that already has some or all of the migrations.
 
-// commitLine is the comment with which package pgstore separates the transactions of a migration.
+// commitLine is the marker that pgstore puts between a migration's transactions.
 const commitLine = "\n\n-- Commit here.\n\n"
 
-// versionRecord matches the last statement of a migration. The payload index has none.
+// versionRecord matches the INSERT that ends a migration. The payload index has no such statement.
 var versionRecord = regexp.MustCompile(`(?m)^INSERT INTO (.+) \(version\) VALUES \((\d+)\);$`)
 
 const upgradeStatement = `-- This is one statement, so it changes nothing if it does not get a lock in time.
@@ -27,7 +27,7 @@ EXECUTE $migrations$
 
 $migrations$; END $upgrade$;`
 
-// versionCheck takes the table of versions, and the version of a migration.
+// versionCheck is a format string whose arguments are the versions table and the migration's version.
 const versionCheck = `IF EXISTS (SELECT FROM %[1]s WHERE version = %[2]s) THEN
     RETURN;
 END IF;
@@ -36,7 +36,7 @@ IF NOT EXISTS (SELECT FROM %[1]s WHERE version = %[2]s - 1) THEN
 END IF;
 `
 
-// firstVersionCheck takes the table of versions, which may not exist yet.
+// firstVersionCheck replaces versionCheck for the first migration, when the versions table may not exist yet.
 const firstVersionCheck = `IF to_regclass($n$%[1]s$n$) IS NOT NULL THEN
     IF EXISTS (SELECT FROM %[1]s) THEN
         RETURN;
@@ -44,7 +44,8 @@ const firstVersionCheck = `IF to_regclass($n$%[1]s$n$) IS NOT NULL THEN
 END IF;
 `
 
-// formatUpgrade returns a statement for each transaction of a migration. The first keeps the migration's title.
+// formatUpgrade returns one DO statement per transaction of a migration. The first is preceded by the migration's
+// title.
 func formatUpgrade(migration string) (statements []string) {
 	title, sql, _ := strings.Cut(migration, "\n")
 	check := ""

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// SQLite has no conditional statements, and cannot skip an ALTER TABLE that was applied. So the script for a first
-// installation does not repeat the migrations. It has the schema to which they lead, and each statement does nothing if
-// its object exists. A database with an older version needs the migrations, so the script refuses it.
+// SQLite has no conditional statements, so a script can't skip an ALTER TABLE that was already applied. For a first
+// installation we therefore print the final schema instead of the migrations, with IF NOT EXISTS on every statement. A
+// database at an older version needs the real migrations, so the script refuses to run on it.
 
-// sqliteVersionCheck takes the table of versions and the latest version.
+// sqliteVersionCheck is a format string whose arguments are the versions table and the latest version.
 const sqliteVersionCheck = `CREATE TEMP TABLE rheo_version_check (
   is_current CONSTRAINT "the schema is older; use rheo migrate --print --after VERSION" CHECK (is_current)
 );
@@ -22,21 +22,21 @@ DROP TABLE rheo_version_check;`
 
 var sqliteCreate = regexp.MustCompile(`^CREATE (?:UNIQUE )?\w+ `)
 
-// squashSQLite applies the migrations to a database in memory, and returns the script for its schema.
+// squashSQLite applies the migrations to an in-memory database, and returns a script that creates the resulting schema.
 func squashSQLite(ctx context.Context, migrations string) (script string, err error) {
 	db, err := sql.Open("sqlite", ":memory:")
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	db.SetMaxOpenConns(1) // each connection has a database of its own
+	db.SetMaxOpenConns(1) // each connection would get its own database
 	if _, err := db.ExecContext(ctx, migrations); err != nil {
 		return "", err
 	}
 	var all, table, versions string
 	var latest int
 	err = db.QueryRowContext(ctx, `SELECT group_concat(sql, char(0) ORDER BY rowid), (SELECT '"' || name || '"' FROM sqlite_master ORDER BY rowid)
-		FROM sqlite_master`).Scan(&all, &table) // the table of versions is the first
+		FROM sqlite_master`).Scan(&all, &table) // the versions table is created first
 	if err != nil {
 		return "", err
 	}

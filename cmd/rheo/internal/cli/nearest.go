@@ -10,11 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file finds the name that a person has meant, for messages that suggest "orders" after "ordres".
-
-// findNearest returns the name that was probably meant: about one character in three may be wrong, or the end may be missing.
+// findNearest returns the name that the user probably meant, such as "orders" for "ordres". It tolerates one typo per
+// three characters, up to three, or a missing ending.
 func findNearest(typed string, names []string) (nearest string, ok bool) {
-	if len(typed) > store.MaxNameBytes { // the work grows with the square of the length
+	if len(typed) > store.MaxNameBytes { // countTypos is quadratic
 		return "", false
 	}
 	typed = strings.ToLower(typed)
@@ -24,7 +23,8 @@ func findNearest(typed string, names []string) (nearest string, ok bool) {
 	for _, name := range names {
 		lower := strings.ToLower(name)
 		other := []rune(lower)
-		other = other[:min(len(other), len(letters)+most+1)] // a longer name has too many typos anyway
+		// Bound the work, since a longer name has too many typos anyway.
+		other = other[:min(len(other), len(letters)+most+1)]
 		typos := countTypos(letters, other)
 		if most > 0 && strings.HasPrefix(lower, typed) {
 			typos = min(typos, most)
@@ -37,7 +37,7 @@ func findNearest(typed string, names []string) (nearest string, ok bool) {
 	return nearest, fewest <= most
 }
 
-// countTypos returns how many edits turn a into b. An edit adds, removes or replaces a character, or swaps two neighbours.
+// countTypos returns the edit distance from a to b, counting a swap of adjacent characters as one edit.
 func countTypos(a, b []rune) int {
 	edits := make([][]int, len(a)+1) // edits[i][j] is the result for a[:i] and b[:j]
 	for i := range edits {
@@ -59,7 +59,7 @@ func countTypos(a, b []rune) int {
 	return edits[len(a)][len(b)]
 }
 
-// suggestFlag adds the nearest flag to the error for an unknown one.
+// suggestFlag adds the closest known flag to an unknown-flag error.
 func suggestFlag(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {

@@ -10,13 +10,14 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A filter that selects nothing looks the same whether no event matches or the person has made a mistake. This file
-// tries the usual mistakes. If payload.id = "7" finds nothing, it counts the events with payload.id = 7, and says so.
+// An empty result looks the same whether no event matches or the filter has a mistake, so this file tries the common
+// mistakes. For example, if payload.id = "7" finds nothing, it reports how many events have payload.id = 7.
 
-// mostCounted limits the work for a hint.
+// mostCounted limits how many events we count for a suggestion.
 const mostCounted = 1000
 
-// countSome returns how many events the filter selects, as a text, or "" if there are none. A hint is not worth an error.
+// countSome returns a phrase such as "3 events have", or "" if nothing matches. It ignores errors, because a suggestion
+// is not worth failing for.
 func countSome(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) string {
 	n := 0
 	for _, err := range findStored(ctx, stream, filter, mostCounted) {
@@ -35,8 +36,8 @@ func countSome(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) str
 	return countOf(n, "event") + " have"
 }
 
-// explainNoMatch tells a person if a filter selects nothing because of quotes, a number that is written as text, or a path that no event
-// has.
+// explainNoMatch tells the user if a filter matched nothing because of stray quotes, a mix-up of strings and numbers,
+// or a path that no event has.
 func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) {
 	conditions := slices.Clone(filter.Where)
 	for field, values := range map[string][]string{"id": filter.IDs, "key": filter.Keys, "type": filter.Types} {
@@ -58,7 +59,8 @@ func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rh
 	}
 }
 
-// respellCondition returns the condition that a person may have meant, and continues the sentence "1 event has" about it.
+// respellCondition returns the condition that the user may have meant, and a description that follows countSome's
+// phrase. The description is empty if there is no likely alternative.
 func respellCondition(c rheo.Condition) (other rheo.Condition, description string) {
 	other = c
 	inPayload := strings.HasPrefix(c.Field, "payload")
@@ -94,7 +96,7 @@ func respellCondition(c rheo.Condition) (other rheo.Condition, description strin
 	return other, fmt.Sprintf("%s %s at %s. To select it, write\n  --where %s", kind, value, c.Field, quoteWord(c.Field+" "+c.Op+" "+value))
 }
 
-// respellValue returns a text without its quotes. In a payload, it also turns a number into text, and back.
+// respellValue strips stray quotes from a string. For payload fields, it also converts between numbers and strings.
 func respellValue(value any, inPayload bool) any {
 	text, isText := value.(string)
 	if bare := strings.Trim(text, "\"'`“”„‘’«»"); bare != text && bare != "" {
@@ -112,7 +114,7 @@ func respellValue(value any, inPayload bool) any {
 	return value
 }
 
-// checkWherePath returns an error if the stream has events, and none has the path of the condition.
+// checkWherePath returns an error if the stream has events, but none contains the condition's payload path.
 func checkWherePath(ctx context.Context, stream *rheo.Stream, c rheo.Condition) error {
 	var p path
 	if rest, ok := strings.CutPrefix(c.Field, "payload."); !ok || p.Set(rest) != nil {
@@ -130,7 +132,7 @@ func checkWherePath(ctx context.Context, stream *rheo.Stream, c rheo.Condition) 
 	return fmt.Errorf("no event has %s%s", c.Field, suggestPath(document, p, "the first payload"))
 }
 
-// refuseUnknownPaths is for commands that change events. With a misspelled path, != would select all of them.
+// refuseUnknownPaths protects commands that change events, because != with a misspelled path would select every event.
 func refuseUnknownPaths(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) error {
 	for _, c := range filter.Where {
 		if c.Op != "!=" {

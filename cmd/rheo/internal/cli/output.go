@@ -18,23 +18,22 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file prints results, for people or with --json for programs. Keys, payloads and errors come from strangers and
-// can have sequences that control a terminal. So these texts pass formatText or escapeControls.
+// This file prints results, as text or with --json. Keys, payloads and errors are untrusted and may contain terminal
+// control sequences, so they must go through formatText or escapeControls.
 
-// sharedWriter is an output that several goroutines write to: events, the log, the progress, the commands of consume --exec.
+// sharedWriter serializes writes from the event printer, the logger, progress bars and consume --exec commands.
 type sharedWriter struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
-// Write implements [io.Writer].
 func (s *sharedWriter) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.w.Write(p)
 }
 
-// swap makes s write to w, and returns the writer that it had before.
+// swap redirects s to w, and returns the previous writer.
 func (s *sharedWriter) swap(w io.Writer) io.Writer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,7 +41,6 @@ func (s *sharedWriter) swap(w io.Writer) io.Writer {
 	return w
 }
 
-// writeJSON writes the value as one line.
 func writeJSON(w io.Writer, value any) error {
 	var line strings.Builder
 	e := json.NewEncoder(&line)
@@ -54,7 +52,8 @@ func writeJSON(w io.Writer, value any) error {
 	return outputError(err)
 }
 
-// escapeControls writes characters that would control a terminal, or reverse its text, as JSON does: \u009b. Line ends and tabs stay.
+// escapeControls replaces terminal control and text direction characters with JSON escapes such as \u009b. It keeps
+// newlines and tabs.
 func escapeControls(s string) string {
 	isUnsafe := func(c rune) bool {
 		return (c < ' ' || c > '~') && c != '\n' && c != '\t' && (unicode.IsControl(c) || unicode.Is(unicode.Bidi_Control, c))
@@ -74,7 +73,6 @@ func escapeControls(s string) string {
 	return b.String()
 }
 
-// printEach writes each value as a line of JSON.
 func printEach[T any](w io.Writer, values []T) error {
 	for i := range values {
 		if err := writeJSON(w, values[i]); err != nil {
@@ -91,7 +89,7 @@ func outputError(err error) error {
 	return fmt.Errorf("cannot write the output: %w", err)
 }
 
-// printResult prints a text for people, or the value if there is --json.
+// printResult prints value if --json was given, and the formatted text otherwise.
 func (a *app) printResult(value any, format string, args ...any) error {
 	if a.json {
 		return writeJSON(a.stdout, value)
@@ -99,18 +97,18 @@ func (a *app) printResult(value any, format string, args ...any) error {
 	return a.printText(format, args...)
 }
 
-// printText prints a text for people. On a terminal, it breaks long lines.
+// printText prints to stdout, wrapping long lines on a terminal.
 func (a *app) printText(format string, args ...any) error {
 	_, err := fmt.Fprintln(a.stdout, wrapLines(escapeControls(fmt.Sprintf(format, args...)), a.width))
 	return outputError(err)
 }
 
-// printNote prints a text for people to stderr.
+// printNote is like printText, but prints to stderr.
 func (a *app) printNote(format string, args ...any) {
 	fmt.Fprintln(a.stderr, wrapLines(escapeControls(fmt.Sprintf(format, args...)), a.noteWidth))
 }
 
-// suggest tells a person which command on the same stream and group may help next.
+// suggest prints a follow-up command that the user may want to run.
 func (a *app) suggest(purpose, command string, args []string, flags ...string) {
 	words := []string{command}
 	for _, arg := range args {
@@ -124,23 +122,22 @@ func (a *app) suggest(purpose, command string, args []string, flags ...string) {
 	a.printNote("%s: %s", purpose, command)
 }
 
-// eventPrinter prints events as they come. With --json, each is one line of JSON. On a narrow terminal each is a block of two
-// aligned lines. In a pipe each is one line, so that grep for a key also shows the ID and the payload.
+// eventPrinter prints events as they arrive. With --json, each event is a line of JSON. Otherwise it takes two lines on
+// a narrow terminal, but always one in a pipe, so that grepping for a key also shows the ID and payload.
 type eventPrinter struct {
 	app    *app
 	w      io.Writer
 	titled bool
-	// typeWidth is that of the longest type so far, on a terminal.
+	// typeWidth is the width of the longest type so far. It is only tracked on a terminal.
 	typeWidth int
 }
 
-// eventRow has the cells of an event, or their titles.
 type eventRow struct {
-	first                    string // the first columns, which differ between commands
+	first                    string // the leading columns, which differ between commands
 	eventType, key, id, text string
 }
 
-// These format the first columns.
+// Formats for eventRow.first.
 const (
 	eventFormat      = "%9s  %8s  %-20s"
 	deadLetterFormat = "%9s  %8s  %-20s  %8s"
@@ -164,7 +161,7 @@ func (p *eventPrinter) printDeadLetter(d *rheo.DeadLetter) error {
 	return p.printRow(titles, eventRow{first, d.Type, d.Key, d.ID, d.Reason})
 }
 
-// printEvents prints events until there are limit of them, or all if it is 0. Things names them for a person, if there are none.
+// printEvents prints up to limit events, or all of them if limit is 0. If there are none, it prints "no " + things.
 func printEvents[T any](
 	a *app, events iter.Seq2[T, error], limit int, things string, show func(*eventPrinter, *T) error,
 ) (err error) {
@@ -188,7 +185,7 @@ func printEvents[T any](
 	return nil
 }
 
-// printRow prints the titles before the first event.
+// printRow prints a row, preceded by the titles if it is the first.
 func (p *eventPrinter) printRow(titles, row eventRow) error {
 	if p.app.width > 0 {
 		const widestType = 24
@@ -205,7 +202,7 @@ func (p *eventPrinter) printRow(titles, row eventRow) error {
 
 func (p *eventPrinter) formatRow(row eventRow) string {
 	const (
-		idWidth      = 36  // of a generated ID
+		idWidth      = 36  // the length of a generated ID
 		oneLineWidth = 160 // leaves room for a short payload
 	)
 	short := fmt.Sprintf("%s  %-*s  %-16s", row.first, max(16, p.typeWidth), formatText(row.eventType), formatText(row.key))
@@ -216,20 +213,18 @@ func (p *eventPrinter) formatRow(row eventRow) string {
 	case p.app.width >= oneLineWidth:
 		return p.app.cutLine(short+"  "+long) + "\n"
 	}
-	return p.app.cutLine(short) + "\n" + p.app.cutLine("     "+long) + "\n\n" // the payload lines up with the type
+	// The indent aligns the payload with the type.
+	return p.app.cutLine(short) + "\n" + p.app.cutLine("     "+long) + "\n\n"
 }
 
-// noteNothing tells a person that there is nothing to print.
 func (p *eventPrinter) noteNothing(things string) {
 	if !p.titled && !p.app.json {
 		fmt.Fprintf(p.app.stderr, "no %s\n", things)
 	}
 }
 
-// formatNumber returns n with a comma before each three digits.
 func formatNumber[N int | int64 | uint64](n N) string { return wording.Number(int64(n)) }
 
-// countOf returns "1 event" or "2 events".
 func countOf[N int | int64](n N, thing string) string { return wording.Count(n, thing) }
 
 func formatTime(t time.Time) string {
@@ -239,7 +234,6 @@ func formatTime(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05Z")
 }
 
-// formatAge returns how long ago a time was, with one or two units.
 func formatAge(t time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -259,7 +253,7 @@ func formatDuration(d time.Duration) string {
 	return formatNumber(int64(d.Hours()/24)) + " days"
 }
 
-// formatText returns a text that fits into one line and cannot change the terminal, or "-" if it is empty.
+// formatText makes untrusted text safe to print on one line. It returns "-" for empty text.
 func formatText(s string) string {
 	if s == "" {
 		return "-"

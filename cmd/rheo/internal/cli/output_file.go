@@ -1,8 +1,8 @@
 package cli
 
-// A file that we write gets what it would get from "> FILE" in a shell: a new one has the mode that the umask allows, an old one keeps its
-// mode and owner, a link stays a link, and a pipe gets the data. Unlike in a shell, a regular file changes only when its new content is
-// complete. So an export that fails leaves the export of the night before as it was.
+// Output files behave as they would with "> FILE" in a shell: a new file follows the umask, an existing file keeps its
+// mode and owner, a link stays a link, and a pipe receives the data. Unlike in a shell, a regular file is only replaced
+// once the new content is complete, so that a failed export doesn't destroy the previous one.
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 )
 
-// isStdout reports whether the name of a file means standard output, as "-" and /dev/stdout do.
+// isStdout reports whether name refers to stdout, like "-" or /dev/stdout.
 func (a *app) isStdout(name string) bool {
 	if name == "-" {
 		return true
@@ -29,7 +29,6 @@ func (a *app) isStdout(name string) bool {
 	return stdoutErr == nil && err == nil && os.SameFile(stdoutInfo, info)
 }
 
-// writeOutputFile gives the file with this name the content that write produces.
 func writeOutputFile(ctx context.Context, name string, write func(io.Writer) error) error {
 	old, err := os.Stat(name)
 	switch {
@@ -49,8 +48,8 @@ func writeOutputFile(ctx context.Context, name string, write func(io.Writer) err
 	return errors.Join(write(file), file.Close())
 }
 
-// openPipe opens a named pipe or a device. That waits for a reader, so it happens in a goroutine. If ctx is cancelled first, the goroutine stays
-// until the process ends.
+// openPipe opens a named pipe or a device. Opening a pipe blocks until it has a reader, so we do it in a goroutine,
+// which leaks until the process exits if ctx is cancelled first.
 func openPipe(ctx context.Context, name string) (*os.File, error) {
 	var file *os.File
 	opened := make(chan error, 1)
@@ -67,12 +66,13 @@ func openPipe(ctx context.Context, name string) (*os.File, error) {
 	}
 }
 
-// writeRegularFile writes a temporary file beside the wanted one, and then puts it in its place. Old is nil if there is no file yet.
+// writeRegularFile writes a temporary file next to the target, and then renames it. old is nil if the target doesn't
+// exist yet.
 func writeRegularFile(name string, old fs.FileInfo, write func(io.Writer) error) error {
 	target := followLinks(name)
 	mode := fs.FileMode(0o666) // the umask applies
 	if old != nil {
-		mode = 0o600 // until it has the owner of the old file
+		mode = 0o600 // stay private until we have copied the old file's owner
 	}
 	temporary, err := os.OpenFile(target+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
@@ -86,14 +86,15 @@ func writeRegularFile(name string, old fs.FileInfo, write func(io.Writer) error)
 	if canRename && os.Rename(temporary.Name(), target) == nil {
 		return nil
 	}
-	// The old file must stay: it has hard links, belongs to somebody else, or is mounted into a container.
+	// We can't replace the old file if it has hard links, belongs to someone else or is mounted into a container, so
+	// overwrite it in place.
 	if err := copyFile(temporary.Name(), name); err != nil {
 		return fmt.Errorf("%w; the complete output is in %s", err, temporary.Name())
 	}
 	return os.Remove(temporary.Name())
 }
 
-// followLinks returns the name to which symbolic links lead. Unlike with [filepath.EvalSymlinks], that file need not exist.
+// followLinks resolves a chain of symbolic links. Unlike [filepath.EvalSymlinks], it works if the target doesn't exist.
 func followLinks(name string) string {
 	const mostLinks = 255
 	for range mostLinks {
@@ -103,7 +104,7 @@ func followLinks(name string) string {
 		}
 		if !filepath.IsAbs(next) {
 			dir, _ := filepath.Split(name)
-			next = dir + next // filepath.Join would remove "..", which is wrong after a link to a directory
+			next = dir + next // filepath.Join would collapse "..", which is wrong after a symlinked directory
 		}
 		name = next
 	}

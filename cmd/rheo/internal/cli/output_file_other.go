@@ -7,5 +7,5 @@ import (
 	"os"
 )
 
-// adoptOwner has nothing to do where files inherit their permissions from their directory.
+// adoptOwner does nothing, because on these systems files inherit their directory's permissions.
 func adoptOwner(*os.File, fs.FileInfo) bool { return true }

@@ -1,7 +1,7 @@
 package cli
 
-// We suggest commands that people copy into a shell, and these have names and keys that strangers have chosen. So a shell must pass each
-// word on unchanged, and rheo must not take a name for a flag. For the stream "-x" and the key "it's":
+// Users copy the suggested commands into a shell, and those commands contain untrusted names and keys. We therefore
+// quote every word, and add "--" where rheo would mistake a name for a flag. For the stream "-x" and the key "it's":
 //
 //	rheo cancel --key 'it'\''s' -- '-x' reminder
 
@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// formatCommand returns a command that works on the same store. The first word names it. Its arguments follow, and then its flags. Pass
-// each text of users through [quoteWord].
+// formatCommand returns a rheo command line for the current store. words consists of the subcommand, its arguments and
+// then its flags. Pass user-supplied words through [quoteWord].
 func (a *app) formatCommand(words ...string) string {
 	firstFlag := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "-") })
 	if firstFlag < 0 {
@@ -30,8 +30,8 @@ func (a *app) formatCommand(words ...string) string {
 	return command + strings.Join(words, " ")
 }
 
-// quoteWord returns the word as a shell needs it. It also quotes a plain word that begins with "-", so that
-// formatCommand can tell it from a flag.
+// quoteWord quotes a word for the shell. It also quotes any word that starts with "-", so that formatCommand can tell
+// it from a flag.
 func quoteWord(word string) string {
 	quoted := wording.ShellWord(word)
 	if strings.HasPrefix(quoted, "-") {

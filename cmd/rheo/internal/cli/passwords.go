@@ -9,14 +9,13 @@ import (
 	"strings"
 )
 
-// Drivers repeat the address of a store in their errors, and people paste errors into tickets. So messages pass
-// hidePasswords, which replaces the passwords by xxxxx. That must also work for an address that is broken, because
-// those cause the errors.
+// Drivers quote the store's address in their errors, and users paste errors into tickets, so messages go through
+// hidePasswords. It must also work on malformed addresses, because those are the ones that cause errors.
 
 const hidden = "xxxxx"
 
-// hidePasswords removes passwords from a text: those of the store, and those of everything on the command line that looks like the
-// address of a store.
+// hidePasswords masks the passwords of the store's address, and of any command-line argument that looks like an
+// address.
 func (a *app) hidePasswords(text string) string {
 	for _, address := range append([]string{a.storeURL()}, a.commandLine...) {
 		shown, passwords := splitPasswords(strings.TrimSpace(address))
@@ -25,7 +24,7 @@ func (a *app) hidePasswords(text string) string {
 		}
 		text = strings.ReplaceAll(text, strings.TrimSpace(address), shown)
 		for _, secret := range listSpellings(passwords) {
-			// If the rest of the address has the same word, such as postgres, hiding it helps nobody.
+			// Masking a password such as "postgres" is pointless if the rest of the address shows the same word.
 			if !strings.Contains(shown, secret) {
 				text = strings.ReplaceAll(text, secret, hidden)
 			}
@@ -34,8 +33,8 @@ func (a *app) hidePasswords(text string) string {
 	return text
 }
 
-// listSpellings returns each form in which a driver may print the passwords, the longest first. If an address is broken, a driver
-// takes a part of the password for a host or a port.
+// listSpellings returns every form in which a driver might print the passwords, longest first. That includes fragments,
+// because a driver can mistake part of a password for the host or port of a malformed address.
 func listSpellings(passwords []string) (all []string) {
 	for _, password := range passwords {
 		inQuery, _ := url.QueryUnescape(password)
@@ -55,15 +54,16 @@ func listSpellings(passwords []string) (all []string) {
 }
 
 var (
-	// passwordName matches what stands before a password in a query or in a list of settings, and nextSetting what follows it.
+	// passwordName matches the name of a password parameter or setting, and nextSetting finds where its value ends.
 	passwordName = regexp.MustCompile(`(?i)(?:passw(?:or)?d|pwd|pass|secret|token)\w*"?\s*(?:=|":)\s*`)
 	nextSetting  = regexp.MustCompile(`^(?s:'(?:\\.|[^'\\])*'|\\.|.)*?([&;\s]\w+\s*=|$)`)
-	// portOrPassword matches what follows the user in a URL that has lost its @.
+	// portOrPassword captures what follows the first colon. That is normally a port, but is the password if the URL has
+	// lost its @.
 	portOrPassword = regexp.MustCompile(`^[^:/?\[]*:([^?]+)`)
 	ports          = regexp.MustCompile(`^\d{1,5}(,[^:/]+(:\d{1,5})?)*(/|$)`)
 )
 
-// splitPasswords returns an address without its passwords, and the passwords.
+// splitPasswords returns the address with its passwords masked, and the passwords themselves.
 func splitPasswords(address string) (shown string, passwords []string) {
 	var places [][2]int
 	for _, name := range passwordName.FindAllStringIndex(address, -1) {
@@ -91,8 +91,8 @@ func splitPasswords(address string) (shown string, passwords []string) {
 	return shown + address[done:], passwords
 }
 
-// findUserPassword returns where USER:PASSWORD@ has the password. That is everything up to the last @, because it may contain any
-// character.
+// findUserPassword returns the byte range of the password in USER:PASSWORD@. The range extends to the last @, because a
+// password can contain any character.
 func findUserPassword(address string) (from, to int) {
 	scheme, _, _ := strings.Cut(address, ":")
 	if isLocalScheme(strings.ToLower(scheme[strings.LastIndexByte(scheme, '=')+1:])) {
@@ -106,7 +106,7 @@ func findUserPassword(address string) (from, to int) {
 	at := strings.LastIndexByte(rest, '@')
 	if place, query, _ := strings.Cut(rest, "?"); strings.Contains(query, "=") && strings.LastIndexByte(place, '/') > strings.LastIndexByte(place, '@') &&
 		(strings.Contains(place, "@") || hasPortsOnly(place)) {
-		// a later @ belongs to a parameter
+		// An @ in the query belongs to a parameter.
 		rest = place
 		at = strings.LastIndexByte(place, '@')
 	}
@@ -120,7 +120,7 @@ func findUserPassword(address string) (from, to int) {
 	return 0, 0
 }
 
-// hasPortsOnly reports whether each colon in the hosts of a URL stands before a port.
+// hasPortsOnly reports whether every colon in a URL's host list is followed by a port.
 func hasPortsOnly(hosts string) bool {
 	m := portOrPassword.FindStringSubmatch(hosts)
 	return len(m) < 2 || ports.MatchString(m[1])

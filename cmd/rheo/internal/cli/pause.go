@@ -62,7 +62,7 @@ func (a *app) newGroupResumeCommand() *cobra.Command {
 	return a.refuseEmptyFlags(cmd)
 }
 
-// changeKeys pauses or resumes keys of the group that args names. State says what a key is afterwards.
+// changeKeys pauses or resumes keys of the group named in args. state describes the result, as in "is not paused".
 func (a *app) changeKeys(ctx context.Context, args, keys []string, state string, change func(g *rheo.Group, key string) error) error {
 	return a.withStore(ctx, func(c *connection) error {
 		group := c.Stream(args[0]).Group(args[1])
@@ -90,7 +90,7 @@ func (a *app) changeKeys(ctx context.Context, args, keys []string, state string,
 	})
 }
 
-// notePatterns warns about keys that look like patterns. It does not refuse them, because they are valid keys.
+// notePatterns warns about keys that look like wildcard patterns. They are valid keys, so we can't reject them.
 func (a *app) notePatterns(keys []string) {
 	for _, key := range keys {
 		if strings.ContainsAny(key, "*?%[") || strings.HasSuffix(key, "/") {
@@ -100,7 +100,6 @@ func (a *app) notePatterns(keys []string) {
 	}
 }
 
-// changePause pauses or resumes the group that args names, and prints its new state.
 func (a *app) changePause(ctx context.Context, args []string, change func(*rheo.Group) error) error {
 	return a.withStore(ctx, func(c *connection) error {
 		group := c.Stream(args[0]).Group(args[1])
@@ -124,7 +123,6 @@ func describePause(g *rheo.GroupInfo) string {
 	return group + " " + describePauseEnd(g.Paused, g.PausedUntil)
 }
 
-// describePauseEnd follows the name of a paused group or key.
 func describePauseEnd(reason string, until time.Time) string {
 	if until.IsZero() {
 		return fmt.Sprintf("is paused: %q", reason)

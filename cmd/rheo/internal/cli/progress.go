@@ -9,12 +9,12 @@ import (
 	"unicode/utf8"
 )
 
-// progress shows on a terminal how much of a long piece of work is done. If it is nil, it shows nothing.
+// progress is a progress bar for a terminal. A nil *progress shows nothing.
 type progress struct {
 	w     io.Writer
 	label string
-	total int64        // 0 if unknown, or countOnly
-	done  func() int64 // how much of total is done
+	total int64 // 0 if unknown, or countOnly
+	done  func() int64
 	began time.Time
 
 	stopped chan struct{}
@@ -22,15 +22,15 @@ type progress struct {
 }
 
 const (
-	progressDelay      = 500 * time.Millisecond // short work shows nothing
-	progressLabelWidth = 30                     // so that the line fits every terminal
+	progressDelay      = 500 * time.Millisecond // quick operations show no bar
+	progressLabelWidth = 30                     // keeps the line within 80 columns
 	progressInterval   = 100 * time.Millisecond
 )
 
-// countOnly in place of a total shows the number of events that are done.
+// Pass countOnly as the total to show a running count instead of a bar.
 const countOnly = -1
 
-// showProgress starts to show the progress, if stderr is a terminal. Call stop at the end.
+// showProgress starts a progress bar if stderr is a terminal. The caller must call stop.
 func (a *app) showProgress(label string, total int64, done func() int64) *progress {
 	if !isTerminal(a.stderr) {
 		return nil
@@ -74,7 +74,7 @@ func (p *progress) formatLine() string {
 	return fmt.Sprintf("%s  [%s%s] %d%%  %v", p.label, strings.Repeat("#", full), strings.Repeat(".", width-full), done*100/p.total, passed)
 }
 
-// stop removes the progress from the terminal.
+// stop erases the progress bar.
 func (p *progress) stop() {
 	if p == nil {
 		return

@@ -8,23 +8,24 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// searchProgress shows how much of a log a command has searched.
+// searchProgress shows how much of the log a command has searched.
 type searchProgress struct {
 	app      *app
 	label    string
-	prepare  func() // if set, it runs before the bar appears
+	prepare  func() // optional; runs before the bar appears
 	bar      *progress
 	hasTotal bool
 	searched atomic.Int64
 }
 
-// showSearch returns a context for a call that may search the log. Until the call does, the terminal shows only the time. Call hide at the end.
+// showSearch returns a context for a call that may search the log. The terminal shows only the elapsed time until a
+// search starts. The caller must call hide.
 func (a *app) showSearch(ctx context.Context, label string) (context.Context, *searchProgress) {
 	s := &searchProgress{app: a, label: label, bar: a.showProgress(label, 0, nil)}
 	return rheo.WithSearchProgress(ctx, s.updateBar), s
 }
 
-// updateBar takes a report of the search. The first one replaces the time by a bar.
+// updateBar receives the search's progress reports. The first report replaces the elapsed time with a bar.
 func (s *searchProgress) updateBar(searched, total int64) {
 	s.searched.Store(searched)
 	if s.hasTotal {
@@ -38,14 +39,14 @@ func (s *searchProgress) updateBar(searched, total int64) {
 	s.hasTotal = true
 }
 
-// hide removes the bar until the next step of the search.
+// hide erases the bar until the next progress report.
 func (s *searchProgress) hide() {
 	s.bar.stop()
 	s.bar = nil
 	s.hasTotal = false
 }
 
-// makeRoomFor hides the bar whenever there is something to print on the terminal, and at the end.
+// makeRoomFor hides the bar before each event is printed to the terminal, and after the last.
 func (s *searchProgress) makeRoomFor(events iter.Seq2[rheo.Event, error]) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
 		defer s.hide()

@@ -90,13 +90,13 @@ func (a *app) proveStore(ctx context.Context, r request, topics []string) error 
 	return printer.printSummary()
 }
 
-// surviveLostOutput keeps the process alive if its terminal or pipe is closed, so that it can clean up. A closed terminal ends the
-// context, and a closed pipe makes the next write fail.
+// surviveLostOutput keeps the process alive when its terminal or pipe is closed, so that it can still remove its
+// sandbox. A closed terminal cancels the context instead, and a closed pipe makes the next write fail.
 func surviveLostOutput(ctx context.Context) (_ context.Context, stop func()) {
 	pipes := make(chan os.Signal, 1)
 	signal.Notify(pipes, syscall.SIGPIPE)
 	stopHangups := func() {}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
 		ctx, stopHangups = signal.NotifyContext(ctx, syscall.SIGHUP)
 	}
 	return ctx, func() {
@@ -121,13 +121,13 @@ func (a *app) removeSandbox(ctx context.Context, r request, text string) error {
 	return a.printResult(map[string]any{"removed": name}, "nothing is left of %s", sandbox.Place)
 }
 
-// proofPrinter prints results as they come, below the name of their topic.
+// proofPrinter prints results as they arrive, grouped by topic.
 type proofPrinter struct {
 	app    *app
 	began  time.Time
 	topic  string
 	counts map[prove.Outcome]int
-	repeat []string // the results that need attention, which have left the screen by the end
+	repeat []string // warnings and failures, to repeat at the end after they have scrolled away
 }
 
 func (p *proofPrinter) printResult(r prove.Result) error {
@@ -159,7 +159,7 @@ func (a *app) formatResult(r *prove.Result) string {
 	indent := strings.Repeat(" ", len(label)+2)
 	lines := []string{a.formatAfter(label, r.Promise)}
 	for line := range strings.Lines(r.Detail) {
-		lines = append(lines, a.formatAfter(indent, fmt.Sprintf("%.600s", line))) // --json has all of it
+		lines = append(lines, a.formatAfter(indent, fmt.Sprintf("%.600s", line))) // --json has the full text
 	}
 	for _, f := range r.Findings {
 		lines = append(lines, a.formatFinding(indent, f))
@@ -168,7 +168,7 @@ func (a *app) formatResult(r *prove.Result) string {
 }
 
 func (p *proofPrinter) printSummary() error {
-	const screen = 10 // results
+	const screen = 10 // about how many results fit on a screen
 	if len(p.repeat) > 0 && p.counts[prove.Held] > screen && !p.app.json {
 		fmt.Fprintf(p.app.stderr, "\nThese need attention:\n%s\n", strings.Join(p.repeat, "\n"))
 	}

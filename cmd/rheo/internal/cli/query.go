@@ -44,7 +44,7 @@ func (a *app) queryEvents(ctx context.Context, stream *rheo.Stream, filter rheo.
 	events := bar.makeRoomFor(stream.Query(searching, filter, options))
 	err := printEvents(a, events, 0, "events", func(p *eventPrinter, e *rheo.Event) error {
 		if out, ok := p.w.(*bufio.Writer); ok && isEmpty {
-			bar.prepare = func() { _ = out.Flush() } // the next write returns the error
+			bar.prepare = func() { _ = out.Flush() } // the next write reports any error
 		}
 		isEmpty = false
 		return p.printEvent(e)

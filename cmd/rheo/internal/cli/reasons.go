@@ -9,18 +9,17 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
-// Thousands of failures usually have two or three causes. This file counts failures by their reason, and joins errors
-// that differ only in an ID or a number. It uses the same package for that as the dashboard.
+// Thousands of failures usually have only two or three causes. This file counts failures by reason, merging errors that
+// differ only in an ID or a number, in the same way as the dashboard.
 
-// reasonCount has the events that have failed for the same reason.
 type reasonCount struct {
 	Reason string
 	Count  int
-	// First and Last are the limits of the times that were added.
+	// First and Last are the earliest and latest times that were added.
 	First, Last time.Time
 }
 
-// reasonCounts counts events by their reason, as it is written.
+// reasonCounts counts events by their exact error text.
 type reasonCounts map[string]*reasonCount
 
 func (c reasonCounts) add(reason string, at time.Time) {
@@ -43,7 +42,7 @@ func (c reasonCounts) merge(r *reasonCount) {
 	}
 }
 
-// listSimilar returns the reasons, the most frequent first. Errors that have the same cause count as one reason.
+// listSimilar merges errors with the same cause, and returns the resulting reasons, most frequent first.
 func (c reasonCounts) listSimilar() []*reasonCount {
 	similar := make(reasonCounts)
 	for text, reason := range reasons.Group(maps.Keys(c)) {
@@ -56,6 +55,6 @@ func (c reasonCounts) listSimilar() []*reasonCount {
 	})
 }
 
-// containsReason reports whether a reason contains the text. The text can be copied from the output, in which lines are joined, "…"
-// stands for anything, and "-" for no reason.
+// containsReason reports whether reason contains text. Users can copy text from our output, so it may have joined
+// lines, "…" as a wildcard, or "-" for an empty reason.
 func containsReason(reason, text string) bool { return reasons.Contains(cmp.Or(reason, "-"), text) }

@@ -41,7 +41,8 @@ func (a *app) noteOrder(ctx context.Context, group *rheo.Group) (isOrdered bool,
 	return true, nil
 }
 
-// confirmDisorder warns before a redrive in an ordered group. Unlike other questions, this one never stops a script.
+// confirmDisorder asks before a redrive in an ordered group. Unlike other confirmations, it only warns when run from a
+// script.
 func (a *app) confirmDisorder(ctx context.Context, group *rheo.Group, letters int, confirmed bool) error {
 	isOrdered, err := a.noteOrder(ctx, group)
 	if err != nil || !isOrdered || confirmed || !a.canAsk {

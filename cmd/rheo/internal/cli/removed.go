@@ -7,11 +7,11 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A replay or seek can only redeliver events that still exist. This file names the period that retention has removed,
-// so that nobody takes a partial repair for a complete one.
+// A replay or seek can only redeliver events that still exist. This file reports the period that retention has removed,
+// so that users don't mistake a partial repair for a complete one.
 
-// noteRemoved prints which part of a period is gone, and returns the end of that part or the zero time. A zero since or
-// before leaves the period open on that side.
+// noteRemoved prints which part of a period retention has removed, and returns the end of that part, or the zero time
+// if nothing was removed. A zero since or before leaves the period open on that side.
 func (a *app) noteRemoved(ctx context.Context, stream *rheo.Stream, since, before time.Time) time.Time {
 	end, err := stream.RetainedSince(ctx)
 	if err != nil {
@@ -34,7 +34,7 @@ func (a *app) noteRemoved(ctx context.Context, stream *rheo.Stream, since, befor
 
 const uncheckedRetention = "Could not check whether retention has removed some of the events: %v"
 
-// noteRemovedAfter is noteRemoved for the events that follow a position.
+// noteRemovedAfter is like noteRemoved, for the events after a position.
 func (a *app) noteRemovedAfter(ctx context.Context, stream *rheo.Stream, position rheo.Position) {
 	since, err := time.Parse(time.RFC3339Nano, string(position))
 	if err == nil {

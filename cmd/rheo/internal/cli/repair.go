@@ -13,28 +13,28 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The commands that repair events, such as redrive, discard and give-up, all work the same way: find the events that
-// the flags select, ask if something would be destroyed, change them in steps, and say how many. This file has that
-// procedure, and the commands that need little else.
+// Repair commands such as redrive, discard and give-up all follow the same steps: find the selected events, ask before
+// destroying anything, change the events in batches, and report how many changed. This file implements those steps, and
+// the commands that need little else.
 
-// repair is a command that changes what becomes of events that have failed.
+// repair describes one repair command.
 type repair struct {
 	thing string // "dead letter" or "event"
-	// warning says what the command destroys, with places for the events and the group. It is empty if that is nothing.
+	// warning is the confirmation's format string, which takes the event count and the group. It is empty if the
+	// command destroys nothing.
 	warning string
-	// breaksOrder is true for a redrive. In an ordered group it then warns, and asks unless a script is running it.
+	// breaksOrder makes the command warn in an ordered group, and ask for confirmation on a terminal.
 	breaksOrder bool
-	// noteRisks prints what else might change the mind of somebody who is about to be asked. Every repair with a
-	// warning has it.
+	// noteRisks prints further warnings before the confirmation. It is required if warning is set.
 	noteRisks func(ctx context.Context, group *rheo.Group, events []rheo.Event) error
-	// result says what the command has done, with places for the events, the stream and the group.
+	// result is the success message's format string, which takes the event count, the stream and the group.
 	result string
-	field  string // has the number of changed events in the JSON output
+	field  string // the JSON field for the number of changed events
 
-	ids, keys *[]string    // that the person has named
-	filter    *rheo.Filter // nil if the command has none
+	ids, keys *[]string    // the values of --id and --key
+	filter    *rheo.Filter // nil if the command takes no event filter
 	find      func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
-	// change returns how many events it has changed.
+	// change returns how many events it changed.
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
 }
 
@@ -85,8 +85,8 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 	return a.refuseEmptyFlags(cmd)
 }
 
-// changeInSteps shows the progress of a change. Total is countOnly if the number of events is not known before. If the change fails, it says how
-// far it has come.
+// changeInSteps runs change with a progress bar. total is countOnly if the number of events is unknown. If change fails
+// partway, the error says how many events were changed.
 func (a *app) changeInSteps(ctx context.Context, label string, total int64, change func(context.Context) (int64, error)) (int64, error) {
 	var changed atomic.Int64
 	bar := &searchProgress{app: a, label: label, bar: a.showProgress(label, total, changed.Load)}
@@ -98,8 +98,8 @@ func (a *app) changeInSteps(ctx context.Context, label string, total int64, chan
 	return n, err
 }
 
-// findEvents returns the events to repair, without their payloads. If there is no event for an ID, it is probably a typing error, and
-// nothing must change.
+// findEvents returns the events to repair, without their payloads. An --id that matches nothing is probably a typo, so
+// it fails the command before anything changes.
 func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]rheo.Event, error) {
 	var found atomic.Int64
 	bar := a.showProgress("reading", countOnly, found.Load)
@@ -122,7 +122,8 @@ func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]r
 	return events, nil
 }
 
-// explainMissing says why the command has not found an ID. The stream may have the event all the same.
+// explainMissing returns the error for an --id that matched nothing, pointing out if the event does exist in the
+// stream.
 func (r *repair) explainMissing(ctx context.Context, group *rheo.Group, id string) error {
 	if r.thing == "event" {
 		stored, err := findByID(ctx, group.Stream(), id)
@@ -185,7 +186,6 @@ func (a *app) newDiscardCommand() *cobra.Command {
 	return cmd
 }
 
-// findEvents returns the events of the dead letters that the filter selects.
 func (f *deadLetterFilter) findEvents(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
 		for letter, err := range f.selectFrom(ctx, group) {
@@ -249,7 +249,7 @@ func retryKeysNow(ctx context.Context, group *rheo.Group, keys []string) (retrie
 
 func (f *pendingFilter) hasOnlyKeys() bool { return len(f.ids)+len(f.types) == 0 && f.reason == "" }
 
-// rangesOf returns the places of events that are sorted by partition and sequence.
+// rangesOf converts events to sequence ranges per partition. The events must be sorted by partition and sequence.
 func rangesOf(events []rheo.Event) map[int][]store.Range {
 	ranges := make(map[int][]store.Range)
 	for i := range events {
@@ -259,8 +259,9 @@ func rangesOf(events []rheo.Event) map[int][]store.Range {
 	return ranges
 }
 
-// findDelayed returns the selected events that have failed or are deferred. Only the store knows if a circuit breaker did that. Without a
-// filter, or with keys alone, it returns none, because the library then needs no list.
+// findDelayed returns the selected events that have failed or are deferred. Only the store knows whether a circuit
+// breaker deferred an event, so we include them all. With no filter or only --key it returns nothing, because RetryNow
+// and RetryKeyNow need no list.
 func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
 	if f.hasOnlyKeys() {
 		return func(func(rheo.Event, error) bool) {}
@@ -273,7 +274,8 @@ func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter
 	})
 }
 
-// findPending returns the selected events that are wanted. If the person has named an event that is not wanted, the error says why.
+// findPending returns the selected pending events that choose accepts. If choose rejects an event that was named with
+// --id, findPending fails with the reason.
 func (f *pendingFilter) findPending(
 	ctx context.Context, group *rheo.Group, choose func(*rheo.PendingEvent) (isWanted bool, whyNot string),
 ) iter.Seq2[rheo.Event, error] {

@@ -116,7 +116,8 @@ func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name st
 		"To see what is scheduled:\n  %s", a.formatCommand("scheduled", quoteWord(stream.Name())))
 }
 
-// findKey returns the key of the only event with this name, if that is its ID. A name such as "reminder" may mean anybody's.
+// findKey returns the key of the only scheduled event with this name, provided that the name is also its ID. Any other
+// name, such as "reminder", could belong to any key, so the user must give the key.
 func (a *app) findKey(ctx context.Context, stream *rheo.Stream, name string) (key string, err error) {
 	for e, err := range stream.Scheduled(ctx, rheo.Filter{}) {
 		switch {
@@ -133,13 +134,14 @@ func (a *app) findKey(ctx context.Context, stream *rheo.Stream, name string) (ke
 	return key, nil
 }
 
-// countScheduled returns 0 if the store cannot tell, because the number is only a remark.
+// countScheduled returns 0 on error, because the count is only informational.
 func countScheduled(ctx context.Context, stream *rheo.Stream) int64 {
 	info, _ := stream.ScheduleInfo(ctx)
 	return info.Waiting
 }
 
-// dueLateAfter is the time after which doctor reports due events. The guide docs/guides/doctor.md names it.
+// dueLateAfter is how late a scheduled event must be for doctor to report it. Keep it in sync with
+// docs/guides/doctor.md.
 const dueLateAfter = 10 * time.Second
 
 func (d *doctor) checkScheduled(ctx context.Context, found *database.Findings) error {

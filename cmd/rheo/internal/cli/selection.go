@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// refuseEmptyFlags is for commands that change the events that their flags select. If a shell variable is not set, a flag gets no
-// text, or takes the next flag as its value. The command must not work on other events then, or on another store.
+// refuseEmptyFlags protects a command that changes data against unset shell variables. These leave a flag empty or make
+// it swallow the next flag, and the command could then act on the wrong events or the wrong store.
 func (a *app) refuseEmptyFlags(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

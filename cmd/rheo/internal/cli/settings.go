@@ -15,7 +15,6 @@ const revisionHelp = `A program undoes your change at its next start if it sets 
 unless it has a Revision. In that case, your change lasts until the program
 raises its Revision.`
 
-// whenMissing says what a command does if its stream or group does not exist.
 type whenMissing int
 
 const (
@@ -23,10 +22,10 @@ const (
 	refuseMissing
 )
 
-// asSetCommand is for a command whose own flags are settings. The command needs at least one, and prints each change.
+// asSetCommand adapts a command whose flags are settings, so that it requires at least one and prints each change.
 func (a *app) asSetCommand(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		f.Usage, _, _ = strings.Cut(f.Usage, " (default") // a setting that you leave out keeps its value
+		f.Usage, _, _ = strings.Cut(f.Usage, " (default") // an omitted setting keeps its value, so no default applies
 	})
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -35,13 +34,13 @@ func (a *app) asSetCommand(cmd *cobra.Command) *cobra.Command {
 		if !hasSetting {
 			return usagef("give at least one setting to change")
 		}
-		a.logLevel = slog.LevelInfo // the library logs the old and the new value
+		a.logLevel = slog.LevelInfo // the library logs the old and new values
 		return run(cmd, args)
 	}
 	return a.refuseEmptyFlags(cmd)
 }
 
-// noteRevision tells a person who has changed settings how long the change will last.
+// noteRevision tells the user how long their change to the settings will last.
 func (a *app) noteRevision(revision int) {
 	if revision == 0 {
 		a.printNote("A program without a Revision may undo this at its next start.")
@@ -50,7 +49,6 @@ func (a *app) noteRevision(revision int) {
 	a.printNote("This stays until a program starts with a Revision above %d, or without one.", revision)
 }
 
-// printLastChange prints the revision of a stream or a group and its last change, if it has them.
 func (a *app) printLastChange(revision int, change *rheo.ConfigChange) error {
 	var lines []string
 	if revision > 0 {

@@ -9,11 +9,11 @@ import (
 	"syscall"
 )
 
-// errInterrupted is why the context ended, if a signal ended it.
+// errInterrupted is the context's cause when a signal has cancelled it.
 var errInterrupted = errors.New("interrupted")
 
-// catchSignals returns a context that ends with the first Ctrl-C or SIGTERM, so that the command can finish what it has begun. The
-// second signal ends the process at once, and the commands that it has started.
+// catchSignals returns a context that is cancelled by the first Ctrl-C or SIGTERM, so that the command can shut down
+// gracefully. A second signal kills any child commands and exits immediately.
 func (a *app) catchSignals(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	signals := make(chan os.Signal, 2)

@@ -17,32 +17,31 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// This file opens the store that the command line names. storeKinds has an entry for each scheme of a URL, and the
-// files store_NAME.go have the code for each database.
+// This file opens the store named on the command line. storeKinds has an entry per URL scheme, and each database's code
+// is in store_NAME.go.
 
 const defaultStore = "file:./rheo-data"
 
-// storeKind says how to use the stores whose URL begins with one scheme.
 type storeKind struct {
-	// open returns the store, and a function that closes it and its database.
+	// open returns the store, and a function that closes both the store and its database.
 	open func(ctx context.Context, r request) (s rheo.Store, closeStore func() error, err error)
-	// printSchema returns what `migrate --print` prints. It is nil if there is nothing to print.
+	// printSchema returns the output of `migrate --print`. It is nil if the store has no schema to print.
 	printSchema func(r request) (string, error)
-	// createdByCommands is true if the commands that create something also create the schema, so that nobody needs to run
-	// `rheo migrate`.
+	// createdByCommands is true if commands such as `stream create` also create the schema, so that `rheo migrate` is
+	// unnecessary.
 	createdByCommands bool
-	// hasPayloadIndex is true if `migrate --index payload` works.
+	// hasPayloadIndex is true if the store supports `migrate --index payload`.
 	hasPayloadIndex bool
-	code            string // the line of Go that opens it, for the tour
+	code            string // the Go code that opens the store, shown in the tour
 }
 
-// request says which store to open, and for what.
+// A request says which store to open, and for what purpose.
 type request struct {
 	url          string
 	scheme       string
-	location     string // what follows the scheme and its colon, or the whole connection string
+	location     string // the text after "scheme:", or the whole connection string
 	purpose      purpose
-	payloadIndex bool // create it
+	payloadIndex bool // create the payload index
 	logger       *slog.Logger
 }
 
@@ -50,14 +49,14 @@ type purpose int
 
 const (
 	using     purpose = iota // the store must exist
-	creating                 // if createdByCommands is true, the store is created
-	migrating                // the store is created or brought up to date
+	creating                 // create the store if createdByCommands is set
+	migrating                // create or upgrade the store
 )
 
 var storeKinds = map[string]storeKind{
 	"memory":   {open: openMemory, createdByCommands: true},
 	"file":     fileKind,
-	"embedded": fileKind, // the earlier name
+	"embedded": fileKind, // the former name of file:
 	"sqlite": {
 		open: openSQLite, printSchema: printSQLiteSchema, createdByCommands: true, code: "sqlitestore.New(db, nil)",
 	},
@@ -93,7 +92,7 @@ func openDirectory(_ context.Context, r request) (rheo.Store, func() error, erro
 	return s, s.Close, nil
 }
 
-// checkExists returns an error if the command wants to use a store and its file or directory does not exist.
+// checkExists returns an error if the command needs an existing store, but its file or directory is missing.
 func (r request) checkExists(file string) error {
 	if _, err := os.Stat(file); r.purpose == using && errors.Is(err, fs.ErrNotExist) {
 		return withAdvice(fmt.Errorf("there is no store in %s", file),
@@ -102,14 +101,12 @@ func (r request) checkExists(file string) error {
 	return nil
 }
 
-// connection is a store that is open, and a client for it.
 type connection struct {
 	*rheo.Client
 	store rheo.Store
 	close func() error
 }
 
-// storeURL returns the URL of the store that the command line or the environment names.
 func (a *app) storeURL() string {
 	for _, url := range []string{a.storeFlag, os.Getenv("RHEO_STORE")} {
 		if url != "" {
@@ -121,7 +118,6 @@ func (a *app) storeURL() string {
 
 var readableAddress = regexp.MustCompile(`^[\w./~-]*$|^\w+://\w*:[^@]*@[\w.:/-]*$`)
 
-// findStoreKind returns how to open the store with this URL.
 func (a *app) findStoreKind(url string, p purpose) (storeKind, request, error) {
 	r := parseAddress(url)
 	r.purpose = p
@@ -130,13 +126,12 @@ func (a *app) findStoreKind(url string, p purpose) (storeKind, request, error) {
 		return kind, r, nil
 	}
 	known := strings.Join(slices.Sorted(maps.Keys(a.stores)), ":, ") + ":"
-	if !readableAddress.MatchString(r.url) { // nobody knows where it has its password
+	if !readableAddress.MatchString(r.url) { // don't echo an address whose password we can't locate
 		return storeKind{}, r, usagef("the store must begin with one of %s", known)
 	}
 	return storeKind{}, r, usagef("the store %q must begin with one of %s", a.hidePasswords(r.url), known)
 }
 
-// connect opens a store. The caller closes the connection.
 func (a *app) connect(ctx context.Context, url string, p purpose) (*connection, error) {
 	kind, r, err := a.findStoreKind(url, p)
 	if err != nil {
@@ -158,8 +153,8 @@ func (a *app) connectTo(ctx context.Context, kind storeKind, r request) (*connec
 	return &connection{Client: client, store: s, close: closeStore}, nil
 }
 
-// checkStore makes the first call to a store. A consumer waits for a store that is away, but if a store cannot be reached when
-// the command begins, its URL is probably wrong.
+// checkStore makes a first call to the store. Consumers normally wait for an unreachable store, but at startup the
+// likely cause is a wrong URL, so we fail instead.
 func checkStore(ctx context.Context, s rheo.Store, ensureSchema bool) error {
 	if s, ok := s.(interface {
 		EnsureSchema(ctx context.Context) error
@@ -175,7 +170,7 @@ func checkStore(ctx context.Context, s rheo.Store, ensureSchema bool) error {
 	return err
 }
 
-// withStore calls f with a connection to the store of the command, which must exist. With --watch, it calls f again and again.
+// withStore calls f with a connection to the command's store, which must exist. With --watch, it calls f repeatedly.
 func (a *app) withStore(ctx context.Context, f func(c *connection) error) error {
 	return a.withStoreFor(ctx, using, f)
 }

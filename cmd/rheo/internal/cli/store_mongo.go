@@ -19,10 +19,10 @@ var mongoKind = storeKind{
 	open: openMongo, printSchema: printMongoIndexes, hasPayloadIndex: true, code: "mongostore.New(client.Database(name), nil)",
 }
 
-// These apply if the URL does not say otherwise.
+// Defaults, which the URL can override.
 const (
 	mongoDatabase = "rheo"
-	mongoTimeout  = 10 * time.Second // to find a server
+	mongoTimeout  = 10 * time.Second // for server selection
 )
 
 func openMongo(ctx context.Context, r request) (rheo.Store, func() error, error) {
@@ -42,8 +42,7 @@ func openMongo(ctx context.Context, r request) (rheo.Store, func() error, error)
 	}, nil
 }
 
-// parseMongoURL removes the parameters of Rheo from the URL, because the driver does not know them. It does not use net/url,
-// which refuses several hosts.
+// parseMongoURL separates Rheo's parameters from the driver's. It can't use url.Parse, which rejects lists of hosts.
 func parseMongoURL(r request) (config *options.ClientOptions, database string, storeOptions *mongostore.Options, err error) {
 	place, query, _ := strings.Cut(r.url, "?")
 	rest, ok := strings.CutPrefix(place, r.scheme+"://")
@@ -55,7 +54,7 @@ func parseMongoURL(r request) (config *options.ClientOptions, database string, s
 	}
 	_, err = url.PathUnescape(user)
 	if !ok || err != nil || strings.ContainsAny(user, "/#@") || strings.ContainsAny(query, "@#") || strings.Contains(hosts, "#") {
-		// err may contain a part of the password
+		// Don't return err, which may contain part of the password.
 		return nil, "", nil, invalidURLError("mongodb://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
 	storeOptions, query, err = parseMongoParameters(query)
@@ -65,7 +64,7 @@ func parseMongoURL(r request) (config *options.ClientOptions, database string, s
 	storeOptions.PayloadIndex = r.payloadIndex
 	_, database, hasSlash := strings.Cut(hosts, "/")
 	if !hasSlash && query != "" {
-		place += "/" // the driver needs it before a question mark
+		place += "/" // the driver requires a slash before the query
 	}
 	config = options.Client().SetServerSelectionTimeout(mongoTimeout).SetAppName("rheo").ApplyURI(place + "?" + query)
 	if err := config.Validate(); err != nil {
@@ -80,7 +79,7 @@ func parseMongoURL(r request) (config *options.ClientOptions, database string, s
 	return config, database, storeOptions, nil
 }
 
-// parseMongoParameters takes the parameters of Rheo out of the query, and returns the others unchanged.
+// parseMongoParameters extracts Rheo's parameters, and returns the rest of the query unchanged.
 func parseMongoParameters(query string) (*mongostore.Options, string, error) {
 	storeOptions := new(mongostore.Options)
 	var others []string

@@ -18,13 +18,13 @@ import (
 
 var mysqlKind = storeKind{open: openMySQL, printSchema: printMySQLSchema, code: "mysqlstore.New(db, nil)"}
 
-// mysqlDefaults apply if the URL does not say otherwise. If you suspend a command in the middle of a transaction, the server frees its locks
-// after wait_timeout seconds.
+// mysqlDefaults can be overridden in the URL. The short wait_timeout makes the server release a command's locks if it
+// is suspended in the middle of a transaction.
 var mysqlDefaults = map[string]string{"timeout": "10s", "wait_timeout": "10", "tls": "preferred"}
 
 const (
 	mysqlConnections = 8
-	mysqlIdleTime    = 4 * time.Second // the pool closes a connection before the server does
+	mysqlIdleTime    = 4 * time.Second // below wait_timeout, so that the pool closes connections first
 )
 
 func openMySQL(_ context.Context, r request) (rheo.Store, func() error, error) {
@@ -53,7 +53,7 @@ func openMySQLPool(r request) (*sql.DB, *mysqlstore.Options, error) {
 	return db, options, nil
 }
 
-// splitMySQLAddress returns the server and the login of a URL or of a connection string of the driver, and its parameters.
+// splitMySQLAddress parses a URL or a DSN into its server, credentials and database, and its parameters.
 func splitMySQLAddress(r request) (place *mysql.Config, query url.Values, ok bool) {
 	if source := strings.TrimPrefix(r.location, "//"); r.isConnectionString() || strings.Contains(source, "(") && mysqlDataSource.MatchString(source) {
 		slash := strings.LastIndexByte(source, '/')
@@ -76,10 +76,10 @@ func splitMySQLAddress(r request) (place *mysql.Config, query url.Values, ok boo
 	return place, u.Query(), true
 }
 
-// parseMySQLURL passes the parameters of the address to the driver, except Rheo's own and socket, which is the path of a Unix socket.
+// parseMySQLURL passes all parameters to the driver, except for Rheo's own and "socket", the path of a Unix socket.
 func parseMySQLURL(r request) (*mysql.Config, *mysqlstore.Options, error) {
 	place, query, ok := splitMySQLAddress(r)
-	if !ok { // an error of the parser may contain a part of the password
+	if !ok { // the parser's own error could contain part of the password
 		return nil, nil, invalidURLError("mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
 	options := &mysqlstore.Options{Prefix: query.Get(prefixParameter)}

@@ -21,7 +21,7 @@ var postgresKind = storeKind{
 	open: openPostgres, printSchema: printPostgresSchema, hasPayloadIndex: true, code: "pgstore.New(pool, nil)",
 }
 
-// These apply if the URL does not say otherwise.
+// Defaults, which the URL can override.
 const (
 	postgresConnections    = 8
 	postgresConnectTimeout = 10 * time.Second
@@ -45,13 +45,14 @@ func openPostgres(ctx context.Context, r request) (rheo.Store, func() error, err
 	}, nil
 }
 
-// parsePostgresURL reads what pgx reads. It removes the parameters of Rheo, because the server does not know them.
+// parsePostgresURL accepts any address that pgx does. It removes Rheo's parameters, which pgx would send to the server.
 func parsePostgresURL(r request) (*pgxpool.Config, *pgstore.Options, error) {
 	config, err := pgxpool.ParseConfig(r.url)
 	if !r.isConnectionString() {
 		_, invalid := url.Parse(r.url)
 		if err != nil && invalid != nil || !strings.HasPrefix(r.location, "//") || hasUnescapedPassword(r.url) {
-			return nil, nil, invalidURLError("postgres://USER:PASSWORD@HOST:PORT/DATABASE") // err may contain a part of the password
+			// Don't return err, which may contain part of the password.
+			return nil, nil, invalidURLError("postgres://USER:PASSWORD@HOST:PORT/DATABASE")
 		}
 	}
 	if err != nil {
@@ -61,7 +62,7 @@ func parsePostgresURL(r request) (*pgxpool.Config, *pgstore.Options, error) {
 	for name, value := range config.ConnConfig.RuntimeParams {
 		if strings.HasPrefix(name, "rheo_") {
 			if u, err := url.Parse(r.url); err == nil && !r.isConnectionString() {
-				value = u.Query().Get(name) // as for all stores, + is a space
+				value = u.Query().Get(name) // decode + as a space, as the other stores do
 			}
 			own.Set(name, value)
 			delete(config.ConnConfig.RuntimeParams, name)
@@ -97,7 +98,8 @@ func parsePostgresURL(r request) (*pgxpool.Config, *pgstore.Options, error) {
 	return config, options, err
 }
 
-// newListenerConnector returns a function that connects like the pool, but to another address. Without a port, that has the port 5432.
+// newListenerConnector returns a function that connects with the pool's settings, but to another address. The port
+// defaults to 5432.
 func newListenerConnector(pooled *pgx.ConnConfig, address string) (pgstore.ConnectFunc, error) {
 	u, err := url.Parse("//" + address)
 	var port uint64
@@ -124,10 +126,10 @@ func newListenerConnector(pooled *pgx.ConnConfig, address string) (pgstore.Conne
 	return func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, config) }, nil
 }
 
-// quotedAddress matches the start of an error of pgx.
+// quotedAddress matches the prefix in which a pgx error quotes the address.
 var quotedAddress = regexp.MustCompile("(?s)^cannot parse `.*`: ")
 
-// hasUnescapedPassword reports whether a character of the password would end the part of a URL that names the server.
+// hasUnescapedPassword reports whether the password contains a character that would end the URL's host part early.
 func hasUnescapedPassword(address string) bool {
 	from, to := findUserPassword(address)
 	return strings.ContainsAny(address[from:to], "/?#") || strings.Contains(address, "#")
@@ -137,7 +139,7 @@ func invalidURLError(form string) error {
 	return usagef("the store is not a valid URL; write %s\nIn the password, write %%XX for everything except letters and digits", form)
 }
 
-// checkParameters returns an error if the query has a parameter of Rheo that does not exist. The known ones were removed before.
+// checkParameters rejects any rheo_ parameter in the query. The caller must have removed the known ones.
 func checkParameters(query url.Values, known ...string) error {
 	for name := range query {
 		if strings.HasPrefix(name, "rheo_") {

@@ -16,15 +16,15 @@ import (
 
 var redisKind = storeKind{open: openRedis, createdByCommands: true, code: "redisstore.New(client, nil)"}
 
-// redisDialerRetries is how often the driver tries to connect for one call. Consumers repeat the calls themselves.
+// redisDialerRetries limits the driver's connection attempts per call, because consumers retry calls themselves.
 const redisDialerRetries = 1
 
-// silentLogger drops the log of the driver, which would repeat the errors on stderr.
+// silentLogger discards the driver's log, which would duplicate our errors on stderr.
 type silentLogger struct{}
 
 func (silentLogger) Printf(context.Context, string, ...any) {}
 
-// silenceRedisDriver must run once only, because the driver reads its logger without a lock.
+// silenceRedisDriver must run only once, because the driver reads its logger without a lock.
 var silenceRedisDriver = sync.OnceFunc(func() { driver.SetLogger(silentLogger{}) })
 
 func openRedis(_ context.Context, r request) (rheo.Store, func() error, error) {
@@ -38,12 +38,13 @@ func openRedis(_ context.Context, r request) (rheo.Store, func() error, error) {
 	return s, func() error { return errors.Join(s.Close(), client.Close()) }, nil
 }
 
-// parseRedisURL removes the parameters of Rheo from the URL, because the driver does not know them.
 func parseRedisURL(r request) (driver.UniversalClient, *redisstore.Options, error) {
-	scheme, isCluster := strings.CutSuffix(strings.TrimSuffix(r.url, ":"+r.location), "+cluster") // as it is written: redis, rediss or unix
+	// Take the scheme as written (redis, rediss or unix), because r.scheme has its aliases resolved.
+	scheme, isCluster := strings.CutSuffix(strings.TrimSuffix(r.url, ":"+r.location), "+cluster")
 	first, others, ok := splitHosts(r.location)
 	u, err := url.Parse(scheme + ":" + first)
-	if err != nil || !ok || u.Fragment != "" || strings.Contains(u.RawQuery, "@") { // err may contain a part of the password
+	// Don't return err, which may contain part of the password.
+	if err != nil || !ok || u.Fragment != "" || strings.Contains(u.RawQuery, "@") {
 		return nil, nil, invalidURLError(r.scheme + "://USER:PASSWORD@HOST:PORT")
 	}
 	query := u.Query()
@@ -73,7 +74,7 @@ func parseRedisURL(r request) (driver.UniversalClient, *redisstore.Options, erro
 	return driver.NewClusterClient(o), options, nil
 }
 
-// splitHosts removes all hosts except the first from //USER:PASSWORD@HOST1,HOST2/MORE, and returns them separately.
+// splitHosts reduces //USER:PASSWORD@HOST1,HOST2/MORE to its first host, and returns the other hosts separately.
 func splitHosts(location string) (first string, others []string, ok bool) {
 	rest, ok := strings.CutPrefix(location, "//")
 	user := ""
@@ -89,7 +90,7 @@ func splitHosts(location string) (first string, others []string, ok bool) {
 	return "//" + user + hosts[0] + rest[end:], hosts[1:], ok
 }
 
-// parseRedisParameters removes the parameters of Rheo from the query.
+// parseRedisParameters parses Rheo's parameters and removes them from query, because the driver would reject them.
 func parseRedisParameters(query url.Values) (*redisstore.Options, error) {
 	options := &redisstore.Options{Prefix: query.Get(prefixParameter)}
 	query.Del(prefixParameter)

@@ -16,7 +16,7 @@ import (
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
-// sqliteConnections is enough, because SQLite has one writer at a time and each read is short.
+// A small pool is enough, because SQLite has one writer at a time and our reads are short.
 const sqliteConnections = 8
 
 func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error) {
@@ -40,8 +40,8 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 	db.SetMaxOpenConns(sqliteConnections)
 	db.SetMaxIdleConns(sqliteConnections)
 	if isNew && r.purpose != using {
-		// The file remembers the mode. An existing file keeps its mode, because its owner has chosen it. If the statement fails,
-		// everything still works.
+		// The journal mode is stored in the file, so we only set it for new files and respect the owner's choice
+		// otherwise. Rheo also works without WAL, so we ignore errors.
 		_, _ = db.ExecContext(ctx, "PRAGMA journal_mode = WAL")
 	}
 	l.options.Logger = r.settingsLogger()
@@ -49,14 +49,14 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
 }
 
-// sqliteLocation is what "FILE?NAME=VALUE" says.
+// sqliteLocation is a parsed "FILE?NAME=VALUE".
 type sqliteLocation struct {
 	file     string
 	options  *sqlitestore.Options
 	settings url.Values // for the driver
 }
 
-// formatDataSource returns the name of a database for the driver. Characters that have a meaning in a URI are escaped.
+// formatDataSource returns the driver's data source name for file, escaping characters that are special in a URI.
 func (l *sqliteLocation) formatDataSource(file string, create bool) string {
 	mode := "rw"
 	if create {
@@ -107,7 +107,7 @@ func printSQLiteSchema(r request) (string, error) {
 	return joinMigrations(sqlitestore.Migrations(l.options))
 }
 
-// joinMigrations returns the migrations as one script. There are none if the prefix is not valid.
+// joinMigrations concatenates the migrations into one script. An empty sequence means that the prefix is invalid.
 func joinMigrations(migrations iter.Seq2[string, string]) (string, error) {
 	var texts []string
 	for name, sql := range migrations {

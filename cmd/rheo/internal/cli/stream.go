@@ -166,7 +166,7 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 	})
 }
 
-// describeLimits returns a sentence, or nothing if events stay forever.
+// describeLimits describes the retention policy, or returns "" if events are kept forever.
 func describeLimits(c *rheo.StreamConfig) string {
 	var limits []string
 	if c.MaxEvents > 0 {
@@ -185,7 +185,7 @@ func describeLimits(c *rheo.StreamConfig) string {
 	return text
 }
 
-// noteOverdue tells a person which group keeps old events from being removed.
+// noteOverdue tells the user which group is blocking retention.
 func (a *app) noteOverdue(ctx context.Context, stream *rheo.Stream, info *rheo.StreamInfo) {
 	if info.Overdue == 0 {
 		return
@@ -198,7 +198,8 @@ func (a *app) noteOverdue(ctx context.Context, stream *rheo.Stream, info *rheo.S
 	a.printNote("too old, but kept because group %s has not finished them: %s", info.HeldBy, countOf(info.Overdue, "event"))
 }
 
-// isHeldByWaiting reports whether a group has reached the overdue events of its stream, or at least some. Then they stay because too many wait.
+// isHeldByWaiting reports whether a group blocks retention because too many old events are pending in it, as opposed to
+// not having reached them.
 func isHeldByWaiting(stream *rheo.StreamInfo, group *rheo.GroupInfo) bool {
 	return group.Retrying > 0 && group.NotReached < stream.Overdue
 }
@@ -218,7 +219,7 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 					return err
 				}
 				a.noteConsumers(groups...)
-				a.logLevel = slog.LevelError // the library would repeat that
+				a.logLevel = slog.LevelError // the library would log the same warning
 				if !confirmed {
 					a.noteUnfinished(groups)
 					events := countOf(info.Events, "event")

@@ -53,7 +53,7 @@ func (a *app) newSwitchToCommand(layout pgstore.Layout, short string) *cobra.Com
 	return cmd
 }
 
-// switchedGroup is a line of the output with --json.
+// switchedGroup is a line of the --json output.
 type switchedGroup struct {
 	Stream string         `json:"stream"`
 	Group  string         `json:"group"`

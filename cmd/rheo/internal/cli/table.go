@@ -9,11 +9,11 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// table aligns columns. If a heading starts with ">", its column has numbers, and is aligned to the right.
+// A table aligns text in columns. A heading that starts with ">" marks a numeric, right-aligned column.
 type table struct {
 	isNumber []bool
-	rows     [][]string // the first has the headings
-	above    []string   // the first words of headings that take two lines
+	rows     [][]string // rows[0] holds the headings
+	above    []string   // the upper line of two-line headings
 }
 
 func newTable(headings ...string) *table {
@@ -34,8 +34,8 @@ func (t *table) add(cells ...string) {
 	t.rows = append(t.rows, row)
 }
 
-// printTable prints a table so that it fits the terminal. It cuts only the last column, and only if that has text. If a name is too
-// long for its column, the row continues on the next line. In a pipe, each row is one line, and nothing is cut.
+// printTable fits a table to the terminal. It truncates only the last column, and never numbers. If any other cell
+// overflows, its row continues on the next line. In a pipe, rows are neither wrapped nor truncated.
 func (a *app) printTable(t *table) error {
 	if _, total := t.measureColumns(); a.width > 0 && total > a.width {
 		t.stackHeadings()
@@ -53,7 +53,7 @@ func (a *app) printTable(t *table) error {
 	return outputError(err)
 }
 
-// stackHeadings makes columns of numbers narrower by putting their headings on two lines.
+// stackHeadings narrows numeric columns by splitting their headings over two lines.
 func (t *table) stackHeadings() {
 	above := make([]string, len(t.isNumber))
 	for i, heading := range t.rows[0] {
@@ -66,9 +66,9 @@ func (t *table) stackHeadings() {
 	}
 }
 
-// measureColumns returns the width that each column needs, and their total with gaps of two spaces.
+// measureColumns returns each column's natural width, and the total including two-space gaps.
 func (t *table) measureColumns() (widths []int, total int) {
-	const lastTextWidth = 24 // a text in the last column gets at least so much before it is cut
+	const lastTextWidth = 24 // the width reserved for text in the last column
 	last := len(t.isNumber) - 1
 	widths = make([]int, last+1)
 	for i, isNumber := range t.isNumber {
@@ -83,7 +83,7 @@ func (t *table) measureColumns() (widths []int, total int) {
 	return widths, total + 2*last
 }
 
-// fitColumns returns the width of each column, and the space between them. A limit of 0 means that there is none.
+// fitColumns returns the column widths and gap that fit within limit. A limit of 0 means unlimited.
 func (t *table) fitColumns(limit int) (widths []int, gap int) {
 	widths, total := t.measureColumns()
 	last := len(widths) - 1
@@ -93,7 +93,7 @@ func (t *table) fitColumns(limit int) (widths []int, gap int) {
 	case total-last <= limit:
 		return widths, 1
 	}
-	spare := make([]int, last+1) // how much narrower each column can become
+	spare := make([]int, last+1) // how much each column can shrink
 	for i, isNumber := range t.isNumber[:last] {
 		if !isNumber {
 			spare[i] = widths[i] - len(t.rows[0][i])
@@ -112,7 +112,7 @@ func (t *table) fitColumns(limit int) (widths []int, gap int) {
 
 func (t *table) formatRow(cells []string, widths []int, gap, limit int) string {
 	var above, line string
-	column := 0 // where the column of the cell begins
+	column := 0 // where the current column starts
 	for i, cell := range cells {
 		used := utf8.RuneCountInString(line)
 		start := column

@@ -11,13 +11,12 @@ import (
 	"golang.org/x/term"
 )
 
-// Output for a person is cut or wrapped to fit the terminal. Output into a pipe stays as it is, so that grep sees whole
-// lines. This file finds out which of the two an output is.
+// Output to a terminal is truncated or wrapped to fit. Output to a pipe is left alone, so that grep sees whole lines.
 
-// terminalWidth is the width that everybody's terminal has.
+// terminalWidth is the narrowest terminal that we support.
 const terminalWidth = 80
 
-// findFile returns the file behind an input or output, if it has one.
+// findFile returns the *os.File behind a reader or writer, if any.
 func findFile(stream any) (file *os.File, ok bool) {
 	if s, ok := stream.(*sharedWriter); ok {
 		stream = s.w
@@ -26,7 +25,6 @@ func findFile(stream any) (file *os.File, ok bool) {
 	return file, ok
 }
 
-// findTerminal returns the descriptor of an input or output, if it is a terminal.
 func findTerminal(stream any) (fd int, ok bool) {
 	file, ok := findFile(stream)
 	if !ok {
@@ -47,14 +45,13 @@ func measureTerminal(output any) (width, height int) {
 	if !ok {
 		return 0, 0
 	}
-	width, height, _ = term.GetSize(fd) // some terminals do not know their size
+	width, height, _ = term.GetSize(fd) // some terminals don't report their size
 	return cmp.Or(width, terminalWidth), cmp.Or(height, 24)
 }
 
-// cutLine cuts a line that does not fit the terminal.
 func (a *app) cutLine(s string) string { return cutText(strings.TrimRight(s, " "), a.width) }
 
-// cutText cuts a text that is wider than width, unless that is 0.
+// cutText truncates s to width. A width of 0 means unlimited.
 func cutText(s string, width int) string {
 	if width == 0 || utf8.RuneCountInString(s) <= width {
 		return s
@@ -63,13 +60,13 @@ func cutText(s string, width int) string {
 }
 
 var (
-	// commandLine matches a line with a command to copy, and shellWord one of its arguments.
+	// commandLine matches a line that suggests a command, and shellWord matches one of its arguments.
 	commandLine = regexp.MustCompile(`^ +rheo `)
 	shellWord   = regexp.MustCompile(`(?:\\.|'[^']*'|\S)+`)
 )
 
-// wrapLines breaks lines that are wider than width, unless that is 0. Indented lines are for copying: it continues our commands with
-// a backslash, and does not change others.
+// wrapLines wraps text to width, where 0 means unlimited. Indented lines are meant to be copied, so rheo commands are
+// continued with a backslash and other indented lines are left alone.
 func wrapLines(text string, width int) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
@@ -86,7 +83,7 @@ func wrapLines(text string, width int) string {
 	return strings.Join(lines, "\n")
 }
 
-// fillLines puts as many words on each line as fit. It never breaks a word.
+// fillLines packs words into lines of the given width, without breaking any word.
 func fillLines(words []string, width int) []string {
 	var lines []string
 	for _, word := range words {

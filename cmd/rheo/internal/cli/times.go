@@ -8,10 +8,9 @@ import (
 	"github.com/rheo-go/rheo/dashboard/times"
 )
 
-// day is the unit in which people think about keeping events.
 const day = 24 * time.Hour
 
-// formatLimit returns a duration as people would type it.
+// formatLimit formats a duration the way a user would type it, such as "30d".
 func formatLimit(d time.Duration) string {
 	switch {
 	case d > day && d%day == 0:
@@ -24,7 +23,6 @@ func formatLimit(d time.Duration) string {
 	return d.String()
 }
 
-// durationFlag is a duration within limits.
 type durationFlag struct {
 	to        *time.Duration
 	low, high time.Duration
@@ -54,7 +52,6 @@ func (f durationFlag) Set(s string) error {
 	return fmt.Errorf("must be a duration from %s to %s, such as %s", formatLimit(f.low), formatLimit(f.high), strings.Join(examples, ", "))
 }
 
-// timeFlag is a point in time. A duration means that long ago.
 type timeFlag struct{ to *time.Time }
 
 func (timeFlag) String() string { return "" }
@@ -65,5 +62,5 @@ func (f timeFlag) Set(s string) (err error) {
 	return err
 }
 
-// parseTime reads the time in a flag. A duration means that long ago.
+// parseTime parses a time flag. A duration means that long ago.
 func parseTime(s string) (time.Time, error) { return times.Reader{}.ParseNear(s, time.Now(), false) }

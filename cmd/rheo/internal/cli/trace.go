@@ -56,7 +56,7 @@ func (a *app) traceEvents(ctx context.Context, client *rheo.Client, text string,
 	_, bar := a.showSearch(ctx, "searching")
 	var lastTotal int64
 	trace, err := client.Trace(rheo.WithSearchProgress(ctx, func(searched, total int64) {
-		if total != lastTotal { // the next search has begun
+		if total != lastTotal { // a new search has started
 			bar.hide()
 			lastTotal = total
 		}
@@ -100,16 +100,16 @@ func (a *app) printTrace(trace *rheo.Trace) error {
 	return nil
 }
 
-// treePrinter draws events below their causes.
+// treePrinter draws a trace as a tree, with effects below their causes.
 type treePrinter struct {
 	text  strings.Builder
 	width int // 0 in a pipe
 }
 
-// deepestIndent is the number of columns from which effects are no longer indented, so that a long chain fits the terminal.
+// deepestIndent is the column at which we stop indenting effects, so that a long chain fits the terminal.
 const deepestIndent = 18
 
-// printEvent prints an event and its effects. The first line begins with branch, and all others with indent.
+// printEvent prints an event and its effects. branch prefixes the first line, and indent prefixes the rest.
 func (p *treePrinter) printEvent(e *rheo.TracedEvent, branch, indent string) {
 	isDeep := utf8.RuneCountInString(indent) >= deepestIndent
 	below := indent + "  "
@@ -162,7 +162,7 @@ func describeTraced(e *rheo.TracedEvent) string {
 }
 
 func (p *treePrinter) printStates(states []rheo.EventState, indent string) {
-	const widestName = 20 // a longer one pushes its state to the right
+	const widestName = 20 // longer names break the alignment
 	if len(states) == 0 {
 		p.printWrapped(indent, indent, "the stream has no groups")
 	}
@@ -175,7 +175,7 @@ func (p *treePrinter) printStates(states []rheo.EventState, indent string) {
 	}
 }
 
-// printWrapped prints a text after first. On a terminal, it continues a long one on lines that begin with next.
+// printWrapped prints text after the prefix first. On a terminal it wraps, and prefixes continuation lines with next.
 func (p *treePrinter) printWrapped(first, next, text string) {
 	lines := []string{formatText(text)}
 	if p.width > 0 {
@@ -187,7 +187,8 @@ func (p *treePrinter) printWrapped(first, next, text string) {
 	}
 }
 
-// printAwaitedEvent says how the wait for an event has ended. A group also passes events that no handler has got.
+// printAwaitedEvent prints the final state of the event that rheo wait was waiting for. The group may have skipped it
+// instead of handling it.
 func (a *app) printAwaitedEvent(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo, r *waitRequest) (err error) {
 	events := []rheo.Event{{ID: r.id, Key: r.key}}
 	if r.key == "" {

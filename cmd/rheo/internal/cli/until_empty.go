@@ -10,17 +10,18 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// With --until-empty, rheo consume ends when the group has finished all events. That can take hours if an event waits
-// for a retry, and the command would seem to hang. So it also says what it waits for.
+// With --until-empty, rheo consume exits once the group has finished all events. That can take hours if an event is
+// waiting for a retry, so the command says what it is waiting for instead of appearing to hang.
 
-// waitUntilFinished waits until the group has no unfinished events in the partitions of the consumer. It returns false if ctx is cancelled
-// before. Events that another consumer holds are unfinished, because they may come back.
+// waitUntilFinished waits until the group has no unfinished events in the consumer's partitions, and returns false if
+// ctx is cancelled first. It also waits for events that other consumers have leased, because they may be redelivered.
 func (c *consumption) waitUntilFinished(ctx context.Context, group *rheo.Group, consumer *rheo.Consumer) bool {
 	const interval = 25 * time.Millisecond
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	reports := waitReports{app: c.app, partitions: c.options.consumer.Partitions}
-	_, _ = group.Stream().AppendDue(ctx) // they count as unfinished; the consumer itself reports errors
+	// Scheduled events that are due must count as unfinished. The consumer reports any store errors.
+	_, _ = group.Stream().AppendDue(ctx)
 	for {
 		info, err := group.Info(ctx)
 		if err == nil && !slices.ContainsFunc(info.Partitions, func(p rheo.PartitionInfo) bool {
@@ -37,11 +38,11 @@ func (c *consumption) waitUntilFinished(ctx context.Context, group *rheo.Group, 
 	}
 }
 
-// waitReports tells a person what a consumer waits for that has had nothing to do for a second.
+// waitReports tells the user what the consumer is waiting for once it has been idle for a second.
 type waitReports struct {
 	app        *app
 	partitions []int     // all if empty
-	next       time.Time // when to look again
+	next       time.Time // when to check again
 	last       string
 }
 
@@ -49,7 +50,7 @@ func (w *waitReports) includesPartition(partition int) bool {
 	return len(w.partitions) == 0 || slices.Contains(w.partitions, partition)
 }
 
-// printIfIdle prints the next report, unless it would be the same as before, or the wait is nearly over.
+// printIfIdle prints a report, unless it would repeat the last one or the wait is nearly over.
 func (w *waitReports) printIfIdle(ctx context.Context, group *rheo.Group, consumer *rheo.Consumer) {
 	now := time.Now()
 	if w.next.IsZero() || consumer.Health().InFlight > 0 {
@@ -72,7 +73,7 @@ func (w *waitReports) printIfIdle(ctx context.Context, group *rheo.Group, consum
 	w.app.printNote("%s", text)
 }
 
-// describeWait says what the group waits for, and until when. It says nothing if an event can be handled now.
+// describeWait says what the group is waiting for, and until when. It returns "" if any pending event has no delay.
 func (w *waitReports) describeWait(ctx context.Context, group *rheo.Group) (text string, until time.Time) {
 	var waiting, held int
 	var next, other *rheo.PendingEvent
@@ -105,7 +106,8 @@ func (w *waitReports) describeWait(ctx context.Context, group *rheo.Group) (text
 	return "", time.Time{}
 }
 
-// describeLimit returns the finding that says which key is paused or throttled, or "". Such events have no time of their own.
+// describeLimit describes a paused key or a throttle, or returns "". describeWait misses these, because the affected
+// events have no delay of their own.
 func (w *waitReports) describeLimit(ctx context.Context, group *rheo.Group) string {
 	info, err := group.Info(ctx)
 	if err != nil || !info.HasLimits {

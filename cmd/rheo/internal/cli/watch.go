@@ -14,14 +14,15 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// addWatch gives --watch to a command that only reads. Then [app.withStore] calls its function again and again.
+// addWatch adds --watch to a read-only command, which makes [app.withStore] call its function repeatedly.
 func (a *app) addWatch(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVarP(&a.watch, "watch", "w", false, "keep the output up to date, until you press Ctrl-C")
 	addDelay(cmd, &a.watchInterval, "interval", "watch with this interval between updates (default 2s)")
 	return cmd
 }
 
-// watchOutput calls show at intervals until ctx is cancelled. If the store cannot be reached, it says so and goes on.
+// watchOutput calls show periodically until ctx is cancelled. If the store is unreachable, it prints the error and
+// continues.
 func (a *app) watchOutput(ctx context.Context, show func() error) error {
 	interval := cmp.Or(a.watchInterval, 2*time.Second)
 	update := func() error {
@@ -48,7 +49,7 @@ func (a *app) watchOutput(ctx context.Context, show func() error) error {
 		select {
 		case <-ctx.Done():
 			if isTerminal(a.stderr) {
-				a.printNote("") // the prompt must not follow ^C
+				a.printNote("") // start the prompt on a new line after ^C
 			}
 			return nil
 		case <-time.After(interval):
@@ -56,14 +57,13 @@ func (a *app) watchOutput(ctx context.Context, show func() error) error {
 	}
 }
 
-// These sequences control a terminal.
 const (
 	moveToTop  = "\x1b[H"
 	clearLine  = "\x1b[2K"
 	clearBelow = "\x1b[J"
 )
 
-// redrawScreen replaces the text on the terminal with the output of show. It writes once, so that nothing flickers.
+// redrawScreen replaces the terminal's contents with the output of show, in a single write to avoid flicker.
 func (a *app) redrawScreen(title string, isFirst bool, show func() error) error {
 	width, height := measureTerminal(a.stdout)
 	a.width = width
@@ -72,14 +72,13 @@ func (a *app) redrawScreen(title string, isFirst bool, show func() error) error 
 		return err
 	}
 	screen := formatScreen(title+"\n\n"+output, width, height)
-	if isFirst { // scroll, so that earlier output is not overwritten
+	if isFirst { // scroll down to preserve earlier output
 		screen = strings.Repeat("\n", height-1) + screen
 	}
 	_, err = io.WriteString(a.stdout, screen)
 	return outputError(err)
 }
 
-// captureOutput returns the text that show writes to stdout and stderr.
 func (a *app) captureOutput(show func() error) (string, error) {
 	var text strings.Builder
 	both := &sharedWriter{w: &text}
@@ -93,7 +92,8 @@ func (a *app) captureOutput(show func() error) (string, error) {
 	return text.String(), err
 }
 
-// formatScreen returns as much of the text as fits, with the sequences that draw it. The last row stays free for the cursor.
+// formatScreen returns as much of text as fits, with the escape sequences that draw it. It leaves the last row free for
+// the cursor.
 func formatScreen(text string, width, height int) string {
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	if len(lines) >= height {

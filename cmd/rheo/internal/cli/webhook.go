@@ -10,10 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// webhookSecretVariable has the secret, because other users of the machine can read flags.
+// The secret comes from the environment, because other users of the machine can see command-line flags.
 const webhookSecretVariable = "RHEO_WEBHOOK_SECRET"
 
-// prepareWebhook makes the handler for --webhook.
 func (o *consumeOptions) prepareWebhook(logger *slog.Logger) (err error) {
 	if o.webhookURL == "" {
 		return nil
@@ -27,13 +26,12 @@ func (o *consumeOptions) prepareWebhook(logger *slog.Logger) (err error) {
 	return err
 }
 
-// isWebhookRejection reports whether the error comes from a service that has rejected its event.
 func isWebhookRejection(err error) bool {
 	status, ok := errors.AsType[*rheohttp.StatusError](err)
 	return ok && status.Rejects()
 }
 
-// isRelease reports whether the event comes again without losing an attempt, as after the status 429.
+// isRelease reports whether err releases the event for redelivery without using up an attempt, as HTTP 429 does.
 func isRelease(err error) bool {
 	var asked interface {
 		Outcome() (store.Outcome, time.Duration)
