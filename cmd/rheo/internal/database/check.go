@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A check looks at one subject, such as durability, and returns findings with advice. This file has these types, and
-// the checks that are alike for several databases. Each database has a file with its own checks and its sandbox.
+// This file defines checks and findings, and the checks that several databases share. Each database's own checks and
+// sandbox are in a file named after it.
 
 // Level says how serious a finding is.
 type Level string
@@ -21,8 +21,8 @@ type Level string
 const (
 	OK      Level = "ok"
 	Note    Level = "note"    // good to know, and often intended
-	Skipped Level = "skipped" // there is nothing to look at, or no permission for it
-	Warning Level = "warning" // somebody should look at it
+	Skipped Level = "skipped" // there is nothing to check, or no permission to check it
+	Warning Level = "warning" // needs attention
 	Problem Level = "problem" // events can be lost, or Rheo cannot work as promised
 )
 
@@ -30,55 +30,55 @@ const (
 type Finding struct {
 	Check string `json:"check"`
 	Level Level  `json:"level"`
-	// Cause is set for a finding about a group; package diagnosis has the names.
+	// Cause is set only for findings about groups. Package diagnosis defines its values.
 	Cause string `json:"cause,omitempty"`
 	// Text says what was found and why it matters, and Advice what to do about it.
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
-	// Command follows the advice. It is a line to copy, for a shell or for the database.
+	// Command is a shell command or database statement to copy, shown after Advice.
 	Command string `json:"command,omitempty"`
 }
 
 // Findings collects the results of one check.
 type Findings []Finding
 
-// Addf adds a finding. Use the result at once, to add advice.
+// Addf adds a finding and returns it, so that you can call Advise. The pointer is only valid until the next Addf.
 func (f *Findings) Addf(level Level, format string, args ...any) *Finding {
 	*f = append(*f, Finding{Level: level, Text: fmt.Sprintf(format, args...)})
 	return &(*f)[len(*f)-1]
 }
 
-// Otherwisef says that all is well, unless there are findings already.
+// Otherwisef adds an OK finding if there are no findings yet.
 func (f *Findings) Otherwisef(format string, args ...any) {
 	if len(*f) == 0 {
 		f.Addf(OK, format, args...)
 	}
 }
 
-// Has reports whether a finding has this level.
+// Has reports whether any finding has the given level.
 func (f Findings) Has(level Level) bool {
 	return slices.ContainsFunc(f, func(finding Finding) bool { return finding.Level == level })
 }
 
-// Advise sets what to do. The command may be empty.
+// Advise sets the finding's advice and its optional command.
 func (f *Finding) Advise(advice, command string) {
 	f.Advice = advice
 	f.Command = command
 }
 
-// Check looks at one subject.
+// Check examines one subject, such as durability.
 type Check struct {
 	Name string
-	// Promise is true if the check finds no problem. Rheo prove prints it.
+	// Promise states what holds if the check finds no problem. rheo prove prints it.
 	Promise string
-	// Essential is true if a problem makes the store unusable, so that no other checks should follow.
+	// Essential is true if a problem makes the store unusable, so that later checks must be skipped.
 	Essential bool
 	Examine   examineFunc
 }
 
 type examineFunc = func(ctx context.Context, found *Findings) error
 
-// Run returns the findings of the check. An error counts as a problem, so that a check never passes by accident.
+// Run returns the check's findings. An error counts as a problem, so that a check never passes by accident.
 func (c Check) Run(ctx context.Context) Findings {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -108,7 +108,7 @@ func durabilityCheck(examine examineFunc) Check {
 	return Check{Name: "durability", Promise: "the settings let confirmed events survive a crash", Examine: examine}
 }
 
-// adviser is a store that knows which settings it cannot work with.
+// An adviser is a store that can report server settings that it can't work with.
 type adviser interface {
 	Advise(ctx context.Context) ([]string, error)
 	Close() error
@@ -130,7 +130,7 @@ func settingsCheck(open func() adviser) Check {
 	return Check{Name: "settings", Promise: "no setting changes what Rheo stores or reads", Examine: examine}
 }
 
-// Inspector is a store that finds what people and tools have changed in its schema.
+// Inspector is a store that can detect outside changes to its schema.
 type Inspector interface {
 	Inspect(ctx context.Context) ([]store.Defect, error)
 	Close() error
@@ -165,7 +165,7 @@ func indexCheck(examine examineFunc) Check {
 	return Check{Name: "indexes", Promise: "your store has all its indexes", Examine: examine}
 }
 
-// clockCheck compares the clock of the server with that of this machine.
+// clockCheck compares the server's clock with this machine's.
 func clockCheck(readTime func(ctx context.Context) (time.Time, error)) Check {
 	examine := func(ctx context.Context, found *Findings) error {
 		before := time.Now()
@@ -173,7 +173,8 @@ func clockCheck(readTime func(ctx context.Context) (time.Time, error)) Check {
 		if err != nil {
 			return err
 		}
-		// The server has read its clock between before and now, so a slow reply never looks like a wrong clock.
+		// The server read its clock sometime between before and now. Measuring from the nearer end keeps a slow reply
+		// from looking like clock skew.
 		difference := time.Until(server)
 		direction := "ahead of"
 		if server.Before(before) {
@@ -198,14 +199,13 @@ func checkVersion(found *Findings, product, version string, major, minor int) {
 	}
 }
 
-// index describes an index by what it does. Its name does not matter.
+// An index is identified by its definition, because its name doesn't matter to Rheo.
 type index struct {
 	Table   string
 	Columns string // separated by ", "
 	Unique  bool
 }
 
-// neededIndex is an index of the store, and the statement that creates it.
 type neededIndex struct {
 	index
 	create string
@@ -218,8 +218,8 @@ type pingCloser interface {
 	Close() error
 }
 
-// hasSchema closes the store, and skips the check unless it has the schema of this version. An older schema lacks indexes that the
-// migrations will create.
+// hasSchema reports whether s has the current schema, and closes s. If not, it marks the check as skipped, because an
+// older schema legitimately lacks the indexes of later migrations.
 func hasSchema(ctx context.Context, found *Findings, s pingCloser) (bool, error) {
 	err := errors.Join(s.Ping(ctx), s.Close())
 	if errors.Is(err, rheo.ErrRefused) {

@@ -1,12 +1,12 @@
-// Package database has what rheo doctor and rheo prove need to know about each kind of database: which of its settings matter, and how to
-// make a sandbox in it.
+// Package database tells rheo doctor and rheo prove which settings matter in each kind of database, and how to create a
+// sandbox in it.
 //
-// Each kind has a file that implements [Database]. A [Check] examines one promise, and adds findings, which package cli
-// prints. A sandbox is a store of its own beside the user's, in which rheo prove may write. No store depends on this
+// Each kind has a file that implements [Database]. A [Check] examines one promise and adds findings, which package cli
+// prints. A sandbox is a separate store next to the user's, in which rheo prove may write. No store depends on this
 // package.
 //
-// The statements in the folder sql only read settings and the catalog, outside a transaction. The Go file of the same
-// database names each without its extension, and scans its columns by position.
+// The statements in the sql directory only read settings and the catalog, outside a transaction. The Go code refers to
+// them by file name without the extension, and scans their columns by position.
 package database
 
 import (
@@ -24,24 +24,24 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-// Database is a connection to the server, or the place on disk, that a store uses.
+// Database is the server or the directory behind a store.
 type Database interface {
-	// Checks returns the checks of the server, its settings and the indexes of the user's store. They only read.
+	// Checks returns read-only checks of the server, its settings and the user's store.
 	Checks() []Check
-	// Sandbox returns the sandbox with this name. It does not create it.
+	// Sandbox describes the named sandbox without creating it.
 	Sandbox(name SandboxName) Sandbox
 	Close(ctx context.Context) error
 }
 
-// Sandbox is a place in a database that has a store of its own, with the options of the user's store.
+// Sandbox is an isolated store in the user's database, with the same options as the user's store.
 type Sandbox struct {
-	// Place tells a person where it is, for example "the schema rheo_prove_1f0c55e2a7b4".
+	// Place describes the location to the user, for example "the schema rheo_prove_1f0c55e2a7b4".
 	Place string
-	// Create prepares the place. It fails if the place could not be removed afterwards.
+	// Create prepares the sandbox. It fails if we would not be able to remove the sandbox afterwards.
 	Create func(ctx context.Context) error
-	// Remove removes everything in the place. It returns nil if there is nothing.
+	// Remove deletes the sandbox. It succeeds if the sandbox doesn't exist.
 	Remove func(ctx context.Context) error
-	// Open returns a new store on the data of the sandbox. If clock is nil, the store uses its usual clock.
+	// Open returns a new store on the sandbox's data. If clock is nil, the store uses its default clock.
 	Open func(clock Clock) rheo.Store
 	// HasServer is true if the store uses network connections.
 	HasServer bool
@@ -51,10 +51,10 @@ type Sandbox struct {
 	OneProcess, OneWriter bool
 }
 
-// Clock tells a store the time.
+// Clock overrides a store's source of time.
 type Clock interface{ Now() time.Time }
 
-// SandboxName names a sandbox. It needs no quotes in SQL or in a path, and cannot be mistaken for a name that the user has chosen.
+// SandboxName is a name that needs no quoting in SQL or in a path, and can't be mistaken for one of the user's names.
 type SandboxName string
 
 var sandboxName = regexp.MustCompile(`^rheo_prove_[0-9a-f]{12}$`)
@@ -74,11 +74,11 @@ func ParseSandboxName(text string) (name SandboxName, ok bool) {
 	return SandboxName(text), true
 }
 
-// maxConnections is the size of the pool of a sandbox. The suite needs three connections, and a large pool would leave too few for the
-// user's programs.
+// maxConnections is a sandbox's pool size. The conformance suite needs three connections, and a large pool could starve
+// the user's programs.
 const maxConnections = 4
 
-// WrapConn is called for each new connection to a server, and returns the connection to use. It may be nil.
+// WrapConn wraps each new connection to the server. It may be nil.
 type WrapConn func(net.Conn) net.Conn
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -99,12 +99,12 @@ var sqlFiles embed.FS
 func readSQL(name string) string {
 	text, err := sqlFiles.ReadFile("sql/" + name + ".sql")
 	if err != nil {
-		panic(err) // the folder is embedded
+		panic(err) // the files are embedded, so this is a bug
 	}
 	return string(text)
 }
 
-// queryRows runs the statement in a file. Columns returns where the values of a row go.
+// queryRows runs the statement in the named SQL file. columns returns the Scan destinations for a row.
 func queryRows[T any](ctx context.Context, db *sql.DB, columns func(*T) []any, file string, args ...any) (all []T, err error) {
 	rows, err := db.QueryContext(ctx, readSQL(file), args...)
 	if err != nil {

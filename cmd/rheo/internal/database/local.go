@@ -10,8 +10,6 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// This file has the checks and the sandboxes of the stores without a server: memory and files.
-
 type memory struct{}
 
 // Memory returns the database of a memstore.
@@ -36,7 +34,7 @@ func (memory) Sandbox(SandboxName) Sandbox {
 
 type files struct{ dir string }
 
-// Files returns the database of a filestore. It never opens that store, so another process may use it.
+// Files returns the database of a filestore. It never opens the store, so another process can keep using it.
 func Files(dir string) Database { return files{dir} }
 
 func (files) Close(context.Context) error { return nil }
@@ -61,7 +59,7 @@ func (f files) Sandbox(name SandboxName) Sandbox {
 	}
 }
 
-// findExisting returns the directory, or its nearest parent that exists. A new store would be on the same disk.
+// findExisting returns dir or its nearest existing ancestor, which is on the disk where a new store would be created.
 func findExisting(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || filepath.Dir(dir) == dir {

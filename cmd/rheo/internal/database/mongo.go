@@ -21,8 +21,6 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-// This file has the checks of a MongoDB server for rheo doctor, and the sandbox in which rheo prove works.
-
 type mongo struct {
 	db      *driver.Database
 	options mongostore.Options
@@ -99,7 +97,7 @@ func (m *mongo) checkServer(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-// checkDurability has little to look at, because the store chooses its write concern itself.
+// checkDurability has little to check, because the store sets its own write concern.
 func (m *mongo) checkDurability(ctx context.Context, found *Findings) error {
 	hello, err := m.runHello(ctx)
 	if err != nil {
@@ -135,7 +133,7 @@ func (m *mongo) checkIndexes(ctx context.Context, found *Findings) error {
 	switch {
 	case err != nil:
 		return err
-	case len(existing) == 0: // each collection has an index on _id
+	case len(existing) == 0: // an existing collection would have an index on _id
 		found.Addf(Skipped, noSchema)
 	default:
 		compareIndexes(found, needed, existing)
@@ -169,7 +167,7 @@ func (m *mongo) listIndexes(ctx context.Context, collections []string) (existing
 	return existing, nil
 }
 
-// Sandbox uses collections in the user's database, because the role readWrite allows no other database.
+// Sandbox uses collections in the user's database, because the readWrite role grants access to no other database.
 func (m *mongo) Sandbox(name SandboxName) Sandbox {
 	prefix := string(name) + "_"
 	remove := func(ctx context.Context) error {
@@ -183,7 +181,7 @@ func (m *mongo) Sandbox(name SandboxName) Sandbox {
 	}
 	return Sandbox{
 		Place: "the collections " + prefix + "*", HasServer: true, BeginTx: m.beginTx, OneWriter: true, Remove: remove,
-		Create: func(ctx context.Context) error { // nothing exists yet, so this only tries the permissions
+		Create: func(ctx context.Context) error { // nothing exists yet, so this only tests our permissions
 			if err := errors.Join(remove(ctx), m.db.Collection(prefix+"log").Drop(ctx)); err != nil {
 				return fmt.Errorf("%w; the user needs the role readWrite", err)
 			}
@@ -210,7 +208,7 @@ func (m *mongo) beginTx(ctx context.Context) (tx storetest.Transaction, err erro
 	}
 	tx.Tx = mongostore.SessionTx(session)
 	tx.Commit = func() error { return session.CommitTransaction(ctx) }
-	tx.Rollback = func() error { // the suite calls it for every transaction, also after the end of ctx
+	tx.Rollback = func() error { // the suite calls this for every transaction, even after ctx is cancelled
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
 		session.EndSession(ctx) // aborts an open transaction

@@ -19,14 +19,12 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-// This file has the checks of a MySQL or MariaDB server for rheo doctor, and the sandbox in which rheo prove works.
-
 type mysql struct {
 	db      *sql.DB
 	options mysqlstore.Options
 }
 
-// MySQL returns the database of a mysqlstore. It closes connections that were not used for idleTime.
+// MySQL returns the database of a mysqlstore. It closes connections after they have been idle for idleTime.
 func MySQL(config *driver.Config, idleTime time.Duration, options *mysqlstore.Options, wrap WrapConn) (Database, error) {
 	config.DialFunc = wrap.wrapDialer(new(net.Dialer).DialContext)
 	connector, err := driver.NewConnector(config)
@@ -51,7 +49,7 @@ func (m *mysql) Checks() []Check {
 	}
 }
 
-// queryMap runs a statement whose rows have a name and a value.
+// queryMap runs a statement that returns name-value pairs.
 func (m *mysql) queryMap(ctx context.Context, file string, args ...any) (map[string]string, error) {
 	rows, err := queryRows(ctx, m.db, func(row *[2]string) []any { return []any{&row[0], &row[1]} }, file, args...)
 	values := make(map[string]string)
@@ -66,7 +64,8 @@ func (m *mysql) checkServer(ctx context.Context, found *Findings) error {
 	if err != nil {
 		return err
 	}
-	// The store refuses versions and settings that it cannot work with. Errors of the server, such as a missing table, come later.
+	// Any store call fails if the server's version or settings are unsupported. Errors from the server itself, such as
+	// a missing table, are left to later checks.
 	s := mysqlstore.New(m.db, &m.options)
 	_, err = s.Streams(ctx)
 	if _, fromServer := errors.AsType[*driver.MySQLError](err); err != nil && !fromServer {
@@ -136,12 +135,13 @@ var (
 	mysqlKeyColumn = regexp.MustCompile(`^ +(\w+) .* PRIMARY KEY`)
 )
 
-// parseMigrations finds the tables and indexes that the migrations create. A test compares their number with a real schema.
+// parseMigrations extracts the tables and indexes that the migrations create. A test compares their number with a real
+// schema.
 func (m *mysql) parseMigrations() (tables []string, needed []neededIndex) {
 	addIndex := func(definition, columns string, unique bool) {
 		table := tables[len(tables)-1]
 		found := neededIndex{index{table, columns, unique}, fmt.Sprintf("ALTER TABLE %s\nADD %s;", table, definition)}
-		if !slices.Contains(needed, found) { // a table can have two statements
+		if !slices.Contains(needed, found) { // the migrations can define a table twice
 			needed = append(needed, found)
 		}
 	}
@@ -174,12 +174,12 @@ func (m *mysql) checkIndexes(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-// Sandbox uses tables in the user's database, because few users may create another database.
+// Sandbox uses tables in the user's database, because few accounts may create another database.
 func (m *mysql) Sandbox(name SandboxName) Sandbox {
 	prefix := string(name) + "_"
 	return Sandbox{
 		Place: "the tables " + prefix + "*", HasServer: true,
-		Create: func(ctx context.Context) error { // nothing exists yet, so this only tries the permission
+		Create: func(ctx context.Context) error { // nothing exists yet, so this only tests our permissions
 			if _, err := m.db.ExecContext(ctx, "DROP TABLE IF EXISTS "+prefix+"events"); err != nil {
 				return fmt.Errorf("%w; the user needs the permissions CREATE, CREATE VIEW and DROP", err)
 			}

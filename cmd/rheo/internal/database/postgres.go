@@ -16,11 +16,9 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-// This file has the checks of a PostgreSQL server for rheo doctor, and the sandbox in which rheo prove works.
-
 type postgres struct {
-	pool    *pgxpool.Pool // with the user's settings
-	admin   *pgxpool.Pool // prepares no statements, so it works through every pooler
+	pool    *pgxpool.Pool // uses the user's settings
+	admin   *pgxpool.Pool // prepares no statements, so that it works through any pooler
 	options pgstore.Options
 }
 
@@ -109,8 +107,8 @@ func (p *postgres) checkDurability(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-// postgresIndexes has the indexes that the migrations create, without the prefix. A test drops each index of a real schema, so it
-// fails if one is missing here.
+// postgresIndexes lists the indexes that the migrations create, without their prefix. A test drops each index of a real
+// schema in turn, and fails if that index is missing here.
 var postgresIndexes = []struct {
 	name string
 	index
@@ -163,7 +161,7 @@ var postgresIndexes = []struct {
 	{name: "survivors_pkey", index: index{"survivors", "group_id, partition, sequence, claim", true}},
 }
 
-// addPrefix returns the name of a table or index in the user's store, after that of its schema if the prefix has one.
+// addPrefix returns the name of a table or index in the user's store, qualified by a schema if the prefix includes one.
 func (p *postgres) addPrefix(name string) pgx.Identifier {
 	name = cmp.Or(p.options.Prefix, "rheo_") + name
 	if dot := strings.LastIndexByte(name, '.'); dot >= 0 {

@@ -12,14 +12,13 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// A pooler such as PgBouncer can give each transaction another session of the server. Prepared statements may then get
-// lost, and the errors appear only under load. This check finds out in advance whether the connection leads through
-// such a pooler.
+// A pooler such as PgBouncer can run each transaction in a different server session. That can lose prepared statements,
+// and the errors appear only under load, so this check detects such a pooler in advance.
 
-// pooler describes how a pooler behaves. No setting tells a client its mode, so probePooler tries it out.
+// pooler describes a pooler's behavior. Clients can't query a pooler's mode, so probePooler finds out by experiment.
 type pooler struct {
-	sharesSessions  bool // a connection can get another session of the server for each transaction
-	losesStatements bool // prepared statements stay behind in the old session
+	sharesSessions  bool // a connection can switch server sessions between transactions
+	losesStatements bool // prepared statements don't follow it to the new session
 }
 
 var errNoTransactions = errors.New("BEGIN is refused")
@@ -32,7 +31,7 @@ func (p *postgres) checkPooler(ctx context.Context, found *Findings) error {
 	var seen pooler
 	err := p.admin.AcquireFunc(ctx, func(first *pgxpool.Conn) error {
 		return p.admin.AcquireFunc(ctx, func(second *pgxpool.Conn) (err error) {
-			const rounds = 5 // on a busy pooler, one round can show nothing by chance
+			const rounds = 5 // on a busy pooler, a single probe can miss by chance
 			for round := 0; round < rounds && err == nil && !seen.sharesSessions; round++ {
 				seen, err = probePooler(ctx, first.Conn(), second.Conn())
 			}
@@ -62,7 +61,8 @@ func (p *postgres) checkPooler(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-// tryListener sends a notification through the pool, and waits for it on the connection of the listener, if that has its own.
+// tryListener checks that a notification sent through the pool reaches the listener, if the listener has a dedicated
+// connection.
 func (p *postgres) tryListener(ctx context.Context) error {
 	if p.options.ConnectListener == nil {
 		return nil
@@ -88,8 +88,9 @@ func (p *postgres) tryListener(ctx context.Context) error {
 	return err
 }
 
-// probePooler prepares a statement on the first connection. Then the second connection keeps a transaction open. A pooler in
-// transaction mode gives it the session that has just become free, so the first connection finds itself in another one.
+// probePooler prepares a statement on the first connection, and then opens a transaction on the second. A pooler in
+// transaction mode assigns that transaction the session that was just freed, which forces the first connection's next
+// query into a different session.
 func probePooler(ctx context.Context, first, second *pgx.Conn) (seen pooler, err error) {
 	const askSession = "SELECT pg_backend_pid()"
 	var before, after int
@@ -106,7 +107,7 @@ func probePooler(ctx context.Context, first, second *pgx.Conn) (seen pooler, err
 	} else if err != nil {
 		return seen, err
 	}
-	defer func() { // either session can have the statement
+	defer func() { // the statement could be in either session
 		err = errors.Join(err, first.PgConn().Deallocate(ctx, statement), second.PgConn().Deallocate(ctx, statement), tx.Rollback(ctx))
 	}()
 	if err := first.QueryRow(ctx, askSession).Scan(&after); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// snapshotCheck names what has held a snapshot for the given time, or for a hundredth of it on a busy server.
+// snapshotCheck reports anything that has held a snapshot for limit, or for a hundredth of that on a busy server.
 func (p *postgres) snapshotCheck(limit time.Duration) Check {
 	return Check{Name: "snapshots", Promise: "PostgreSQL can remove old versions of rows", Examine: func(ctx context.Context, found *Findings) error {
 		rows, _ := p.admin.Query(ctx, readSQL("postgres_snapshots"), limit.Seconds()/100, limit.Seconds()) // ForEachRow returns the error

@@ -17,14 +17,12 @@ import (
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
-// This file has the checks of a Redis server or cluster for rheo doctor, and the sandbox in which rheo prove works.
-
 type redis struct {
 	client  driver.UniversalClient
 	options redisstore.Options
 }
 
-// Redis returns the database of a redisstore. It closes the client when it is closed.
+// Redis returns the database of a redisstore. Closing it closes the client.
 func Redis(client driver.UniversalClient, options *redisstore.Options, wrap WrapConn) Database {
 	if cluster, ok := client.(*driver.ClusterClient); ok {
 		cluster.OnNewNode(func(node *driver.Client) { node.AddHook(redisHook{wrap}) })
@@ -34,7 +32,7 @@ func Redis(client driver.UniversalClient, options *redisstore.Options, wrap Wrap
 	return &redis{client, *options}
 }
 
-// redisHook wraps the connections of a client, and leaves its commands as they are.
+// redisHook wraps a client's connections, without affecting its commands.
 type redisHook struct{ wrap WrapConn }
 
 func (h redisHook) DialHook(next driver.DialHook) driver.DialHook { return h.wrap.wrapDialer(next) }
@@ -56,7 +54,8 @@ func (r *redis) Checks() []Check {
 	}
 }
 
-// skipWithoutPermission is for checks with commands that the store itself does not need.
+// skipWithoutPermission skips a check that the user's ACL forbids. Use it for checks that need more permissions than
+// the store does.
 func skipWithoutPermission(examine examineFunc) examineFunc {
 	return func(ctx context.Context, found *Findings) error {
 		err := examine(ctx, found)
@@ -68,7 +67,7 @@ func skipWithoutPermission(examine examineFunc) examineFunc {
 	}
 }
 
-// forEachMaster calls f for the server, or for one master of the cluster after the other.
+// forEachMaster calls f for the single server, or sequentially for each master of a cluster.
 func (r *redis) forEachMaster(ctx context.Context, f func(master *driver.Client) error) error {
 	cluster, ok := r.client.(*driver.ClusterClient)
 	if !ok {
@@ -122,9 +121,10 @@ func (r *redis) checkDurability(ctx context.Context, found *Findings) error {
 	}
 	for _, sentence := range advice {
 		level := Problem
-		if strings.Contains(sentence, "check yourself") { // many providers turn CONFIG off
+		if strings.Contains(sentence, "check yourself") { // many providers disable CONFIG
 			level = Skipped
-		} else if strings.Contains(sentence, "min-replicas-to-write") { // a failover loses less with it, but still some
+			// This setting reduces the loss in a failover, but can't prevent it.
+		} else if strings.Contains(sentence, "min-replicas-to-write") {
 			level = Warning
 		}
 		found.Addf(level, "%s.", sentence)
@@ -149,11 +149,11 @@ func (r *redis) checkDurability(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-// readMemory returns how many bytes the server uses, and how many it may use. The limit is 0 if there is none.
+// readMemory returns the server's memory use and limit in bytes. A limit of 0 means unlimited.
 func readMemory(ctx context.Context, master *driver.Client) (used, limit int64, err error) {
 	info := master.InfoMap(ctx, "memory")
 	used, _ = strconv.ParseInt(info.Item("Memory", "used_memory"), 10, 64)
-	limit, _ = strconv.ParseInt(info.Item("Memory", "maxmemory"), 10, 64) // some providers leave it out
+	limit, _ = strconv.ParseInt(info.Item("Memory", "maxmemory"), 10, 64) // some providers omit it
 	return used, limit, info.Err()
 }
 
@@ -181,7 +181,7 @@ func (r *redis) checkMemory(ctx context.Context, found *Findings) error {
 
 var escapePattern = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace
 
-// Sandbox uses keys below the user's prefix, because an ACL often allows no others.
+// Sandbox uses keys under the user's prefix, because ACLs often allow no others.
 func (r *redis) Sandbox(name SandboxName) Sandbox {
 	prefix := cmp.Or(r.options.Prefix, "rheo") + ":" + string(name)
 	pattern := escapePattern(prefix) + ":*"
@@ -202,7 +202,8 @@ func (r *redis) Sandbox(name SandboxName) Sandbox {
 	}
 }
 
-// checkRoom returns an error if a sandbox could push the user's keys out of memory, or if its keys could not be found to remove them.
+// checkRoom fails if a sandbox could cause the user's keys to be evicted, or if we can't SCAN for its keys to remove
+// them afterwards.
 func checkRoom(ctx context.Context, master *driver.Client) error {
 	const neededMiB = 64
 	used, limit, err := readMemory(ctx, master)
@@ -223,7 +224,7 @@ func removeKeys(ctx context.Context, master *driver.Client, pattern string) erro
 		}
 		pipeline := master.Pipeline()
 		for _, key := range keys {
-			pipeline.Unlink(ctx, key) // a cluster refuses a command with keys of several slots
+			pipeline.Unlink(ctx, key) // one key at a time, because a cluster rejects commands that span slots
 		}
 		if _, err := pipeline.Exec(ctx); err != nil || next == 0 {
 			return err

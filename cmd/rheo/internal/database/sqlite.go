@@ -14,8 +14,6 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-// This file has the checks of a SQLite file for rheo doctor, and the sandbox in which rheo prove works.
-
 type sqlite struct {
 	file       string
 	db         *sql.DB // nil if the file does not exist
@@ -23,7 +21,7 @@ type sqlite struct {
 	dataSource func(file string, create bool) string
 }
 
-// SQLite returns the database of a sqlitestore. DataSource returns the name of a file for the driver "sqlite".
+// SQLite returns the database of a sqlitestore. dataSource converts a file name to a DSN for the "sqlite" driver.
 func SQLite(file string, options *sqlitestore.Options, dataSource func(file string, create bool) string) (Database, error) {
 	s := &sqlite{file: file, options: *options, dataSource: dataSource}
 	_, err := os.Stat(file)
@@ -53,7 +51,7 @@ func (s *sqlite) Checks() []Check {
 
 func (s *sqlite) readJournalMode(ctx context.Context) (mode string, err error) {
 	if s.db == nil {
-		return "wal", nil // as in a file that the command creates
+		return "wal", nil // the mode in which rheo would create the file
 	}
 	err = s.db.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&mode)
 	return mode, err
@@ -74,7 +72,7 @@ func (s *sqlite) checkDurability(_ context.Context, found *Findings) error {
 	return checkFileSystem(found, findExisting(filepath.Dir(s.file)))
 }
 
-// checkIndexes compares the file with a new database in memory.
+// checkIndexes compares the file's indexes with those of a freshly migrated in-memory database.
 func (s *sqlite) checkIndexes(ctx context.Context, found *Findings) (err error) {
 	if ok, err := hasSchema(ctx, found, sqlitestore.New(s.db, &s.options)); !ok {
 		return err
@@ -109,7 +107,8 @@ func listSQLiteIndexes(ctx context.Context, db *sql.DB) ([]neededIndex, error) {
 	return queryRows(ctx, db, func(i *neededIndex) []any { return []any{&i.Table, &i.Columns, &i.Unique, &i.create} }, "sqlite_indexes")
 }
 
-// Sandbox uses another file on the same disk. SQLite has one writer at a time, so in the user's file it would delay their programs.
+// Sandbox uses a separate file on the same disk. SQLite allows one writer at a time, so using the user's file would
+// delay their programs.
 func (s *sqlite) Sandbox(name SandboxName) Sandbox {
 	dir := filepath.Join(findExisting(filepath.Dir(s.file)), string(name))
 	var db *sql.DB
@@ -137,7 +136,7 @@ func (s *sqlite) Sandbox(name SandboxName) Sandbox {
 	}
 }
 
-// createSimilar creates a directory, and in it an empty database with the journal mode of the user's.
+// createSimilar creates dir, and in it an empty database with the same journal mode as the user's.
 func (s *sqlite) createSimilar(ctx context.Context, dir string) (*sql.DB, error) {
 	mode, err := s.readJournalMode(ctx)
 	if err != nil {

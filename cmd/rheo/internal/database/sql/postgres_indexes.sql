@@ -1,4 +1,4 @@
--- The valid indexes of the tables whose names are in $1. If CREATE INDEX CONCURRENTLY fails, it leaves an invalid index.
+-- The indexes of the tables in $1, except invalid ones, which a failed CREATE INDEX CONCURRENTLY leaves behind.
 SELECT name,
     (SELECT string_agg(pg_get_indexdef(i.indexrelid, n, true), ', ' ORDER BY n) FROM generate_series(1, i.indnkeyatts) n),
     i.indisunique

@@ -1,4 +1,5 @@
--- A snapshot is old after many transactions, or after $2, or after $1 on a busy server. A role may not see when others have begun.
+-- A snapshot is old after 100,000 transactions, after $2 seconds, or after $1 seconds on a busy server. The first rule
+-- needs no start time, which our role may not be allowed to see for other sessions.
 SELECT s.holder, s.remedy
 FROM (
     SELECT format('Session %s of %s', pid, coalesce(nullif(application_name, ''), usename)) AS holder,
