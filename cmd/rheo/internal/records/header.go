@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// The first row of a table is not always its header. A spreadsheet may have a title above it, and a wrong guess would
-// store events with useless names. This file finds the header:
+// A table's first row is not always its header, because a spreadsheet may have a title above it. A wrong guess would
+// store events with useless field names, so this file looks for the real header:
 //
-//	Orders of March           a title: it fills one of three columns
+//	Orders of March           a title, which fills only one of three columns
 //	id,customer,total         the header
 //	1041,ann,12.50
 
 var (
-	// dataCell matches a number or a date, which are no names of columns. A year may be one.
+	// dataCell matches numbers and dates, which are unlikely column names. Years are the exception.
 	dataCell = regexp.MustCompile(`^[+-]?\d[\d.,]*$|^\d{4}-\d\d-\d\d|^\d\d?[./]\d\d?[./]\d{4}`)
 	year     = regexp.MustCompile(`^(19|20)\d\d$`)
 	noValue  = regexp.MustCompile(`(?i)^(|-|\?|n/?a|nan|null|none|\\N)$`)
-	// directive matches the first cell of a line that Excel or PowerShell has above the header.
+	// directive matches the extra line that Excel or PowerShell writes above the header.
 	directive = regexp.MustCompile(`^sep=$|^#TYPE `)
 )
 
-// skipTitle removes the rows above the header from the sample. The header is the first row that fills more than half of the columns.
-// If that is in doubt, it returns an error and its line.
+// skipTitle drops the rows above the header from the sample. The header is the first row that fills more than half of
+// the columns. If the choice is doubtful, skipTitle returns an error and the line to report it at.
 func (t *table) skipTitle() (line int, err error) {
 	width := len(t.sample[len(t.sample)-1].cells)
 	isComment := func(r row) bool {
@@ -57,17 +57,18 @@ func (t *table) skipTitle() (line int, err error) {
 	return 0, nil
 }
 
-// mayBeTitle is for a table with one column, where a title is as wide as the header.
+// mayBeTitle recognizes a title in a single-column table, where counting filled cells doesn't help.
 func mayBeTitle(r, next row) bool {
 	return next.line > r.line+1 || strings.HasPrefix(r.cells[0], "#")
 }
 
-// isIndexHeader reports whether the row names all columns but the first.
+// isIndexHeader reports whether the row names every column except the first, like the header of a data frame.
 func isIndexHeader(r row, columns int) bool {
 	return len(r.cells) == columns && r.cells[0] == "" && r.countFilled() == columns-1
 }
 
-// looksLikeNames reports whether a row has no digit, but a word in a column that has numbers in all later rows.
+// looksLikeNames reports whether r looks like a header: it has no digits, and has a word in a column that is numeric in
+// all later rows.
 func looksLikeNames(r row, later []row) bool {
 	if len(later) < 2 || slices.ContainsFunc(r.cells, func(cell string) bool { return strings.ContainsAny(cell, "0123456789") }) {
 		return false
@@ -81,7 +82,7 @@ func looksLikeNames(r row, later []row) bool {
 	return false
 }
 
-// hasNumbers reports whether the column has a number in each of the rows.
+// hasNumbers reports whether the column is numeric in every row.
 func hasNumbers(rows []row, column int) bool {
 	return len(rows) > 0 && !slices.ContainsFunc(rows, func(r row) bool {
 		return column >= len(r.cells) || !withPoint.MatchString(r.cells[column]) && !withComma.MatchString(r.cells[column])

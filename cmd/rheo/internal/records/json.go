@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// This file splits a text into JSON values without decoding them. It follows brackets and strings, so it finds the end
-// of a value that has many lines, and the elements of an array that is larger than the memory.
+// This file splits text into JSON values without decoding them. By tracking brackets and strings, it can find the end
+// of a multi-line value, and stream the elements of an array that doesn't fit in memory.
 
-// nesting follows the brackets and strings of JSON. It does not check them.
+// nesting tracks JSON brackets and strings, without validating them.
 type nesting struct {
 	depth               int
 	inString, isEscaped bool
-	last                byte // the last byte that is no space
+	last                byte // the last non-space byte
 }
 
 func (n *nesting) add(c byte) {
@@ -39,15 +39,15 @@ func (n *nesting) add(c byte) {
 
 func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' }
 
-// valueReader splits a text into JSON values. A value ends with the line in which its brackets are closed.
+// valueReader splits text into JSON values. A top-level value ends with the line on which its brackets close.
 type valueReader struct {
 	text         *text
 	limit        int
 	splitsArrays bool
-	isGuess      bool // nobody has named the format
+	isGuess      bool // the format was detected, not specified
 	inArray      bool
-	needsElement bool // a comma was the last thing in the array
-	count        int  // of elements
+	needsElement bool // the last token in the array was a comma
+	count        int  // array elements so far
 	value        []byte
 }
 
@@ -81,7 +81,6 @@ func (v *valueReader) next() (Record, error) {
 	}
 }
 
-// readValue reads the value that begins with c.
 func (v *valueReader) readValue(place Place, c byte) (Record, error) {
 	var n nesting
 	var err error
@@ -111,7 +110,8 @@ func (v *valueReader) readValue(place Place, c byte) (Record, error) {
 	return v.finishValue(place)
 }
 
-// cutOffLine returns the first line of a value that cannot go on, because the next of several JSON lines has begun.
+// cutOffLine handles a truncated line in JSON Lines, which we only notice when the next object starts. It returns that
+// line alone, for the caller to reject.
 func (v *valueReader) cutOffLine(place Place) Record {
 	line, _, _ := bytes.Cut(v.value, []byte("\n"))
 	return Record{place, bytes.Clone(line)}
@@ -127,7 +127,7 @@ func (v *valueReader) describeTooLong() error {
 	return fmt.Errorf("the line has more than %d bytes, which is too much for an event", v.limit)
 }
 
-// finishValue removes the indentation of a value that has several lines.
+// finishValue returns the buffered value, compacted if it spans several lines, or an error for common non-JSON input.
 func (v *valueReader) finishValue(place Place) (Record, error) {
 	value := bytes.TrimSpace(v.value)
 	switch {
@@ -144,7 +144,7 @@ func (v *valueReader) finishValue(place Place) (Record, error) {
 	if json.Compact(&compact, value) == nil {
 		return Record{place, compact.Bytes()}, nil
 	}
-	err := json.Unmarshal(value, new(json.RawMessage)) // its error has the offset
+	err := json.Unmarshal(value, new(json.RawMessage)) // unlike Compact, it reports the offset
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		place = Place{Line: place.Line + bytes.Count(value[:max(syntax.Offset-1, 0)], []byte("\n"))}
 	}

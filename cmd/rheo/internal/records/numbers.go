@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// People write the same number as 1,234.5 or as 1.234,5. This file turns both into the JSON number 1234.5. A cell such
-// as 1,234 could mean two numbers, so it is refused unless the options say which mark is the decimal one.
+// Depending on the locale, a number is written as 1,234.5 or 1.234,5. This file converts both to the JSON number
+// 1234.5. A cell such as 1,234 is ambiguous, so it is rejected unless the options specify the decimal mark.
 
-// These match the sign, the whole part with its groups of thousands, the fraction and the exponent of a number.
+// These capture a number's sign, integer part (with thousands separators), fraction and exponent.
 var (
 	withPoint = regexp.MustCompile(`^([+−-]?)([1-9]\d{0,2}(?:[,'’\p{Zs}]\d{3})+|\d+)(?:\.(\d+))?([eE][+-]?\d+)?$`)
 	withComma = regexp.MustCompile(`^([+−-]?)([1-9]\d{0,2}(?:[.'’\p{Zs}]\d{3})+|\d+)(?:,(\d+))?([eE][+-]?\d+)?$`)
 )
 
-// parseNumber returns a cell as a number of JSON, with all its digits. An empty cell is null.
+// parseNumber converts a cell to a JSON number without losing precision. An empty cell becomes null.
 func parseNumber(cell, decimal string) (string, error) {
 	point := formatNumber(withPoint, cell)
 	comma := formatNumber(withComma, cell)

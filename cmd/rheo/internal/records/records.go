@@ -1,11 +1,11 @@
-// Package records lets rheo append take a file as people save it. An event needs a JSON payload, but a file may be JSON lines, JSON,
-// CSV or TSV, in several encodings, and compressed or not. A [Reader] turns each of them into JSON values. For example:
+// Package records lets rheo append read files as users save them: JSON Lines, JSON, CSV or TSV, in various encodings,
+// and optionally compressed. A [Reader] converts each to JSON values that can serve as payloads. For example:
 //
 //	id,name
 //	a,Ada    →  {"id":"a","name":"Ada"}
 //	b,Bob    →  {"id":"b","name":"Bob"}
 //
-// Its memory does not grow with the file. If a file has two meanings, the error names the flag of rheo append that decides.
+// Memory use doesn't grow with the file. If a file is ambiguous, the error names the rheo append flag that resolves it.
 package records
 
 import (
@@ -21,26 +21,26 @@ import (
 	"unicode/utf8"
 )
 
-// The formats of a file.
+// The supported formats.
 const (
 	Lines = "jsonl" // each JSON value is a record
-	JSON  = "json"  // the same, but each element of an array is a record
+	JSON  = "json"  // like Lines, but a top-level array is split into its elements
 	CSV   = "csv"   // each row below the header is a record
-	TSV   = "tsv"   // the same, with tabs
+	TSV   = "tsv"   // like CSV, with tabs
 )
 
-// Options says what is known about a file.
+// Options describes the input.
 type Options struct {
-	// Name is the name of the file. Its extension helps to find the format.
+	// Name is the file name, whose extension helps to detect the format.
 	Name string
-	// Format is one of the formats. Default: the content decides.
+	// Format is one of the format constants. Default: detected from the content.
 	Format string
-	// Encoding is a name such as windows-1252. A byte order mark wins. Default: UTF-8 or UTF-16.
+	// Encoding is a name such as windows-1252. A byte order mark overrides it. Default: UTF-8 or UTF-16.
 	Encoding string
 	// MaxBytes limits the size of a record in the file.
 	MaxBytes int
-	// HasFields reports whether a value has a field that the caller will look for. It decides whether an array on one line is one record.
-	// Optional.
+	// HasFields reports whether a value contains any field that the caller needs. It helps to decide whether a one-line
+	// array is a single record or should be split. Optional.
 	HasFields func(value []byte) bool
 	// Table applies to CSV and TSV.
 	Table TableOptions
@@ -52,13 +52,13 @@ type Record struct {
 	JSON []byte
 }
 
-// Place says where a record begins.
+// Place is a record's position in the file.
 type Place struct {
 	Line    int
-	Element int // counts from 1 if the record is an element of an array
+	Element int // the 1-based index within an array, or 0
 }
 
-// Next returns the place of what follows a record that has one line.
+// Next returns the position after p, assuming that the record at p takes one line.
 func (p Place) Next() Place {
 	if p.Element > 0 {
 		return Place{p.Line, p.Element + 1}
@@ -74,24 +74,25 @@ func (p Place) String() string {
 	return fmt.Sprint("line ", p.Line)
 }
 
-// Reader returns the records of a file one by one.
+// Reader streams the records of a file.
 type Reader struct {
 	options Options
 	source  io.Reader
 	next    func() (Record, error)
 	notes   []string
 	count   int
-	isArray bool // the first record is an array
+	isArray bool // the only record so far is an array
 }
 
-// NewReader returns a reader. It reads nothing yet.
+// NewReader returns a Reader. It doesn't read from source until Next is called.
 func NewReader(source io.Reader, options Options) *Reader {
 	return &Reader{options: options, source: source}
 }
 
-// Next returns the next record, or [io.EOF]. After another error, the record has the place of the error. Do not call Next again then.
+// Next returns the next record, or [io.EOF]. With any other error, the record's Place locates the problem, and you must
+// not call Next again.
 //
-// From a pipe, it returns JSON as it comes. For a table, it first waits for a few rows.
+// JSON from a pipe is returned as it arrives. For a table, Next first waits for a few rows.
 func (r *Reader) Next() (Record, error) {
 	if r.next == nil {
 		if err := r.openFile(); err != nil {
@@ -111,7 +112,7 @@ func (r *Reader) Next() (Record, error) {
 	return record, err
 }
 
-// Notes returns what a person should know about how the file was read. Call it after the last record.
+// Notes returns remarks for the user about how the file was interpreted. Call it after the last record.
 func (r *Reader) Notes() []string { return r.notes }
 
 func (r *Reader) addNote(format string, args ...any) {
@@ -146,7 +147,7 @@ func (r *Reader) openFile() error {
 	return nil
 }
 
-// findFormat reads as little as it can, because a pipe may have no more yet.
+// findFormat reads as little as possible, because reading further from a pipe could block.
 func (r *Reader) findFormat(h *head) string {
 	h.readLines(1)
 	if len(h.lines) == 0 {
@@ -182,20 +183,21 @@ func (r *Reader) findFormat(h *head) string {
 	return CSV
 }
 
-// findNamedFormat decides about a file that is named .csv or .tsv. It is not enough that its lines are JSON: so are the lines of a
-// table with one column in quotes.
+// findNamedFormat detects the format of a file named .csv or .tsv. Lines that are valid JSON don't prove that it is
+// JSON Lines, because a single quoted column is valid JSON too.
 func findNamedFormat(extension string, firstLine []byte, areLinesJSON bool) string {
 	switch {
 	case areLinesJSON && (firstLine[0] == '{' || firstLine[0] == '['):
 		return Lines
-	case extension == TSV && !bytes.ContainsAny(firstLine, ",;|"): // the commas in the cells of a single column separate nothing
+	// Force tabs, so that commas within a single column aren't mistaken for separators.
+	case extension == TSV && !bytes.ContainsAny(firstLine, ",;|"):
 		return TSV
 	}
 	return CSV
 }
 
-// findArrayFormat decides about a file that begins with an array. On one line, the array is one record, unless only its elements have
-// the fields.
+// findArrayFormat detects the format of a file that starts with an array. A one-line array is a single record, unless
+// the caller's fields are found only in its elements.
 func (r *Reader) findArrayFormat(h *head) string {
 	first := h.lines[0]
 	hasFields := r.options.HasFields
@@ -221,19 +223,19 @@ func (r *Reader) findArrayFormat(h *head) string {
 	}
 }
 
-// maxHeadBytes limits what is read to find the format.
+// maxHeadBytes limits how much we read to detect the format.
 const maxHeadBytes = 4 << 20
 
-// head is the beginning of a file.
+// head buffers the start of a file for format detection.
 type head struct {
 	text  []byte
-	lines [][]byte // without empty lines, and without spaces at their ends; the last one may be cut at the limit
+	lines [][]byte // non-empty and trimmed; the last may be truncated at limit
 	limit int
 	rest  *bufio.Reader
 	err   error
 }
 
-// readLines reads until there are n lines.
+// readLines reads until h has n lines, or reaches its limit or the end of the input.
 func (h *head) readLines(n int) {
 	for len(h.lines) < n && h.err == nil && len(h.text) <= h.limit {
 		start := len(h.text)
@@ -253,9 +255,9 @@ func (h *head) readLines(n int) {
 	}
 }
 
-// replay returns the whole file.
+// replay returns the whole file, including the buffered part.
 func (h *head) replay() *text {
-	if h.err != nil { // a terminal would wait for a second Ctrl-D
+	if h.err != nil { // reading a terminal again would wait for a second Ctrl-D
 		return newText(io.MultiReader(bytes.NewReader(h.text), failingReader{h.err}))
 	}
 	return newText(io.MultiReader(bytes.NewReader(h.text), h.rest))

@@ -8,7 +8,6 @@ import (
 	"strings"
 )
 
-// row is a row of a table, and the line in which it begins.
 type row struct {
 	line  int
 	cells []string
@@ -23,17 +22,17 @@ func (r row) countFilled() (n int) {
 	return n
 }
 
-// rowReader splits a text into rows as RFC 4180 says. Unlike package encoding/csv, it limits the size of a row, accepts each kind of
-// line end, and removes spaces only outside of quotes.
+// rowReader splits text into rows according to RFC 4180. Unlike encoding/csv, it limits the size of a row, accepts any
+// kind of line ending, and trims spaces only outside quotes.
 type rowReader struct {
 	text      *text
 	separator byte
 	limit     int
-	left      int // bytes that the row may still have
+	left      int // remaining byte budget for the row
 	cell      []byte
 }
 
-// next returns the next row that is not empty.
+// next returns the next non-empty row.
 func (r *rowReader) next() (row, error) {
 	for {
 		found := row{line: r.text.line}
@@ -71,7 +70,7 @@ func (r *rowReader) readCell() (cell string, end byte, err error) {
 	}
 }
 
-// readQuoted returns the rest of a cell in quotes. Its line breaks stay as they are.
+// readQuoted returns the rest of a quoted cell, preserving its line breaks.
 func (r *rowReader) readQuoted() (cell string, end byte, err error) {
 	for {
 		c, err := r.countByte(r.text.readExactByte())
@@ -99,11 +98,11 @@ func (r *rowReader) readQuoted() (cell string, end byte, err error) {
 
 func (r *rowReader) readByte() (byte, error) { return r.countByte(r.text.readByte()) }
 
-// countByte passes on the result of a read, unless the row has become too large.
+// countByte passes a read's result through, and fails once the row is too large.
 func (r *rowReader) countByte(c byte, err error) (byte, error) {
 	r.left--
 	if c == r.separator {
-		r.left -= 4 // what a cell needs at least as JSON; this also limits the number of cells
+		r.left -= 4 // a cell's minimum overhead in JSON, which also bounds the number of cells
 	}
 	if r.left < 0 {
 		return 0, fmt.Errorf("this CSV row has more than %d bytes, or a quote that is never closed", r.limit)
@@ -111,14 +110,14 @@ func (r *rowReader) countByte(c byte, err error) (byte, error) {
 	return c, err
 }
 
-// findSeparator returns the separator with which most rows have the same number of cells, and the number of these rows. Excel's first
-// line "sep=;" wins.
+// findSeparator returns the separator that gives the most rows the same number of cells, and how many rows that is. A
+// first line such as Excel's "sep=;" takes precedence.
 func findSeparator(sample []byte) (separator byte, rows int) {
 	if named, ok := bytes.CutPrefix(sample, []byte("sep=")); ok && len(named) > 1 && isLineEnd(named[1]) && IsSeparator(string(named[:1])) {
 		return named[0], sampleRows
 	}
 	separator = ','
-	for _, candidate := range []byte("\t;,") { // a comma is the most likely one to be inside of each row
+	for _, candidate := range []byte("\t;,") { // commas lose ties, because they often occur within cells
 		reader := rowReader{text: newText(bytes.NewReader(sample)), separator: candidate, limit: maxHeadBytes}
 		counts := make(map[int]int)
 		for row, err := reader.next(); err == nil; row, err = reader.next() {
@@ -132,5 +131,5 @@ func findSeparator(sample []byte) (separator byte, rows int) {
 	return separator, rows
 }
 
-// IsSeparator reports whether the text can separate the cells of a table.
+// IsSeparator reports whether text is a supported cell separator.
 func IsSeparator(text string) bool { return len(text) == 1 && strings.ContainsAny(text, ",;\t|") }

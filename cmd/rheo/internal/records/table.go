@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// This file turns the rows of CSV and TSV into JSON objects. It first reads a few rows, to find the separator and the
+// This file converts CSV and TSV rows to JSON objects, after sampling a few rows to detect the separator and the
 // header:
 //
 //	id,total
@@ -20,32 +20,33 @@ import (
 
 // TableOptions says how to read CSV and TSV.
 type TableOptions struct {
-	// Separator is a text for which [IsSeparator] holds. Default: the content decides.
+	// Separator must satisfy [IsSeparator]. Default: detected from the content.
 	Separator string
-	// HeaderLine is the line with the names of the columns. Each row below it is then a record. Default: the content decides.
+	// HeaderLine is the line with the column names. If it is set, every later row is a record, even if it looks like a
+	// repeated header or totals. Default: detected from the content.
 	HeaderLine int
-	// Numbers names the columns whose cells are numbers. All other cells are text, so that 01234 stays as it is.
+	// Numbers names the numeric columns. All other cells are strings, so that 01234 keeps its leading zero.
 	Numbers []string
-	// Decimal is "point" or "comma". Default: each number must show which it has.
+	// Decimal is "point" or "comma". Default: "point" in a comma-separated file; otherwise ambiguous numbers are
+	// rejected.
 	Decimal string
 }
 
-// sampleRows is how many rows decide about the separator and the header.
+// sampleRows is how many rows we use to detect the separator and the header.
 const sampleRows = 20
 
-// table turns each row into an object with the names of the header.
 type table struct {
 	TableOptions
 	reader  *Reader
 	rows    rowReader
 	sample  []row // rows that were read ahead
-	end     error // what follows the sample
+	end     error // the error or EOF that follows the sample
 	endLine int
 
 	header   row
-	names    [][]byte // of the columns, as JSON
+	names    [][]byte // the column names, JSON-encoded
 	isNumber []bool
-	needed   int // cells up to the last name
+	needed   int // the number of cells up to the last named column
 	repeated bool
 }
 
@@ -101,7 +102,6 @@ func (t *table) nextRow() (row, error) {
 	return r, nil
 }
 
-// readAhead reads until the sample has n rows.
 func (t *table) readAhead(n int) {
 	for len(t.sample) < n && t.end == nil {
 		r, err := t.rows.next()
@@ -128,7 +128,7 @@ func (t *table) isTotals(r row) bool {
 	return len(t.sample) == 0
 }
 
-// readHeader returns the line to which an error belongs.
+// readHeader finds and validates the header. On failure, it also returns the offending line.
 func (t *table) readHeader() (line int, err error) {
 	t.readAhead(sampleRows)
 	if t.end != nil && (len(t.sample) == 0 || !errors.Is(t.end, io.EOF)) {
@@ -144,7 +144,7 @@ func (t *table) readHeader() (line int, err error) {
 	if err := t.nameColumns(); err != nil {
 		return t.header.line, err
 	}
-	for _, r := range t.sample { // if the header is the wrong line, a pipe must not have appended anything
+	for _, r := range t.sample { // catch a wrong header before any piped row is appended
 		if err := t.checkWidth(r); err != nil {
 			return r.line, err
 		}
@@ -180,7 +180,8 @@ func (t *table) nameColumns() error {
 	return nil
 }
 
-// checkWidth refuses a row that does not fit the header. Only the first column may lack a name, as the index of a data frame does.
+// checkWidth rejects a row that doesn't fit the header. In a detected header, only the first column may have values but
+// no name, like a data frame's index.
 func (t *table) checkWidth(r row) error {
 	const advice = "if that is not the header, add --header-line"
 	if strings.HasPrefix(r.cells[0], "```") {
@@ -229,14 +230,14 @@ func appendString(to []byte, s string) []byte {
 	out := bytes.NewBuffer(to)
 	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(s) // a string and a buffer cannot fail
+	_ = encoder.Encode(s) // encoding a string to a buffer can't fail
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
 }
 
-// harmlessName matches a name in double quotes that people can copy into a shell. "$(reboot)" is not one.
+// harmlessName matches a double-quoted name that is safe to paste into a shell, unlike "$(reboot)".
 var harmlessName = regexp.MustCompile(`^"[\pL\pN _.()/#-]{1,80}"$`)
 
-// noteNumbers tells a person about --number, if a column may need it.
+// noteNumbers suggests --number if a column looks numeric.
 func (t *table) noteNumbers() {
 	for i := 0; i < t.needed && len(t.Numbers) == 0; i++ {
 		if hasNumbers(t.sample, i) {

@@ -14,16 +14,15 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 )
 
-// Before a file can be split into records, it must be text in UTF-8. This file unpacks gzip, converts other encodings,
-// and names the kinds of files that it cannot read. It never replaces a byte that is not valid, because the damage
-// would be stored for good.
+// This file converts the input to UTF-8: it decompresses gzip, decodes other encodings, and recognizes file types that
+// we can't read. It never replaces invalid bytes, because the damage would be stored permanently.
 
 const (
 	bufferSize    = 64 << 10
 	byteOrderMark = "\ufeff"
 )
 
-// CheckEncoding returns an error if the name is not that of an encoding.
+// CheckEncoding returns an error if name is not a known encoding.
 func CheckEncoding(name string) error {
 	if _, err := htmlindex.Get(name); err != nil {
 		return errors.New("must be an encoding such as windows-1252, windows-1251, shift_jis, gbk or euc-kr")
@@ -31,7 +30,7 @@ func CheckEncoding(name string) error {
 	return nil
 }
 
-// otherFiles names kinds of files by their first bytes.
+// otherFiles maps the magic bytes of unsupported file types to an explanation.
 var otherFiles = map[string]string{
 	"PK\x03\x04":       "a ZIP file or a workbook; unpack it, or save the sheet as CSV",
 	"\xd0\xcf\x11\xe0": "a workbook; save the sheet as CSV",
@@ -41,7 +40,7 @@ var otherFiles = map[string]string{
 	"\x00\x00\xfe\xff": "UTF-32; save it as UTF-8",
 }
 
-// unpack returns the content of a file that may be compressed.
+// unpack decompresses source if it is gzipped.
 func unpack(source io.Reader) (content *bufio.Reader, isCompressed bool, err error) {
 	in := bufio.NewReaderSize(&endOnce{source: source}, bufferSize)
 	if !hasPrefix(in, "\x1f\x8b") {
@@ -51,7 +50,8 @@ func unpack(source io.Reader) (content *bufio.Reader, isCompressed bool, err err
 	return bufio.NewReaderSize(&endOnce{source: unpacked}, bufferSize), true, err
 }
 
-// openText returns the content of a file in UTF-8, without a byte order mark. If the file is in UTF-8, it may not be valid.
+// openText converts the input to UTF-8 and strips any byte order mark. Input that is already UTF-8 is not validated
+// here.
 func openText(in *bufio.Reader, encoding string) (*bufio.Reader, error) {
 	for prefix, kind := range otherFiles {
 		if hasPrefix(in, prefix) {
@@ -80,7 +80,7 @@ func openText(in *bufio.Reader, encoding string) (*bufio.Reader, error) {
 	return in, nil
 }
 
-// hasPrefix waits for no more bytes than it needs.
+// hasPrefix peeks one byte at a time, so that it never blocks on a pipe for bytes that it doesn't need.
 func hasPrefix(in *bufio.Reader, prefix string) bool {
 	for n := 1; n <= len(prefix); n++ {
 		if start, _ := in.Peek(n); string(start) != prefix[:n] {
@@ -90,7 +90,7 @@ func hasPrefix(in *bufio.Reader, prefix string) bool {
 	return true
 }
 
-// endOnce repeats the first error of its source, which a look ahead would lose.
+// endOnce makes its source's first error sticky, because bufio.Reader.Peek would otherwise consume it.
 type endOnce struct {
 	source io.Reader
 	err    error
@@ -107,7 +107,7 @@ func invalidTextError(what string) error {
 	return fmt.Errorf("%s is not valid UTF-8; name its encoding, for example with --encoding windows-1252 if it is from Excel in Western Europe or America", what)
 }
 
-// runeReader turns characters into UTF-8.
+// runeReader encodes the runes from next as UTF-8.
 type runeReader struct {
 	in   *bufio.Reader
 	next func() (rune, error)
@@ -129,7 +129,7 @@ func (r *runeReader) Read(p []byte) (int, error) {
 	return r.out.Read(p)
 }
 
-// decodeUTF16 is strict. The decoder of package x/text would replace what is not valid.
+// decodeUTF16 fails on invalid input, which the x/text decoder would silently replace.
 func decodeUTF16(in *bufio.Reader, order binary.ByteOrder) *bufio.Reader {
 	errInvalid := errors.New("the text is not valid UTF-16")
 	var pair [2]byte
@@ -153,7 +153,7 @@ func decodeUTF16(in *bufio.Reader, order binary.ByteOrder) *bufio.Reader {
 	}}, bufferSize)
 }
 
-// refuseReplacements returns an error where a decoder has replaced bytes that are not valid.
+// refuseReplacements fails on U+FFFD, which decoders substitute for invalid bytes.
 func refuseReplacements(in *bufio.Reader, encoding string) *bufio.Reader {
 	return bufio.NewReaderSize(&runeReader{in: in, next: func() (rune, error) {
 		c, _, err := in.ReadRune()
@@ -164,10 +164,10 @@ func refuseReplacements(in *bufio.Reader, encoding string) *bufio.Reader {
 	}}, bufferSize)
 }
 
-// text returns the bytes of a file, with \n for each kind of line end.
+// text reads a file byte by byte, counting lines and normalizing line endings to \n.
 type text struct {
 	in       *bufio.Reader
-	line     int // of the next byte
+	line     int // the line of the next byte
 	previous byte
 }
 
@@ -190,7 +190,8 @@ func (t *text) readByte() (byte, error) {
 		case isLineEnd(c):
 			t.line++
 			return '\n', nil
-		case c == byteOrderMark[0] && isLineEnd(previous) && hasPrefix(t.in, byteOrderMark[1:]): // where files were joined
+		// Concatenated files can have a byte order mark at the start of any line.
+		case c == byteOrderMark[0] && isLineEnd(previous) && hasPrefix(t.in, byteOrderMark[1:]):
 			_, _ = t.in.Discard(len(byteOrderMark) - 1)
 		default:
 			return c, nil
@@ -198,7 +199,7 @@ func (t *text) readByte() (byte, error) {
 	}
 }
 
-// readExactByte is like readByte, but leaves line ends as they are.
+// readExactByte is like readByte, but preserves line endings.
 func (t *text) readExactByte() (byte, error) {
 	c, err := t.in.ReadByte()
 	if err != nil {
