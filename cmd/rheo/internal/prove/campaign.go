@@ -16,24 +16,24 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// In the campaign, each client appends and consumes with its own connections, like a process. It appends until enough connections are
-// cut, and no more than 200 events a second.
+// Each of the campaign's clients appends and consumes over its own connections, like a separate process. It appends at
+// most 200 events per second, until enough connections have been cut.
 const (
 	clients        = 2
 	batchSize      = 4
 	appendInterval = 20 * time.Millisecond
-	maxBatches     = 1000 // of each client
+	maxBatches     = 1000 // per client
 	pollInterval   = 100 * time.Millisecond
 
 	streamName = "faults"
 	groupName  = "faults"
 )
 
-// campaign appends and consumes events while connections are cut.
+// A campaign appends and consumes events while its connections are being cut.
 type campaign struct {
 	proof     *Proof
 	cutter    cutter
-	appending atomic.Int64 // how many clients still append
+	appending atomic.Int64 // how many clients are still appending
 
 	mu      sync.Mutex
 	history history
@@ -62,7 +62,7 @@ func (p *Proof) runCampaign(ctx context.Context, sandbox *database.Sandbox) erro
 	return nil
 }
 
-// recordHistory runs the clients, and then reads what is in the store. The connections of the observer are not cut.
+// recordHistory runs the clients, and then reads the final state through observer, whose connections are never cut.
 func (c *campaign) recordHistory(ctx context.Context, observer *rheo.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()
@@ -90,7 +90,6 @@ func (c *campaign) recordHistory(ctx context.Context, observer *rheo.Client) err
 	return err
 }
 
-// runClients returns when the group has finished all events that the clients have appended.
 func (c *campaign) runClients(ctx context.Context, group *rheo.Group) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -143,7 +142,7 @@ func newBatch(client, batch int) []rheo.Event {
 	return events
 }
 
-// appendBatch repeats the append until the store confirms it, as the documentation of Append asks users to do.
+// appendBatch retries the append until the store confirms it, as Append's documentation tells users to.
 func (c *campaign) appendBatch(ctx context.Context, stream *rheo.Stream, events []rheo.Event) (err error) {
 	work, cancel := withGrace(ctx)
 	defer cancel()
@@ -181,7 +180,7 @@ func (c *campaign) waitUntilFinished(ctx context.Context, group *rheo.Group) err
 	return fmt.Errorf("the group has not finished its events: %w", ctx.Err())
 }
 
-// waitFor returns false if ctx ends first.
+// waitFor sleeps for d, and returns false if ctx is cancelled first.
 func waitFor(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -192,10 +191,12 @@ func waitFor(ctx context.Context, d time.Duration) bool {
 }
 
 func newClient(s rheo.Store) *rheo.Client {
-	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}) // it would warn of each cut
+	// Discard the log, which would warn about every cut connection.
+	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
 }
 
-// shortLeases is a store whose events come again soon if the reply to a fetch is lost. Its consumers poll.
+// shortLeases shortens a store's leases, so that events are redelivered soon after the reply to a fetch is lost. It
+// also hides the store's notifications, so its consumers poll.
 type shortLeases struct{ rheo.Store }
 
 func (s shortLeases) Capabilities() store.Capabilities {

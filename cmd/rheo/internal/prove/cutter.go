@@ -7,18 +7,18 @@ import (
 	"syscall"
 )
 
-// `rheo prove` may run in production, so it must not disturb the server or the network. It makes its faults inside this
-// process instead: it wraps its own connections, and closes one in the middle of a request.
+// `rheo prove` may run against production, so it must not disturb the server or the network. Instead it injects faults
+// inside this process, by wrapping its own connections and closing them in the middle of a request.
 
 const (
-	// wantedCuts is the number of connections to cut during the campaign: the part of the proof that appends and consumes under faults.
+	// wantedCuts is how many connections the campaign cuts.
 	wantedCuts = 30
-	// loginWrites is how many writes of each connection are never cut. A driver needs fewer for TLS and the login. Logins must
-	// succeed, because a server may block a machine whose logins fail.
+	// loginWrites is how many initial writes of a connection are never cut, which is enough for TLS and authentication.
+	// Logins must succeed, because a server may block a host after failed logins.
 	loginWrites = 12
 )
 
-// cutter cuts connections of this process, each after a random number of requests.
+// cutter cuts each connection after a random number of writes.
 type cutter struct{ cuts atomic.Int64 }
 
 func (c *cutter) countCuts() int64 { return min(c.cuts.Load(), wantedCuts) }
@@ -27,11 +27,11 @@ func (c *cutter) wrapConn(conn net.Conn) net.Conn {
 	return &cutConn{Conn: conn, cutter: c, lastWrite: loginWrites + 1 + rand.Int64N(40)}
 }
 
-// cutConn is a connection that will be cut. It loses either a request or its reply, and the driver cannot tell which.
+// A cutConn loses either a request or its reply, and the driver can't tell which.
 type cutConn struct {
 	net.Conn
 	cutter    *cutter
-	lastWrite int64 // the number of the write at which the connection is cut
+	lastWrite int64 // the write at which the connection is cut
 	writes    atomic.Int64
 	isCut     atomic.Bool
 }
@@ -51,12 +51,12 @@ func (c *cutConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Read waits for the reply before it drops it, so that the server has really done the work.
+// Read waits for the reply before dropping it, to make sure that the server has done the work.
 func (c *cutConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if !c.isCut.Load() {
 		return n, err
 	}
-	_ = c.Close() // it may be closed already
+	_ = c.Close() // it may already be closed
 	return 0, &net.OpError{Op: "read", Net: "tcp", Addr: c.RemoteAddr(), Err: syscall.ECONNRESET}
 }

@@ -6,15 +6,13 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// After a campaign, three lists must agree: what Append has confirmed, what the handlers got, and what the log has.
-// This file compares them. Each way in which they can differ is a broken promise: a lost event, a duplicate, a gap, or
-// a wrong order.
+// After a campaign, three lists must agree: what Append confirmed, what the handlers received, and what the log
+// contains. Any lost event, duplicate, gap or reordering is a broken promise.
 
-// history records the events of a campaign.
 type history struct {
-	confirmed   []rheo.Event // as Append has returned them
-	handled     []rheo.Event // in the order in which handlers got them
-	log         []rheo.Event // what the store has at the end, in the order of each partition
+	confirmed   []rheo.Event // as returned by Append
+	handled     []rheo.Event // in delivery order
+	log         []rheo.Event // the store's final contents, in order per partition
 	deadLetters int64
 }
 
@@ -29,7 +27,7 @@ func (h *history) checkPromises() []Result {
 	}
 }
 
-// findMissing returns an error if a wanted event is missing in got, or has another place or payload there.
+// findMissing returns an error if a wanted event is missing from got, or has a different position or payload there.
 func findMissing(wanted, got []rheo.Event) error {
 	describe := func(e *rheo.Event) string {
 		return fmt.Sprintf("event %s (partition %d, sequence %d, payload %s)", e.ID, e.Partition, e.Sequence, e.Payload)
@@ -68,7 +66,8 @@ func (h *history) findGap() error {
 	return nil
 }
 
-// findDisorder looks only at the first delivery of each event. If acknowledgements are lost, earlier events come again.
+// findDisorder considers only each event's first delivery, because a lost acknowledgement legitimately redelivers an
+// earlier event.
 func (h *history) findDisorder() error {
 	seen := make(map[string]bool)
 	last := make(map[string]int64)

@@ -1,5 +1,6 @@
-// Package prove checks the promises of Rheo on a database that may be in production. It reads the settings, and then runs the conformance
-// suite and a fault campaign in a sandbox. It writes nothing outside of the sandbox, and removes the sandbox at the end.
+// Package prove checks Rheo's promises against a database that may be in production. It checks the settings, and then
+// runs the conformance suite and a fault campaign in a sandbox. It writes nothing outside the sandbox, and removes the
+// sandbox at the end.
 package prove
 
 import (
@@ -23,7 +24,7 @@ type Outcome string
 // The outcomes.
 const (
 	Held    Outcome = "held"
-	Warning Outcome = "warning" // it holds with a limit that the user should know
+	Warning Outcome = "warning" // it holds, with a caveat
 	Broken  Outcome = "broken"
 	Skipped Outcome = "skipped"
 )
@@ -33,12 +34,12 @@ type Result struct {
 	Topic   string  `json:"topic"`
 	Promise string  `json:"promise"`
 	Outcome Outcome `json:"outcome"`
-	// Detail says what has happened. Promises about settings have Findings instead.
+	// Detail says what happened. Promises about settings have Findings instead.
 	Detail   string            `json:"detail,omitempty"`
 	Findings database.Findings `json:"findings,omitempty"`
 }
 
-// The topics that are not groups of the conformance suite.
+// These topics don't come from the conformance suite.
 const (
 	settingsTopic = "settings"
 	faultsTopic   = "faults"
@@ -56,7 +57,8 @@ func Topics() []string {
 	return append(topics, faultsTopic)
 }
 
-// listCases returns the cases of the suite, except those that delete rows without the store, and those that repeat others.
+// listCases returns the suite's cases, except those that delete rows behind the store's back and those that repeat
+// other cases.
 func listCases() []string {
 	return slices.DeleteFunc(storetest.Cases(), func(name string) bool {
 		return strings.HasPrefix(name, "missing/") || strings.HasPrefix(name, "crowded/")
@@ -65,25 +67,27 @@ func listCases() []string {
 
 // Proof is one run of rheo prove.
 type Proof struct {
-	// Connect returns a new connection to the database each time.
+	// Connect opens a new, independent connection pool.
 	Connect func(ctx context.Context, wrap database.WrapConn) (database.Database, error)
 	Sandbox database.SandboxName
-	// Topics selects what to check. The settings are always checked, because they say whether it is safe to go on.
+	// Topics selects what to check. The settings are always checked, because they determine whether it is safe to
+	// continue.
 	Topics []string
 	// Report receives each result. If it returns an error, the proof ends.
 	Report func(Result) error
-	// Tell receives a sentence when the sandbox is created or removed.
+	// Tell receives a message when the sandbox is created or removed.
 	Tell func(sentence string)
 }
 
 var (
-	// ErrUnusable means that the settings have a problem with which nothing else can be checked.
+	// ErrUnusable means that a problem with the settings prevents all further checks.
 	ErrUnusable = errors.New("the other guarantees cannot be checked until this is fixed")
 	// ErrNotRemoved means that the sandbox may still exist.
 	ErrNotRemoved = errors.New("cannot remove the sandbox")
 )
 
-// Run checks the promises. A broken promise is a result, not an error. If ctx ends, Run removes the sandbox and returns the error of ctx.
+// Run checks the promises. A broken promise is a result, not an error. If ctx is cancelled, Run removes the sandbox and
+// returns ctx's error.
 func (p *Proof) Run(ctx context.Context) (err error) {
 	db, err := p.Connect(ctx, nil)
 	if err != nil {
@@ -97,13 +101,13 @@ func (p *Proof) Run(ctx context.Context) (err error) {
 	defer cancel()
 	sandbox := db.Sandbox(p.Sandbox)
 	if err := sandbox.Create(work); err != nil {
-		_ = RemoveSandbox(ctx, &sandbox) // it is empty, if it exists at all
+		_ = RemoveSandbox(ctx, &sandbox) // best effort; it is empty if it exists at all
 		return fmt.Errorf("cannot create %s: %w", sandbox.Place, err)
 	}
 	p.Tell("Working in " + sandbox.Place + ".")
 	defer func() {
 		if failure := RemoveSandbox(ctx, &sandbox); failure != nil {
-			err = fmt.Errorf("%w, %s: %w", ErrNotRemoved, sandbox.Place, failure) // more important than why the proof has ended
+			err = fmt.Errorf("%w, %s: %w", ErrNotRemoved, sandbox.Place, failure) // this outranks any earlier error
 			return
 		}
 		p.Tell("Removed " + sandbox.Place + ".")
@@ -117,8 +121,8 @@ func (p *Proof) Run(ctx context.Context) (err error) {
 	return p.runCampaign(ctx, &sandbox)
 }
 
-// withGrace returns a context that ends some seconds after ctx. Calls that write use it: a server can go on with a call that was
-// cancelled, and would then write into the sandbox after its removal.
+// withGrace returns a context that is cancelled a few seconds after ctx. Use it for writes: a server may keep executing
+// a cancelled call, and could then write to the sandbox after we have removed it.
 func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	const grace = 5 * time.Second
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -129,15 +133,16 @@ func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// RemoveSandbox removes the sandbox, even if ctx has ended.
+// RemoveSandbox removes the sandbox, even if ctx is cancelled.
 func RemoveSandbox(ctx context.Context, sandbox *database.Sandbox) error {
-	const timeout = 5 * time.Minute // Redis has to look at all of its keys
+	const timeout = 5 * time.Minute // Redis has to scan all of its keys
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	if sandbox.Remove(ctx) == nil {
 		return nil
 	}
-	return sandbox.Remove(ctx) // the first try can get a dead connection, or collide with a call that the server still works on
+	// Retry, because the first attempt may have hit a dead connection or a call that the server was still executing.
+	return sandbox.Remove(ctx)
 }
 
 func (p *Proof) checkSettings(ctx context.Context, db database.Database) error {
@@ -161,7 +166,7 @@ func (p *Proof) checkSettings(ctx context.Context, db database.Database) error {
 	return nil
 }
 
-// reportResult drops the result if ctx has ended, because an interruption breaks no promise.
+// reportResult drops the result if ctx is cancelled, because a check that was interrupted is not a broken promise.
 func (p *Proof) reportResult(ctx context.Context, r Result) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -181,13 +186,14 @@ func newResult(topic, promise string, err error) Result {
 	return r
 }
 
-// suiteScale makes the large cases of the suite small enough for a server that has other work.
+// suiteScale shrinks the suite's large cases, to limit the load on a production server.
 const suiteScale = 0.1
 
-// namesFullSize matches the cases whose names say more than they check at this scale.
+// namesFullSize matches the case names that claim a larger size than we test at suiteScale.
 var namesFullSize = regexp.MustCompile(`can have \d+|thousands|ten thousand`)
 
-// runSuite runs one case at a time. They all use the same tables, because creating tables costs a server more than most cases do.
+// runSuite runs one case at a time. The cases share their tables, because creating tables costs more than most cases
+// do.
 func (p *Proof) runSuite(ctx context.Context, sandbox *database.Sandbox) error {
 	work, cancel := withGrace(ctx)
 	defer cancel()
@@ -223,10 +229,11 @@ func withStore(sandbox *database.Sandbox, f func(rheo.Store) error) error {
 	return err
 }
 
-// patience limits each step, so that a silent server does not stop the proof forever.
+// patience limits each step, so that an unresponsive server can't hang the proof.
 const patience = 2 * time.Minute
 
-// prepareStore creates the schema. It also makes sure that the store is empty, because deleteStreams must never get the user's store.
+// prepareStore creates the schema. It also checks that the store is empty, as a safeguard against ever running
+// deleteStreams on the user's store.
 func prepareStore(ctx context.Context, s rheo.Store) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
