@@ -15,20 +15,18 @@ import (
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
-// This chapter of the tour shows that a crash loses no event. It starts a second process that consumes, kills it while
-// it holds leases, and then handles what that process has left.
+// These chapters of the tour show that a crash loses no events. We start a second consumer process, kill it while it
+// holds leases, and then handle the events that it left.
 
-// killAfter is the number of events after which the consumer is killed.
 const killAfter = 600
 
-// killConsumer kills a process that consumes, and opens the store again.
 func (t *tour) killConsumer(ctx context.Context) error {
 	t.printTitle("A consumer is killed")
 	t.printText("A second process joins the alarms group and leases events. Nobody else gets\n"+
 		"them until the lease expires. After %d events we stop it with kill -9, which\n"+
 		"gives it no chance to clean up.", killAfter)
 	t.printCommand("rheo consume quakes alarms &\nkill -9 $!", "")
-	if err := t.disconnect(); err != nil { // the other process needs the directory
+	if err := t.disconnect(); err != nil { // let the other process open the directory
 		return err
 	}
 	if err := t.runAndKill(ctx); err != nil {
@@ -46,15 +44,15 @@ func (t *tour) killConsumer(ctx context.Context) error {
 	return nil
 }
 
-// runAndKill runs another process and kills it while it holds leases. It holds some, because it cannot print faster than its output is
-// read.
+// runAndKill starts a consumer process and kills it after killAfter events. It is sure to hold leases at that point,
+// because it can't print faster than we read its output.
 func (t *tour) runAndKill(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, self, t.Consume...)
-	cmd.Env = append(os.Environ(), storeVariable+"="+t.Store.URL) // a password on the command line would be visible to others
+	cmd.Env = append(os.Environ(), storeVariable+"="+t.Store.URL) // keep passwords off the command line
 	cmd.Stderr = t.Stderr
 	output, err := cmd.StdoutPipe()
 	if err != nil {
@@ -100,7 +98,6 @@ func Consume(ctx context.Context, stdout io.Writer) (err error) {
 	return rheo.NewConsumer(alarms, printEvent, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx)
 }
 
-// takeOver consumes what the killed process has left.
 func (t *tour) takeOver(ctx context.Context) error {
 	t.printTitle("Another one takes over")
 	t.printText("The dead process's leases are released: immediately in a file store, and on\n" +

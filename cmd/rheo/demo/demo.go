@@ -32,7 +32,8 @@ type Store struct {
 	URL      string // in the format of RHEO_STORE
 	ShownURL string // without passwords, and quoted for a shell
 	Code     string // the Go code that creates the store
-	// Open returns a client for the store, and a function that closes the store. If the store does not exist, Open creates it.
+	// Open returns a client for the store, and a function that closes the store. If the store does not exist, Open
+	// creates it.
 	Open func(ctx context.Context) (client *rheo.Client, closeStore func() error, err error)
 }
 
@@ -65,7 +66,7 @@ func Run(ctx context.Context, o Options) (err error) {
 
 func newDirectoryStore(dir string, stderr io.Writer) *Store {
 	url := directoryScheme + dir
-	// The tour makes a dead letter on purpose, so it hides the warning.
+	// Hide the warning about the tour's deliberate dead letter.
 	logger := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	return &Store{
 		URL: url, ShownURL: url, Code: "filestore.New(dir, nil)",
@@ -78,7 +79,6 @@ func newDirectoryStore(dir string, stderr io.Writer) *Store {
 
 const directoryScheme = "file:"
 
-// tour is one run of the tour.
 type tour struct {
 	Options
 	temporary bool // the store is in a temporary directory
@@ -90,7 +90,7 @@ type tour struct {
 	closeStore      func() error // nil while another process uses the store
 	quakes          *rheo.Stream
 	archive, alarms *rheo.Group
-	printed         map[string]bool // the IDs of the events that the killed consumer has printed
+	printed         map[string]bool // the IDs that the killed consumer printed
 }
 
 func (t *tour) connect(ctx context.Context) error {
@@ -139,7 +139,6 @@ func (t *tour) consumeAll(ctx context.Context, group *rheo.Group, handler rheo.H
 	return time.Since(began), err
 }
 
-// waitUntilFinished waits until the group has no unfinished events, or ctx ends.
 func waitUntilFinished(ctx context.Context, group *rheo.Group) {
 	const interval = 25 * time.Millisecond
 	ticker := time.NewTicker(interval)
@@ -157,7 +156,6 @@ func waitUntilFinished(ctx context.Context, group *rheo.Group) {
 	}
 }
 
-// countUnfinished returns how many events each of the groups still has to handle.
 func (t *tour) countUnfinished(ctx context.Context, groups ...*rheo.Group) ([]int64, error) {
 	var all []int64
 	for _, group := range groups {

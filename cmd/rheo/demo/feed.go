@@ -26,7 +26,6 @@ func Feed() ([]byte, error) {
 	return lines, errors.Join(err, unzip.Close())
 }
 
-// readQuakes returns an event for each earthquake.
 func readQuakes() ([]rheo.Event, error) {
 	lines, err := Feed()
 	if err != nil {
@@ -38,7 +37,7 @@ func readQuakes() ([]rheo.Event, error) {
 			ID         string
 			Properties struct {
 				Net, Type string
-				Time      int64 // in milliseconds since 1970
+				Time      int64 // Unix milliseconds
 			}
 		}
 		if err := json.Unmarshal(line, &quake); err != nil {

@@ -8,9 +8,6 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file prints the parts of a chapter: its title, its text, the command that does the same, and the result.
-
-// printTitle begins a chapter.
 func (t *tour) printTitle(text string) {
 	t.chapters++
 	text = fmt.Sprintf("%d. %s", t.chapters, text)
@@ -26,7 +23,7 @@ func (t *tour) printText(format string, args ...any) {
 	}
 }
 
-// printCommand shows how to do it in a shell, and in Go if code is not empty.
+// printCommand shows a step's shell commands and, optionally, the equivalent Go code.
 func (t *tour) printCommand(shell, code string) {
 	for line := range strings.SplitSeq(shell, "\n") {
 		if !strings.HasPrefix(line, " ") {
@@ -39,19 +36,15 @@ func (t *tour) printCommand(shell, code string) {
 	}
 }
 
-// printResult says what has happened.
 func (t *tour) printResult(format string, args ...any) {
 	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n     ")
 	fmt.Fprintf(t.Stdout, "   → %s\n", text)
 }
 
-// countOf returns "1 event" or "2 events".
 func countOf[N int | int64](n N, thing string) string { return wording.Count(n, thing) }
 
-// formatNumber returns a number with a comma before each three digits.
 func formatNumber[N int | int64](n N) string { return wording.Number(n) }
 
-// formatElapsed returns a duration with the precision that a reader needs.
 func formatElapsed(d time.Duration) string {
 	if d < time.Second {
 		return d.Round(time.Millisecond).String()

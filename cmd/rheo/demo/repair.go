@@ -10,10 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// These chapters of the tour show what happens when an event fails: it becomes a dead letter, is redriven, and can be
-// found and replayed later.
+// These chapters of the tour show a failing event becoming a dead letter and being redriven, followed by a search and a
+// replay.
 
-// failEvent appends an event that the handler cannot handle.
 func (t *tour) failEvent(ctx context.Context) error {
 	const id = "us-broken-1"
 	t.printTitle("An event that nobody can handle")
@@ -76,7 +75,6 @@ func (t *tour) redriveEvent(ctx context.Context) error {
 	return nil
 }
 
-// strongQuakes selects the earthquakes that alarms is about.
 var strongQuakes = rheo.Filter{Where: []rheo.Condition{{Field: "payload.properties.mag", Op: ">=", Value: 5}}}
 
 func (t *tour) searchStream(ctx context.Context) error {
@@ -112,7 +110,6 @@ func (t *tour) searchStream(ctx context.Context) error {
 	return nil
 }
 
-// replayEvents delivers the strong earthquakes to alarms again.
 func (t *tour) replayEvents(ctx context.Context) error {
 	t.printTitle("And do it again")
 	t.printText("Suppose the rule for alarms changes. Replay the strong earthquakes, using\n" +
@@ -150,7 +147,7 @@ func (t *tour) sayGoodbye(context.Context) error {
 	return nil
 }
 
-// isStrong reads the magnitude. It is the work of the tour's handlers.
+// isStrong is the work of the tour's handlers. It fails if the magnitude is not a number.
 func isStrong(d *rheo.Delivery) (bool, error) {
 	var quake struct{ Properties struct{ Mag any } }
 	if err := json.Unmarshal(d.Payload, &quake); err != nil {

@@ -15,7 +15,7 @@ import (
 // These are the first chapters of the tour: create a store, append the same events twice without duplicates, and read
 // them with two groups.
 
-// The settings of the group alarms.
+// The retry policy of the alarms group.
 const (
 	maxAttempts   = 3
 	minRetryDelay = 50 * time.Millisecond
@@ -40,7 +40,6 @@ func (t *tour) createStore(ctx context.Context) error {
 	return nil
 }
 
-// fillStream appends the earthquakes twice.
 func (t *tour) fillStream(ctx context.Context) error {
 	t.printTitle("A stream of events")
 	t.printText("A stream is a log: events are added at its end, and never change. This one\n" +
@@ -85,7 +84,7 @@ func (t *tour) appendEvents(ctx context.Context, events []rheo.Event) ([]int64, 
 	return info.Last, err
 }
 
-// countEvents returns how many events the partitions have together. Sequences have no gaps.
+// countEvents sums the partitions' last sequences, which equals the number of events because sequences have no gaps.
 func countEvents(lastSequences []int64) (total int64) {
 	for _, n := range lastSequences {
 		total += n
@@ -93,7 +92,6 @@ func countEvents(lastSequences []int64) (total int64) {
 	return total
 }
 
-// readTwice creates two groups and runs one.
 func (t *tour) readTwice(ctx context.Context) error {
 	t.printTitle("Two readers, each at its own pace")
 	t.printText("A group is a reader whose progress is saved in the store: which events it\n" +

@@ -8,12 +8,12 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file has what the buttons of the page do. They all run in the one goroutine of the world, so they need no locks.
+// The page's buttons are all handled on the goroutine of world.run, so they need no locks.
 
-// action is a click on a button. Consumer is empty unless the button is on the card of a consumer.
+// An action is a button click. consumer is set only for the buttons on a consumer's card.
 type action struct{ name, consumer string }
 
-// runAction ignores actions that make no sense now, because another visitor may have been faster.
+// runAction ignores actions that no longer apply, because another visitor may have clicked first.
 func (w *world) runAction(ctx context.Context, a action) error {
 	for _, c := range w.consumers {
 		if c.name == a.consumer {
@@ -79,7 +79,7 @@ func (w *world) hasRunningConsumer() bool {
 	return slices.ContainsFunc(w.consumers, func(c *consumer) bool { return c.isRunning })
 }
 
-// crashBusyConsumer crashes a consumer in the first half of a warning, if there is one.
+// crashBusyConsumer crashes a consumer that is less than halfway through sending a warning, if there is one.
 func (w *world) crashBusyConsumer() {
 	for _, c := range w.consumers {
 		if j := c.process.job.Load(); c.isRunning && j != nil && time.Since(j.began) < j.takes/2 {
@@ -126,7 +126,8 @@ func (w *world) fixAndRedrive(ctx context.Context) error {
 	return err
 }
 
-// replayDay replays as many earthquakes as an average day has. Their times cannot select them, because the week repeats.
+// replayDay replays an average day's worth of earthquakes. It selects them by number, because their times repeat every
+// week.
 func (w *world) replayDay(ctx context.Context) error {
 	dayAgo := w.newest.Number - int64(len(w.week)/7)
 	n, err := w.alarms.Replay(ctx, rheo.Filter{Where: []rheo.Condition{{Field: "payload.number", Op: ">", Value: dayAgo}}})

@@ -12,18 +12,18 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Visitors can crash a consumer, but all consumers run in this process. So each has its own wrapper around the store.
-// After a crash the wrapper refuses renewals and settles, and the store sees what it would see of a killed process: a
-// lease that expires.
+// Visitors can crash a consumer, although all consumers run in this process. To simulate that, each has its own wrapper
+// around the store, which refuses to renew or settle leases after a crash. The store then sees the same as with a
+// killed process: a lease that expires.
 
 const (
 	leaseDuration  = 6 * time.Second
 	warningTime    = time.Second
 	slowFactor     = 5
-	brokenAttempts = 3 // then a broken event becomes a dead letter
+	brokenAttempts = 3 // attempts before a broken event is rejected
 )
 
-// consumer is a card on the page. Each start gives it a new process.
+// A consumer is a card on the page. It gets a new process each time it is started.
 type consumer struct {
 	name      string
 	isSlow    atomic.Bool
@@ -32,13 +32,13 @@ type consumer struct {
 	process   *process
 }
 
-// process stands for a process of a service. It has a client of its own, and is the connection of that client to the store.
+// process simulates a service's process. It wraps the store for that process's own client.
 type process struct {
 	notifyingStore
 	name      string
 	stop      context.CancelFunc
 	isCrashed atomic.Bool
-	job       atomic.Pointer[job] // nil while the handler does not work
+	job       atomic.Pointer[job] // nil while the handler is idle
 }
 
 type notifyingStore interface {
@@ -77,13 +77,14 @@ func (w *world) startConsumer(ctx context.Context, c *consumer) {
 		}
 		return w.sendWarning(&q, d.Attempt)
 	})
-	// One event at a time is easy to follow. IgnoreOutages lets the consumers go on as soon as the SMS service is back.
+	// One event at a time is easy to follow. IgnoreOutages disables the circuit breaker, so that the consumers continue
+	// as soon as the SMS service is back.
 	options := &rheo.ConsumerOptions{Concurrency: 1, MaxInFlight: 1, IgnoreOutages: true}
 	w.processes.Go(func() {
 		if err := rheo.NewConsumer(alarms, handler, options).Run(running); err != nil && !p.isCrashed.Load() {
 			select {
 			case w.failures <- err:
-			default: // the first failure ends the playground
+			default: // another failure is already stopping the playground
 			}
 		}
 	})
@@ -100,19 +101,19 @@ func (c *consumer) newJob(q *quake, attempt int) *job {
 	return j
 }
 
-// stop lets the consumer finish the event that it has.
+// stop shuts the consumer down gracefully.
 func (c *consumer) stop() {
 	c.isRunning = false
 	c.process.stop()
 }
 
-// crash ends the consumer without a word to the store.
+// crash stops the consumer without letting it settle its lease.
 func (c *consumer) crash() {
 	c.process.isCrashed.Store(true)
 	c.stop()
 }
 
-// runJob lets the time of a job pass.
+// runJob simulates the job by sleeping.
 func (p *process) runJob(ctx context.Context, j *job) error {
 	p.job.Store(j)
 	defer p.job.Store(nil)
@@ -144,14 +145,14 @@ func (w *world) sendWarning(q *quake, attempt int) error {
 
 var errCrashed = fmt.Errorf("%w: the process has crashed", rheo.ErrClosed)
 
-// Capabilities makes leases so short that visitors can wait for their end.
+// Capabilities shortens leases, so that visitors can watch them expire.
 func (p *process) Capabilities() store.Capabilities {
 	c := p.notifyingStore.Capabilities()
 	c.Timing = store.Timing{LeaseDuration: leaseDuration, PollInterval: 250 * time.Millisecond}
 	return c
 }
 
-// Renew fails after a crash, so that the lease ends.
+// Renew fails after a crash, so that the lease expires.
 func (p *process) Renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
 	if p.isCrashed.Load() {
 		return nil, errCrashed
@@ -159,7 +160,7 @@ func (p *process) Renew(ctx context.Context, r store.RenewRequest) ([]error, err
 	return p.notifyingStore.Renew(ctx, r)
 }
 
-// Settle fails after a crash, so that the consumer cannot give its event back.
+// Settle fails after a crash, so that the consumer cannot release its event.
 func (p *process) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	if p.isCrashed.Load() {
 		return nil, errCrashed

@@ -20,7 +20,7 @@ import (
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
-// DefaultAddress is an address that only this machine can reach.
+// DefaultAddress is reachable only from this machine.
 const DefaultAddress = "127.0.0.1:7437"
 
 // Run prints the URL of the page, and serves it until ctx is cancelled. The store is in a temporary directory,

@@ -22,10 +22,10 @@ type quake struct {
 	Number    int64     `json:"number"` // 1, 2, 3 ... in the order of arrival
 }
 
-// distance matches how the name of a place begins: "37km NNE of ".
+// distance matches a place name's prefix, such as "37km NNE of ".
 var distance = regexp.MustCompile(`^\d+km \w+ of `)
 
-// readWeek returns the earthquakes of one week that people could feel.
+// readWeek returns the week's earthquakes that were strong enough to feel.
 func readWeek() ([]quake, error) {
 	const weakest = 2.4
 	lines, err := demo.Feed()
@@ -38,7 +38,7 @@ func readWeek() ([]quake, error) {
 			Properties struct {
 				Mag   float64
 				Place string
-				Time  int64 // in milliseconds since 1970
+				Time  int64 // Unix milliseconds
 			}
 			Geometry struct{ Coordinates [2]float64 }
 		}
@@ -57,7 +57,7 @@ func readWeek() ([]quake, error) {
 	return week, nil
 }
 
-// newEvent uses the place as the key, so that each town gets its warnings in order.
+// newEvent uses the town as the key, so that each town gets its warnings in order.
 func newEvent(q *quake) rheo.Event {
 	town, _, _ := strings.Cut(q.Place, ",")
 	return rheo.Event{Type: "earthquake", Key: town, Payload: rheo.JSON(q)}

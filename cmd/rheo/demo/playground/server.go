@@ -13,7 +13,7 @@ import (
 //go:embed static
 var staticFiles embed.FS
 
-// newHandler returns the page, what its script calls, and the dashboard. The page uses the style sheet of the dashboard.
+// newHandler serves the page, its API and the dashboard, whose style sheet the page shares.
 func newHandler(w *world, dashboard http.Handler) http.Handler {
 	files, _ := fs.Sub(staticFiles, "static") // fails only if the name is malformed
 	mux := http.NewServeMux()
@@ -24,7 +24,7 @@ func newHandler(w *world, dashboard http.Handler) http.Handler {
 	return refuseOtherSites(mux)
 }
 
-// refuseOtherSites keeps other websites from using the playground through the browser of a visitor.
+// refuseOtherSites guards against cross-site request forgery and DNS rebinding.
 func refuseOtherSites(next http.Handler) http.Handler {
 	next = http.NewCrossOriginProtection().Handler(next)
 	return http.HandlerFunc(func(response http.ResponseWriter, r *http.Request) {
@@ -38,7 +38,7 @@ func refuseOtherSites(next http.Handler) http.Handler {
 	})
 }
 
-// serveSnapshots sends the newest snapshot again and again as a server-sent event, until the browser leaves.
+// serveSnapshots streams each new snapshot as a server-sent event, until the browser disconnects.
 func (w *world) serveSnapshots(response http.ResponseWriter, r *http.Request) {
 	response.Header().Set("Content-Type", "text/event-stream")
 	for {

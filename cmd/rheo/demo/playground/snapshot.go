@@ -10,40 +10,39 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Ten times a second the world asks the store for the state of each event on the page, and sends all open pages the
-// result. So the picture shows what the store says, and not what the playground expects.
+// Ten times per second, we ask the store for the state of every event on the page and send the result to all browsers.
+// The page therefore shows what the store reports, not what the playground expects.
 
-// snapshot has everything that the page draws.
 type snapshot struct {
-	Day          string              `json:"day"`
-	Story        string              `json:"story"`
-	Log          [partitions][]entry `json:"log"`
-	Cards        []card              `json:"cards,omitempty"`
-	Warned       int64               `json:"warned"`
-	Waiting      int64               `json:"waiting"`
-	Dead         int64               `json:"dead"`
-	Forgotten    int                 `json:"forgotten"` // finished events for which no handler has sent its earthquake warning; should stay 0
-	CanAdd       bool                `json:"canAdd"`
-	IsPaused     bool                `json:"isPaused"`
-	IsSMSDown    bool                `json:"isSMSDown"`
-	IsAlaskaDown bool                `json:"isAlaskaDown"`
+	Day     string              `json:"day"`
+	Story   string              `json:"story"`
+	Log     [partitions][]entry `json:"log"`
+	Cards   []card              `json:"cards,omitempty"`
+	Warned  int64               `json:"warned"`
+	Waiting int64               `json:"waiting"`
+	Dead    int64               `json:"dead"`
+	// Forgotten counts finished events for which no warning was sent. It should stay 0.
+	Forgotten    int  `json:"forgotten"`
+	CanAdd       bool `json:"canAdd"`
+	IsPaused     bool `json:"isPaused"`
+	IsSMSDown    bool `json:"isSMSDown"`
+	IsAlaskaDown bool `json:"isAlaskaDown"`
 
 	replaced chan struct{} // closed when there is a newer snapshot
 }
 
-// entry is an event in the picture of the log.
+// An entry is an event in the diagram of the log.
 type entry struct {
 	quake
 	Sequence int64  `json:"sequence"`
 	State    string `json:"state"`
-	Holder   string `json:"holder,omitempty"` // the consumer that has the lease
-	LostBy   string `json:"lostBy,omitempty"` // the consumer that has crashed with the event
+	Holder   string `json:"holder,omitempty"` // the consumer that holds the lease
+	LostBy   string `json:"lostBy,omitempty"` // the consumer that crashed while handling the event
 
-	lostProcess string // the process of LostBy
-	wasDead     bool   // if a visitor discards a dead letter in the dashboard, it is not forgotten
+	lostProcess string // LostBy's process name
+	wasDead     bool   // so that a discarded dead letter doesn't count as Forgotten
 }
 
-// The states of an entry.
 const (
 	stateNew    = "new"
 	stateFlight = "flight"
@@ -52,17 +51,15 @@ const (
 	stateDone   = "done"
 )
 
-// card shows a consumer.
 type card struct {
 	Name      string  `json:"name"`
 	Text      string  `json:"text"`
-	Progress  float64 `json:"progress"` // 0 to 1: how much of the job is done, or after a crash, how much of the lease is left
+	Progress  float64 `json:"progress"` // 0 to 1: the job's progress, or after a crash the remaining lease
 	IsRunning bool    `json:"isRunning"`
 	IsSlow    bool    `json:"isSlow"`
 	IsCrashed bool    `json:"isCrashed"`
 }
 
-// groupState has the progress of the group, as the store reports it.
 type groupState struct {
 	rheo.GroupInfo
 	pending map[place]rheo.PendingEvent
@@ -74,7 +71,8 @@ type place struct {
 	sequence  int64
 }
 
-// readGroup reads in the order in which an event changes: new, pending, dead. So an event that changes meanwhile does not seem to be done.
+// readGroup reads the states in the order in which events pass through them: new, pending, dead. An event that moves on
+// between two reads is then still found, instead of appearing to be done.
 func (w *world) readGroup(ctx context.Context) (*groupState, error) {
 	info, err := w.alarms.Info(ctx)
 	if err != nil {
@@ -113,9 +111,8 @@ func (g *groupState) findState(at place) string {
 	return stateDone
 }
 
-// publishSnapshot reads the store, and sends the result to all open pages.
 func (w *world) publishSnapshot(ctx context.Context) error {
-	const shown = 60 // events of a partition, unless earlier ones are unfinished
+	const shown = 60 // finished events to show before each partition's committed offset
 	g, err := w.readGroup(ctx)
 	if err != nil {
 		return err
@@ -148,7 +145,7 @@ func (w *world) publishSnapshot(ctx context.Context) error {
 	return nil
 }
 
-// updateEntry sets the state of an event. If a visitor waits for this change, the story tells it.
+// updateEntry sets an event's state, and updates the story if the event was dead-lettered or taken over after a crash.
 func (w *world) updateEntry(e *entry, g *groupState, at place) {
 	before := e.State
 	process := g.pending[at].Consumer

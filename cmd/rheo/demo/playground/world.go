@@ -12,23 +12,23 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// The world is the playground's state. One goroutine runs it: it appends the next earthquake, carries out clicks, and
-// publishes snapshots. The consumers run beside it, as they would in a service.
+// A single goroutine runs the playground: it appends earthquakes, handles clicks and publishes snapshots. The consumers
+// run concurrently, as they would in a service.
 
 const (
 	partitions      = 4
-	pastQuakes      = 160 // are in the log when the page opens
+	pastQuakes      = 160 // already in the log when the page opens
 	firstConsumers  = 3
 	maxConsumers    = 5
-	maxWaiting      = 400 // no earthquakes arrive while so many wait, because the page could not draw them
+	maxWaiting      = 400 // arrivals pause at this backlog, because the page can't draw more
 	arrivalInterval = 700 * time.Millisecond
 	drawInterval    = 100 * time.Millisecond
 )
 
-// silentLogger hides the warnings about what visitors break on purpose.
+// silentLogger hides the warnings about things that visitors break on purpose.
 var silentLogger = slog.New(slog.DiscardHandler)
 
-// world has the stream, its consumers, and what visitors have broken. All visitors see the same world.
+// world is the playground's state, which all visitors share.
 type world struct {
 	store  notifyingStore
 	client *rheo.Client
@@ -38,24 +38,23 @@ type world struct {
 	actions   chan action
 	latest    atomic.Pointer[snapshot]
 	processes sync.WaitGroup
-	failures  chan error // of processes
+	failures  chan error // errors from the consumers
 
-	// Handlers use these fields, too.
+	// These fields are shared with the handlers.
 	warnings     warnings
 	isSMSDown    atomic.Bool
-	isAlaskaDown atomic.Bool  // its mobile network
-	fixedThrough atomic.Int64 // handlers can read broken events up to this number
+	isAlaskaDown atomic.Bool
+	fixedThrough atomic.Int64 // broken events up to this number have been fixed
 
-	// Only the goroutine of run uses these fields.
+	// These fields belong to the goroutine of run.
 	log        [partitions][]*entry // the events that the page shows
 	newest     quake
 	consumers  []*consumer
-	story      string // explains what has just happened; *this* is bold
+	story      string // explains what just happened; *this* is bold
 	isPaused   bool   // no earthquakes arrive
-	wantsCrash bool   // the next consumer that begins a warning crashes
+	wantsCrash bool   // crash the next consumer that starts a warning
 }
 
-// newWorld creates the stream and the group, and gives them a past.
 func newWorld(ctx context.Context, s notifyingStore) (*world, error) {
 	week, err := readWeek()
 	if err != nil {
@@ -84,7 +83,7 @@ func newWorld(ctx context.Context, s notifyingStore) (*world, error) {
 	return w, nil
 }
 
-// fillPast appends the first days of the week, and handles them at full speed.
+// fillPast appends and handles the week's first earthquakes, so that the page doesn't start empty.
 func (w *world) fillPast(ctx context.Context) error {
 	past := make([]quake, pastQuakes)
 	for i := range past {
@@ -104,7 +103,7 @@ func (w *world) fillPast(ctx context.Context) error {
 	}), nil).Run(ctx)
 }
 
-// run returns when ctx has ended and all consumers have stopped, or when the store fails.
+// run runs the playground until ctx is cancelled or the store fails, and then waits for the consumers to stop.
 func (w *world) run(ctx context.Context) error {
 	defer w.processes.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -141,7 +140,7 @@ func (w *world) run(ctx context.Context) error {
 	return nil
 }
 
-// takeQuake returns the next earthquake. When the week is over, it begins again.
+// takeQuake returns the next earthquake, wrapping around at the end of the week.
 func (w *world) takeQuake() quake {
 	taken := w.newest.Number
 	w.newest = w.week[taken%int64(len(w.week))]
@@ -167,11 +166,11 @@ func (w *world) appendQuakes(ctx context.Context, quakes ...quake) error {
 
 func (w *world) setStory(format string, args ...any) { w.story = fmt.Sprintf(format, args...) }
 
-// varyDuration returns up to a quarter more or less.
+// varyDuration adds up to 25% jitter in either direction.
 func varyDuration(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2) }
 
-// warnings has the numbers of the earthquakes for which a handler has sent a warning. It is kept apart from the store, so that the page
-// would show if the store lost an event.
+// warnings records which earthquakes a handler has sent a warning for. It is independent of the store, so that the page
+// would reveal a lost event.
 type warnings struct {
 	sent  sync.Map
 	count atomic.Int64
