@@ -15,25 +15,24 @@ import (
 
 // An action, such as a redrive, takes three requests:
 //
-//  1. A page offers the button. Its URL says which events it concerns; see selection.go.
-//  2. The button leads to a question that says what will happen; see confirm.go.
-//  3. The answer is a POST request, which carries the action out and leads back to the page.
+//	1. A page offers a button, whose URL selects the events; see selection.go.
+//	2. The button leads to a confirmation that says what will happen; see confirm.go.
+//	3. Confirming sends a POST request, which performs the action and redirects back.
 //
-// A person who may only look gets the command of the command line in place of the button.
+// Read-only users see the equivalent rheo command instead of the button.
 
-// action changes what becomes of events. Its URL takes only POST requests.
 type action struct {
-	Name string // in URLs and in the log
+	Name string // used in URLs and in the log
 	Verb string // as in "Redrive 12 events"
 	When string // follows the number: " now"
 	Past string // as in "12 events will be delivered again"
-	// Thing is the word for what the action concerns: "event" or "dead letter". It is empty for the whole group.
+	// Thing is the noun for what the action applies to: "event" or "dead letter". It is empty for the whole group.
 	Thing string
-	// Explain says what will happen. The %s is the group.
+	// Explain is the confirmation's format string, which normally takes the group's name.
 	Explain string
-	// IsFinal is true if there is no action that takes it back.
+	// IsFinal is true if the action can't be undone.
 	IsFinal bool
-	// concerns returns the failures among which the selection chooses. It is nil if the action works without.
+	// concerns loads the failures from which the selection chooses. It is nil if the action needs no list.
 	concerns func(d *Dashboard, ctx context.Context, s *selection) ([]failure, error)
 	run      func(g *rheo.Group, ctx context.Context, failures []failure) (int, error)
 }
@@ -124,7 +123,7 @@ func (d *Dashboard) searchedLetters(ctx context.Context, s *selection) ([]failur
 	return found.failures, err
 }
 
-// findLettersAt returns the dead letters at the places, each once, and reads no others.
+// findLettersAt reads only the dead letters at the given positions, ignoring duplicates.
 func (d *Dashboard) findLettersAt(ctx context.Context, id groupID, places []place) (found []failure, err error) {
 	for i, at := range places {
 		if slices.Contains(places[:i], at) {
@@ -149,7 +148,7 @@ func (d *Dashboard) retries(ctx context.Context, s *selection) ([]failure, error
 	return retriesOf(s.groupID, pending), err
 }
 
-// String returns the place as URLs have it.
+// String formats the position for a URL.
 func (p place) String() string { return fmt.Sprintf("%d-%d", p.Partition, p.Sequence) }
 
 func placeOf(e *rheo.Event) place { return place{e.Partition, e.Sequence} }
@@ -163,17 +162,17 @@ func parsePlace(text string) (p place, err error) {
 	return p, err
 }
 
-// offer is something that the person can do: with a button, or with a command to copy if the person can only look.
+// An offer is an action as shown on a page: a button, or a command to copy for read-only users.
 type offer struct {
 	Label, URL   string
 	Why, Command string
 	IsMain       bool
-	IsPost       bool // the button does it at once
+	IsPost       bool // the button acts without confirmation
 	IsPage       bool // the button leads to a page that is too large for a dialog
-	CanClick     bool // the person may use the button
+	CanClick     bool // the user may use the button
 }
 
-// offer returns the button for an action that concerns the chosen failures. It leads to a confirmation.
+// offer returns a button that leads to the confirmation of an action on the chosen failures.
 func (v *view) offer(name string, s selection, chosen ...failure) offer {
 	a := actions[name]
 	n := len(chosen)
@@ -185,8 +184,8 @@ func (v *view) offer(name string, s selection, chosen ...failure) offer {
 	}
 }
 
-// actionCommand returns the command that does the same as an action. It has the IDs of the events, or what selects them if they are many.
-// It returns "" if no short command concerns these events and no others.
+// actionCommand returns the rheo command that is equivalent to an action. It lists the events' IDs or, if there are
+// many, the flags that select them. It returns "" if no short command selects exactly these events.
 func (v *view) actionCommand(name string, s selection, chosen []failure) string {
 	const (
 		few  = 3
@@ -211,7 +210,7 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 	return v.Command(name, []string{s.Stream, s.Group}, words...)
 }
 
-// serveAction carries out an action, and then shows a page that says what has happened.
+// serveAction performs an action, and redirects to a page that shows the result.
 func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action) {
 	v := d.newView(r)
 	if v.User == "" {
@@ -242,7 +241,8 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 	}
 	q.Set("did", a.Name)
 	q.Set("events", strconv.Itoa(n))
-	w.Header().Set("Location", next+"?"+q.Encode()) // http.Redirect would make it absolute, and we do not know where we are mounted
+	// http.Redirect would make the URL absolute, but we don't know where the dashboard is mounted.
+	w.Header().Set("Location", next+"?"+q.Encode())
 	w.WriteHeader(http.StatusSeeOther)
 }
 
@@ -272,7 +272,7 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 	return done, nil
 }
 
-// Done says what the last action has done, if the person comes from there.
+// Done describes the result of the action that redirected to this page, if any.
 func (v *view) Done() string {
 	a, ok := actions[v.Query.Get("did")]
 	n, err := strconv.Atoi(v.Query.Get("events"))

@@ -7,21 +7,20 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// confirmPage asks whether to carry out an action. With JavaScript it is a dialog.
+// confirmPage asks the user to confirm an action. With JavaScript, it appears as a dialog.
 type confirmPage struct {
 	Title, Text string
 	Button, URL string
 	Command     string
 	IsFinal     bool
-	IsPause     bool // the page asks why, and for how long
+	IsPause     bool // the page also asks for a reason and a duration
 	AsksForKey  bool
 	Back        string
-	Dismiss     string // the text of the link back, if "Cancel" would mislead
+	Dismiss     string // the back link's label, where "Cancel" would be ambiguous
 	TryOne      string // the URL that redrives only the first event
 	Order       *orderWarning
 }
 
-// loadConfirm returns the question before an action.
 func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	a, ok := actions[v.Query.Get("action")]
 	s, err := parseSelection(v.Query)
