@@ -304,8 +304,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))
 	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // with a revision, logIgnored warns instead
-		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; "+
-			"upgrade the store, or the process that owns its directory, and restart this one")
+		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; upgrade the store")
 	}
 	// Do this even after an error above, because a retried call would no longer see the rate change.
 	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), err)

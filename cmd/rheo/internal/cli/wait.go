@@ -84,7 +84,7 @@ func (a *app) waitForGroup(ctx context.Context, group *rheo.Group, r *waitReques
 	reports.Wait()
 	if errors.Is(waitErr, rheo.ErrDeadLetter) {
 		command := a.formatCommand("dead-letters", quoteWord(group.Stream().Name()), quoteWord(group.Name()))
-		return withAdvice(waitErr, "Fix the cause, redrive the dead letters, and wait again. To see them:\n  %s", command)
+		return withAdvice(waitErr, "Fix the cause, redeliver the dead letters, and wait again. To see them:\n  %s", command)
 	}
 	if waitErr != nil && !errors.Is(waitErr, rheo.ErrNotFound) {
 		return waitErr
