@@ -9,15 +9,28 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/wording"
+	"github.com/rheo-go/rheo/store"
 )
 
 // This file finds failures: open circuit breakers, events that are retried, dead letters and missed events.
 
-const retryAdvice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
-
-// blockedAdvice replaces retryAdvice under StrictOrder, where nothing but an operator ends an event's retries.
-const blockedAdvice = `If an event can never succeed, skip it with "rheo give-up --id". Otherwise, fix the cause, and the ` +
-	"consumers will continue in order by themselves. To skip the remaining backoff:"
+// adviseRetry adds the advice to a finding about failing events.
+func (d *diagnosis) adviseRetry(f *Finding) {
+	// Under StrictOrder, an event whose handler has misused its transaction gets the longest possible delay, because a
+	// retry could repeat its effect.
+	isStopped := func(e rheo.PendingEvent) bool { return e.Attempts > 0 && e.Until.Sub(d.Now) > store.MaxDelay/2 }
+	f.Advice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
+	f.Command = d.command("retry-now")
+	switch {
+	case d.g.Config.StrictOrder && slices.ContainsFunc(d.Pending, isStopped):
+		f.Advice = `Some events are waiting for you, and retrying them may repeat their effects. Read each one's error, and then ` +
+			`run "rheo give-up --id" or "rheo retry-now --id". To see them:`
+		f.Command = d.command("pending")
+	case f.Cause == KeyBlocked:
+		f.Advice = `If an event can never succeed, skip it with "rheo give-up --id". Otherwise, fix the cause, and the ` +
+			"consumers will continue in order by themselves. To skip the remaining backoff:"
+	}
+}
 
 // doOthersGoOn reports whether calls have just succeeded, and no circuit breaker has opened since.
 func (d *diagnosis) doOthersGoOn() bool {
@@ -66,7 +79,8 @@ func (d *diagnosis) checkOutage() {
 	if !d.isOutage() {
 		return
 	}
-	f := Finding{Cause: AllFailing, Severity: Warning, Summary: "is failing on all events", Advice: retryAdvice, Command: d.command("retry-now")}
+	f := Finding{Cause: AllFailing, Severity: Warning, Summary: "is failing on all events"}
+	d.adviseRetry(&f)
 	if d.hasProgressWithin(quietTime) && d.verdict == Critical {
 		f.Summary = "is failing on nearly all events"
 	}
@@ -95,8 +109,9 @@ func (d *diagnosis) checkHolds() {
 	f := Finding{
 		Cause: SomeFailing, Severity: Warning, Summary: "has an open circuit breaker for " + holds.Subject(),
 		Detail: joinSentences(d.describeLastProgress(), "The affected events have been failing since "+d.formatTime(holds.Since())+":"),
-		Error:  first.Reason, Advice: retryAdvice, Command: d.command("retry-now"),
+		Error:  first.Reason,
 	}
+	d.adviseRetry(&f)
 	if first.Kind == rheo.HoldEverything {
 		f.Summary += fmt.Sprintf(" in process %.60q", first.Consumer)
 	}
@@ -127,14 +142,11 @@ func (d *diagnosis) checkRetries() {
 	if count <= 0 || d.hasFinding(AllFailing) {
 		return
 	}
-	f := Finding{
-		Cause: Retrying, Severity: Info, Summary: "keeps failing on " + wording.Count(count, "event"),
-		Advice: retryAdvice, Command: d.command("retry-now"),
-	}
+	f := Finding{Cause: Retrying, Severity: Info, Summary: "keeps failing on " + wording.Count(count, "event")}
 	if d.g.Config.StrictOrder {
 		f.Cause = KeyBlocked
-		f.Advice = blockedAdvice
 	}
+	d.adviseRetry(&f)
 	if d.keepsFailing() || slices.ContainsFunc(failing, func(e *rheo.PendingEvent) bool { return e.Until.Sub(d.Now) >= normalAge }) {
 		f.Severity = Warning
 	}
