@@ -15,9 +15,9 @@ import (
 
 // An action, such as a redrive, takes three requests:
 //
-//	1. A page offers a button, whose URL selects the events; see selection.go.
-//	2. The button leads to a confirmation that says what will happen; see confirm.go.
-//	3. Confirming sends a POST request, which performs the action and redirects back.
+//  1. A page offers a button, whose URL selects the events; see selection.go.
+//  2. The button leads to a confirmation that says what will happen; see confirm.go.
+//  3. Confirming sends a POST request, which performs the action and redirects back.
 //
 // Read-only users see the equivalent rheo command instead of the button.
 

@@ -89,7 +89,7 @@ func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.F
 		if err != nil {
 			return n, false, err
 		}
-		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // unreached events will be delivered anyway
+		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // later ones need no replay
 			n++
 		}
 	}

@@ -151,11 +151,11 @@ const (
 	ProcessFailing     Cause = "process_failing"     // calls fail in some processes, and succeed in the others
 	Released           Cause = "released"            // handlers keep releasing the same events
 	ConcurrencyLimited Cause = "concurrency_limited" // events are held back by MaxConcurrent
-	LimitIgnored       Cause = "limit_ignored"       // a process runs a version of Rheo that ignores MaxConcurrent or StrictOrder
-	FilterConflict     Cause = "filter_conflict"     // the stored filter excludes events that a running process asks for
+	LimitIgnored       Cause = "limit_ignored"       // an old process ignores MaxConcurrent or StrictOrder
+	FilterConflict     Cause = "filter_conflict"     // the stored filter excludes events that a process wants
 	ScheduleLate       Cause = "schedule_late"       // scheduled events are overdue although consumers are running
 	NoProgress         Cause = "no_progress"         // work is not getting done, and no other cause explains it
-	StoreSlow          Cause = "store_slow"          // events are waiting while handlers are idle, and store calls are slow
+	StoreSlow          Cause = "store_slow"          // handlers are idle because store calls are slow
 	Incomplete         Cause = "incomplete"          // the store did not return all details of the group
 	KeyBlocked         Cause = "key_blocked"         // failing events block their keys or partitions under StrictOrder
 )

@@ -63,7 +63,8 @@ func (d *diagnosis) hasFewFailing() bool {
 	}
 	isTried := d.failed+d.g.PutOff > 0 || d.g.InFlight == d.work.due || d.calls.CountResults() > 0 || d.waitsAgain()
 	due := d.work.due
-	if d.g.Config.StrictOrder && d.g.Config.Ordering == rheo.OrderingKey { // a blocked key counts once, however many events wait
+	// A blocked key counts once, however many events are waiting behind it.
+	if d.g.Config.StrictOrder && d.g.Config.Ordering == rheo.OrderingKey {
 		due -= max(0, d.work.counts[afterFailure]-d.failed)
 	}
 	return d.hasConsumer() && isTried && due <= fewEvents && d.work.late < overdueAge
