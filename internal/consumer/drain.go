@@ -20,11 +20,12 @@ import (
 // drain ends at the first of these:
 //
 //   - A fetch finds nothing, and no backlog event was in flight when it began: such an event may block the next one of its key. This rule is off
-//     with a rate per key, an incident or a short throttle (drain_throttle.go), because events may then be due in a moment.
+//     with a rate per key or an incident, because events may then be due in a moment.
 //   - Each partition has only other work: events that were appended since the start, or that the drain has tried (drain_lull.go).
 //   - A rate limit has kept all events from the handlers for DrainWait, an incident for 7 seconds (drain_deferred.go),
 //     or anything else for 3 seconds.
-//   - The whole group is throttled for longer than DrainWait, and the run has no leases.
+//
+// A throttle may postpone these rules, or end the drain earlier (drain_throttle.go).
 //
 // Before it ends, it turns to the events that have outlasted an earlier deadline (drain_deadline.go).
 //
@@ -79,7 +80,7 @@ func (d *Drain) adoptBacklog(backlog Backlog, partitions []int) {
 	if !d.deadline.at.IsZero() {
 		d.leftovers = newLeftovers(backlog.Leftovers, d.open)
 	}
-	d.throttles.noteStored(backlog.Throttles, d.wait)
+	d.throttles.noteStored(backlog.Throttles)
 }
 
 // DrainCounts has the fields of rheo.DrainResult that the run knows.
@@ -151,7 +152,7 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 			d.deferred.noteDecision(l, decision)
 		}
 		if decision.IsThrottle && decision.Delay > 0 {
-			d.tried[l.Place()] = !d.throttles.noteThrottle(&batch[i], d.wait)
+			d.tried[l.Place()] = !d.throttles.noteThrottle(&batch[i])
 			continue
 		}
 		// A handler that returns rheo.Continue has done one step of a long job. That is progress, and the drain still owes it the next step.
@@ -276,13 +277,12 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 	if !slices.ContainsFunc(leases, d.delaysWakeUp) && d.wakeIfDue(ctx, next) { // it has made deferred events due
 		return drainNeedsFetch
 	}
-	throttles := d.readThrottles()
-	if throttles.stopsAll && len(leases) == 0 {
-		return drainIsOver
+	step := d.followThrottles(len(leases) > 0, next)
+	if step != drainGoesOn {
+		return step
 	}
-	wasThrottled := d.fetchedAt.Before(throttles.until)
 	// An empty fetch proves nothing if backlog events were in flight: once they are finished, the next events of their keys become due.
-	if d.isEmpty && !d.mayUnblock && !wasThrottled && !d.expectsEvents() {
+	if d.isEmpty && !d.mayUnblock && !d.expectsEvents() {
 		return drainIsOver
 	}
 	// A limit may allow no fetch for long, although the backlog is done.
@@ -301,13 +301,6 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 	next.room = true // also wake up when a lease ends, because it may have been the last work of the drain
 	if d.hasWaitedEnough(slices.ContainsFunc(leases, d.isActive), next) {
 		return drainIsOver
-	}
-	if d.isEmpty && wasThrottled {
-		if !throttles.isWaiting() {
-			d.isEmpty = false
-			return drainNeedsFetch
-		}
-		next.endBy(throttles.until)
 	}
 	if d.isEmpty && d.mayUnblock && !slices.ContainsFunc(leases, d.wasInLog) { // only another fetch can tell
 		d.mayUnblock = false
@@ -339,7 +332,7 @@ func (d *Drain) hasWaitedEnough(isActive bool, next *waitFor) bool {
 	if d.owner.hasIncident() {
 		longest = max(longest, drainProbeTime)
 	}
-	end := timing.Later(d.idleSince.Add(longest), d.throttles.until.Add(throttleMargin)) // leaves time for a fetch
+	end := d.throttles.postponeEnd(d.idleSince.Add(longest))
 	next.endBy(end)
 	next.endBy(time.Now().Add(drainIdleTime))
 	return !time.Now().Before(end)

@@ -91,7 +91,7 @@ func (d *Drain) isDone(p *PartitionInfo) bool {
 	if d.owner.hasIncident() && time.Since(current.began) < drainProbeTime {
 		return false
 	}
-	if d.throttles.isWaiting() { // throttled events have had no turn either
+	if d.throttles.isAwaited { // throttled events have had no turn either
 		return false
 	}
 	return max(current.delivered, p.Cursor-current.cursor) > current.length // the cursor also counts events that were skipped

@@ -8,56 +8,88 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// While a key is throttled, fetches find nothing. A drain waits for that if the throttle ends within DrainWait.
-// Throttles add up until an event of the backlog makes progress, so a service that always answers "in a second" does
-// not keep a drain running.
+// Fetches skip a throttled key or group, so a drain could mistake a throttle for the end of its backlog. This file has
+// the whole rule for throttles:
+//
+//   - The drain waits for a throttle that ends within DrainWait, and then fetches again. Until that fetch, it is ended
+//     neither by an empty fetch (followThrottles), nor by idle handlers (postponeEnd), nor by a lull (isAwaited).
+//   - It leaves the events of a longer throttle to the next run. If that throttle stops the whole group, the drain ends
+//     as soon as it has no leases.
+//
+// Consecutive throttles count as one until an event of the backlog makes progress. Otherwise a service that always
+// answers "try again in a second" would keep a drain running forever.
 
-// throttleMargin covers the time that the store needs to get a throttle, and the limiter to notice its end.
+// throttleMargin covers the time that the store needs to save a throttle, and the limiter to notice its end.
 const throttleMargin = time.Second
 
-// drainThrottles has the throttles that a drain waits for. Drain.mu guards it.
+// drainThrottles tracks the throttles that a drain has seen. Drain.mu guards it.
 type drainThrottles struct {
-	since    time.Time // the first throttle after the last progress
-	until    time.Time // a fetch that begins before may miss throttled events
-	stopsAll bool      // the whole group is throttled for too long
+	maxWait    time.Duration // ConsumerOptions.DrainWait
+	firstAt    time.Time     // when the first throttle since the last progress began
+	endsAt     time.Time     // when all awaited throttles have ended, including throttleMargin
+	isAwaited  bool          // the drain has yet to fetch after endsAt
+	stopsGroup bool          // the whole group is throttled for longer than maxWait
 }
 
-func (t *drainThrottles) expect(end time.Time) {
-	t.until = timing.Later(t.until, end.Add(throttleMargin))
-}
-
-// noteStored takes the ends of the throttles that the drain finds at its start.
-func (t *drainThrottles) noteStored(ends []time.Time, wait time.Duration) {
+// noteStored takes the ends of the throttles that the drain finds in the store at its start.
+func (t *drainThrottles) noteStored(ends []time.Time) {
 	for _, end := range ends {
-		if time.Until(end) <= wait {
-			t.expect(end)
+		if time.Until(end) <= t.maxWait {
+			t.await(end)
 		}
 	}
 }
 
-func (t *drainThrottles) isWaiting() bool { return time.Now().Before(t.until) }
-
-// noteThrottle reports whether the drain waits for the throttle that a handler has returned.
-func (t *drainThrottles) noteThrottle(s *lease.Settlement, wait time.Duration) bool {
+// noteThrottle takes a throttle that a handler has returned, and reports whether the drain waits for it.
+func (t *drainThrottles) noteThrottle(s *lease.Settlement) bool {
 	now := time.Now()
-	t.since = cmp.Or(t.since, now)
+	t.firstAt = cmp.Or(t.firstAt, now)
 	end := now.Add(s.Decision.Delay)
-	if end.Sub(t.since) > wait {
-		// The throttle of an event without a key stops the whole group. This repeats findThrottle of package limiter.
-		t.stopsAll = t.stopsAll || s.Decision.IsForGroup || s.Lease.Key == ""
-		return false
+	if end.Sub(t.firstAt) <= t.maxWait {
+		t.await(end)
+		return true
 	}
-	t.expect(end)
-	return true
+	if s.Decision.IsForGroup || s.Lease.Key == "" { // as in limiter.findThrottle, an event without a key stops the group
+		t.stopsGroup = true
+	}
+	return false
 }
 
+func (t *drainThrottles) await(end time.Time) {
+	t.endsAt = timing.Later(t.endsAt, end.Add(throttleMargin))
+	t.isAwaited = true
+}
+
+// noteProgress makes the next throttle count from its own start.
 func (t *drainThrottles) noteProgress() {
-	t.since = time.Time{}
-	t.stopsAll = false
+	t.firstAt = time.Time{}
+	t.stopsGroup = false
 }
 
-func (d *Drain) readThrottles() drainThrottles {
+// postponeEnd delays the time at which an idle drain gives up, to leave room for a fetch after the awaited throttles.
+func (t *drainThrottles) postponeEnd(end time.Time) time.Time {
+	return timing.Later(end, t.endsAt.Add(throttleMargin))
+}
+
+// followThrottles returns drainGoesOn if the drain's other rules should choose the next step. It may shorten next, the
+// fetch loop's coming wait, which is nil if the loop continues at once.
+func (d *Drain) followThrottles(hasLeases bool, next *waitFor) drainStep {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.throttles
+	t := &d.throttles
+	if t.stopsGroup && !hasLeases {
+		return drainIsOver
+	}
+	if !t.isAwaited {
+		return drainGoesOn
+	}
+	d.distrustEmptyFetch()
+	if !time.Now().Before(t.endsAt) {
+		t.isAwaited = false
+		return drainNeedsFetch
+	}
+	if next != nil {
+		next.endBy(t.endsAt)
+	}
+	return drainGoesOn
 }
