@@ -46,3 +46,20 @@ func TestOnlyBacklogsOfKeysNeedRoundRobin(t *testing.T) {
 		})
 	}
 }
+
+func TestRoundRobinNeedsEnoughEventsOfFewEnoughKeys(t *testing.T) {
+	t.Parallel()
+	for keys, events := range map[int]int{2: minBacklogEvents - 1, 1_000_000: 2 * maxBacklogKeys} {
+		synctest.Test(t, func(t *testing.T) {
+			var backlogs keyBacklogs
+			for i := range events {
+				l := &lease.Lease{Key: fmt.Sprint(i % keys)}
+				l.Event.Sequence = int64(1 + i)
+				backlogs.noteFetch(time.Now(), 1, &fetchResult{batches: [][]*lease.Lease{{l}}})
+			}
+			if backlogs.needRoundRobin || len(backlogs.keys) > maxBacklogKeys+1 {
+				t.Errorf("after %d events, round-robin is %v, and it remembers %d keys", events, backlogs.needRoundRobin, len(backlogs.keys))
+			}
+		})
+	}
+}

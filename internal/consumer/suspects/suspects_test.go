@@ -90,3 +90,63 @@ func TestYieldAtStandstill(t *testing.T) {
 		}
 	}
 }
+
+var testStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// beginIsolation returns a consumer that began to isolate suspects at testStart, and another one of its process.
+func beginIsolation() (isolating, other *Consumer) {
+	process := new(Process)
+	random := rand.New(rand.NewPCG(1, 2))
+	isolating = NewConsumer(process, random)
+	isolating.Found(testStart)
+	for range 2 { // it makes room, and then stops the process
+		isolating.Next(Status{HasFreeHandler: true}, testStart)
+	}
+	return isolating, NewConsumer(process, random)
+}
+
+func TestCooldownFollowsTheIsolation(t *testing.T) {
+	t.Parallel()
+	for length, want := range map[time.Duration]time.Duration{2 * time.Second: 6 * time.Second, time.Minute: time.Minute} {
+		c, _ := beginIsolation()
+		end := testStart.Add(length)
+		c.Stop(end)
+		step := c.Next(Status{}, end)
+		if step.Action != Work || step.Until.Sub(end) != want {
+			t.Errorf("after an isolation of %v: %+v, want a cooldown of %v", length, step, want)
+		}
+	}
+}
+
+func TestConsumerWithoutFreeHandlerLetsOthersFetch(t *testing.T) {
+	t.Parallel()
+	c, other := beginIsolation()
+	if other.MayFetch() {
+		t.Fatal("the isolation has not begun")
+	}
+	c.Next(Status{HasFreeHandler: false}, testStart)
+	if !other.MayFetch() {
+		t.Error("the other consumer waits for handlers that may work for hours")
+	}
+}
+
+func TestStandstillNeedsPeersAndNewEvents(t *testing.T) {
+	t.Parallel()
+	for _, progress := range []Progress{{HasNew: true}, {HasOthers: true}} {
+		if isStandstill(progress, progress) {
+			t.Errorf("%+v counts as a standstill", progress)
+		}
+	}
+}
+
+// Processes that polled at the same time would all yield, although one is enough.
+func TestSecondPollsAreSpread(t *testing.T) {
+	t.Parallel()
+	c, other := beginIsolation()
+	other.watch.begin(testStart)
+	c.NoteProgress(nil, testStart)
+	other.NoteProgress(nil, testStart)
+	if c.watch.nextPoll.Equal(other.watch.nextPoll) {
+		t.Errorf("both poll at %v", c.watch.nextPoll)
+	}
+}
