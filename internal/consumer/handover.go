@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -27,10 +28,9 @@ const (
 	// minHeadStart is how long a run keeps handing over the same attempt if peers poll once per second, or more often.
 	minHeadStart = 3 * time.Second
 
-	// A run counts as failing after failingCalls failures in a row, spread over at least failingTime. The count alone
-	// would often be reached by chance in a busy group.
-	failingCalls = 3
-	failingTime  = 5 * time.Second
+	// A run counts as failing when all its calls have failed for failingTime. A number of failures in a row would often
+	// be reached by chance in a busy group.
+	failingTime = 5 * time.Second
 	// After failingMemory without a call, a failing run competes with its peers again, because it may have recovered.
 	failingMemory = 30 * time.Second
 )
@@ -44,9 +44,7 @@ type failures struct {
 	visibleAt     time.Time // when the latest released events can be fetched again
 	pollsResumeAt time.Time // when each peer has had time to poll for those events
 
-	// The failures since the last success.
-	inRow           int
-	firstAt, lastAt time.Time
+	firstAt, lastAt time.Time // of the failures since the last success; firstAt is zero if there are none
 }
 
 type failedEvent struct {
@@ -65,7 +63,7 @@ func (f *failures) noteResults(batch []lease.Settlement) {
 		s := &batch[i]
 		switch {
 		case s.Decision.Outcome == store.Acknowledge, s.Decision.Continues:
-			f.inRow = 0
+			f.firstAt = time.Time{}
 			f.succeededAt = time.Now()
 			delete(f.events, s.Lease.Place())
 		case s.Decision.Outcome == store.Retry:
@@ -76,28 +74,21 @@ func (f *failures) noteResults(batch []lease.Settlement) {
 
 func (f *failures) addFailure(l *lease.Lease) {
 	f.lastAt = time.Now()
-	if f.inRow == 0 {
-		f.firstAt = f.lastAt
-	}
-	f.inRow++
+	f.firstAt = cmp.Or(f.firstAt, f.lastAt)
 
 	// A run does not learn which events its peers have finished, so it forgets all events when it has too many.
 	if f.events == nil || len(f.events) >= maxRetries {
 		f.events = make(map[store.Place]failedEvent)
 	}
-	event := failedEvent{firstFailedAt: f.lastAt, failedAttempt: l.Event.Attempt}
-	earlier, ok := f.events[l.Place()]
-	if ok && earlier.failedAttempt < l.Event.Attempt { // otherwise the event has been redriven or replayed since
-		event.firstFailedAt = earlier.firstFailedAt
-	}
-	f.events[l.Place()] = event
+	firstFailedAt := cmp.Or(f.events[l.Place()].firstFailedAt, f.lastAt)
+	f.events[l.Place()] = failedEvent{firstFailedAt: firstFailedAt, failedAttempt: l.Event.Attempt}
 }
 
 // isFailing reports whether all recent calls of the run have failed.
 func (f *failures) isFailing() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.inRow >= failingCalls && f.lastAt.Sub(f.firstAt) >= failingTime && time.Since(f.lastAt) < failingMemory
+	return !f.firstAt.IsZero() && f.lastAt.Sub(f.firstAt) >= failingTime && time.Since(f.lastAt) < failingMemory
 }
 
 // mayBeAtFault reports whether an earlier attempt at the event failed in this run, and a peer should try it next.

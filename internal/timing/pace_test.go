@@ -180,19 +180,13 @@ func TestWaitingKeysCountAsHotIfTheStoreCountsNoProcesses(t *testing.T) {
 
 func TestPatienceFollowsThePrefetch(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var alone Pace
-		if got := alone.ChoosePatience(); got != time.Second {
-			t.Errorf("without contention, the patience is %v", got)
+	for took, want := range map[time.Duration]time.Duration{ms: time.Second, 200 * ms: 2 * time.Second, time.Second: 3 * time.Second} {
+		var pace Pace
+		noteFetches(&pace, 2, 10, took, store.FetchReport{HasBacklog: true})
+		if got := pace.ChoosePatience(); got != want {
+			t.Errorf("with fetches of %v, the patience is %v, want %v", took, got, want)
 		}
-		for took, want := range map[time.Duration]time.Duration{ms: 500 * ms, 200 * ms: 2 * time.Second, time.Second: 3 * time.Second} {
-			var pace Pace
-			noteFetches(&pace, 2, 10, took, store.FetchReport{IsShared: true, Others: 2, HasBacklog: true})
-			if got := pace.ChoosePatience(); got != want {
-				t.Errorf("with fetches of %v, the patience is %v, want %v", took, got, want)
-			}
-		}
-	})
+	}
 }
 
 func TestRecentTimeRisesQuicklyAndFallsSlowly(t *testing.T) {

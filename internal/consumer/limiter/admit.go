@@ -248,7 +248,6 @@ func (m *Limiter) refundUnstarted(ctx context.Context, g *grant) error {
 		}
 		g.charges[scope].Refund(s, begun[scope])
 	}
-	m.groupWait.noteRefund()
 	return m.callStore(ctx, func(ctx context.Context) error {
 		if err := m.group.Records.Edit(ctx, undo, slices.Collect(maps.Keys(g.charges))...); err != nil {
 			return err

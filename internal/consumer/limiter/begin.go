@@ -57,20 +57,16 @@ func (m *Limiter) mayHandleGroup(ctx context.Context) bool {
 		return last.mayHandle
 	}
 	began := time.Now()
-	limitBefore := m.config.Places.Limit()
 	isPaused, hasLimits, err := m.config.ReadStatus(ctx) // also gives Places the stored MaxConcurrent
 	hasNewLimits := hasLimits && !m.needsRecords()
-	hasNewMaxConcurrent := m.config.Places.Limit() != limitBefore
-	mayHandle := err == nil && !isPaused && !hasNewLimits && !hasNewMaxConcurrent
+	mayHandle := err == nil && !isPaused && !hasNewLimits
 	m.setStatus(mayHandle, began)
 	return mayHandle
 }
 
-// setStatus takes the answer of a call that has just returned. A refusal is cached only briefly, so that a resume takes effect soon.
+// setStatus takes the answer of a call that has just returned. A refusal does not delay a resume, because the next
+// fetch with events replaces it.
 func (m *Limiter) setStatus(mayHandle bool, callBegan time.Time) {
-	lasts := minStatusTime
-	if mayHandle {
-		lasts = max(lasts, statusTime-time.Since(callBegan))
-	}
+	lasts := max(statusTime-time.Since(callBegan), minStatusTime)
 	m.status.last.Store(&status{mayHandle: mayHandle, ends: time.Now().Add(lasts)})
 }

@@ -45,9 +45,6 @@ type groupWait struct {
 // noteOwnCharge ends the backoff, because this process has won the quota.
 func (w *groupWait) noteOwnCharge(start rates.Time) { *w = groupWait{ownStart: start} }
 
-// noteRefund allows a poll at once, because the group may have quota again.
-func (w *groupWait) noteRefund() { w.pollAt = time.Now() }
-
 // backOff delays the next poll after some failed calls in a row.
 func (w *groupWait) backOff(failures int) {
 	w.reason = reasons.StoreFails
@@ -193,10 +190,7 @@ func (m *Limiter) planTurns(wanted, perKey int) Plan {
 
 // NoteFetch takes the result of a fetch that began at the given time, and has leased so many events.
 func (m *Limiter) NoteFetch(plan Plan, began time.Time, leased int, report *store.FetchReport) {
-	hasNewRates := m.adoptLimits(report.Limits, began)
-	if hasNewRates { // the waits follow from the old rates
-		m.groupWait = groupWait{}
-	}
+	m.adoptLimits(report.Limits, began)
 	m.lastFetch.at = time.Now()
 	m.lastFetch.isOrdered = report.Ordering == "partition"
 	mustLookAhead := leased < plan.Max || m.rule.Rate.Events > 0 || m.hasMaxConcurrent() // otherwise a full fetch gets to the other keys by itself

@@ -147,18 +147,13 @@ func (m *Limiter) NextStep() timing.Deadline {
 }
 
 // adoptLimits takes the limits that a fetch has reported.
-func (m *Limiter) adoptLimits(limits store.Limits, fetchBegan time.Time) (hasNewRates bool) {
+func (m *Limiter) adoptLimits(limits store.Limits, fetchBegan time.Time) {
 	m.noteMaxConcurrent(limits.MaxConcurrent, fetchBegan)
 	m.mu.Lock()
 	limits.WaitsUntil = max(limits.WaitsUntil, m.group.Limits.WaitsUntil) // this process may have stored a throttle since the fetch began
 	m.group.Limits = limits
 	m.mu.Unlock()
-	rule := rates.Rule{Rate: limits.Rate, PerKey: limits.RatePerKey}
-	if rule == m.rule {
-		return false
-	}
-	m.rule = rule
-	return true
+	m.rule = rates.Rule{Rate: limits.Rate, PerKey: limits.RatePerKey}
 }
 
 // noteMaxConcurrent takes the limit that a fetch has reported. If there is none, only the group's settings prove that

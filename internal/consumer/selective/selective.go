@@ -19,10 +19,9 @@ import (
 )
 
 const (
-	// A group is selective if it has recently skipped more than skippedPerLeased events for each one that it has leased,
-	// and at least minSkipped. Other groups would gain too little to make up for the latency of the shared read.
+	// A group is selective if it has recently skipped more than skippedPerLeased events for each one that it has leased.
+	// Other groups would gain too little to make up for the latency of the shared read.
 	skippedPerLeased = 3
-	minSkipped       = 8
 	// recentEvents is about how many events count as recent.
 	recentEvents = 64
 )
@@ -92,7 +91,7 @@ func (s *Subscription) BeginFetch(ctx context.Context, filter []store.Predicate)
 		return
 	}
 	s.hasMatch.Store(false)
-	isSelective := len(filter) > 0 && s.skipped >= minSkipped && s.skipped > skippedPerLeased*s.leased
+	isSelective := len(filter) > 0 && s.skipped > skippedPerLeased*s.leased
 	if isSelective && s.hasOtherGroups() {
 		s.joinReader(ctx, filter)
 	} else {
