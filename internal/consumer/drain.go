@@ -22,7 +22,7 @@ import (
 //   - A fetch finds nothing, and no backlog event was in flight when it began: such an event may block the next one of its key. This rule is off
 //     with a rate per key or an incident, because events may then be due in a moment.
 //   - Each partition has only other work: events that were appended since the start, or that the drain has tried (drain_lull.go).
-//   - A rate limit has kept all events from the handlers for DrainWait, an incident for 7 seconds (drain_deferred.go),
+//   - A rate limit has kept all events from the handlers for DrainWait, an incident for 7 seconds,
 //     or anything else for 3 seconds.
 //
 // A throttle may postpone these rules, or end the drain earlier (drain_throttle.go).
@@ -54,7 +54,6 @@ type Drain struct {
 	mu        sync.Mutex           // handlers and the settler (which sends outcomes to the store) also use the next fields
 	tried     map[store.Place]bool // events that have had their attempt and will come again, and those that the ordering puts behind them
 	lulls     lulls
-	deferred  deferredEvents
 	idleSince time.Time // zero while handlers have work
 	deadline  drainDeadline
 	throttles drainThrottles
@@ -133,11 +132,6 @@ func (d *Drain) isActive(l *lease.Lease) bool {
 	return !l.IsProbe() && !waitsForRate
 }
 
-// delaysWakeUp reports whether the drain must wait for the event before it wakes deferred ones. It would miss one that the store does not have back yet.
-func (d *Drain) delaysWakeUp(l *lease.Lease) bool {
-	return d.wasInLog(l) && (d.isActive(l) || l.IsDeferring())
-}
-
 // noteDecisions takes what handlers, the circuit breaker and the limiter have decided. It never sees leases that lease.Manager releases unstarted.
 func (d *Drain) noteDecisions(batch []lease.Settlement) {
 	if d == nil {
@@ -148,9 +142,6 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 	for i := range batch {
 		l := batch[i].Lease
 		decision := &batch[i].Decision
-		if d.wasInLog(l) {
-			d.deferred.noteDecision(l, decision)
-		}
 		if decision.IsThrottle && decision.Delay > 0 {
 			d.tried[l.Place()] = !d.throttles.noteThrottle(&batch[i])
 			continue
@@ -225,12 +216,6 @@ func (d *Drain) noteFetch(leases []lease.Lease, report *store.FetchReport) {
 // distrustEmptyFetch keeps the last fetch from ending the drain. Call it after noteFetch.
 func (d *Drain) distrustEmptyFetch() { d.isEmpty = false }
 
-// expectWork restarts the measures that end a drain without progress. The caller holds the lock.
-func (d *Drain) expectWork() {
-	d.idleSince = time.Time{}
-	d.lulls.endAll()
-}
-
 // orderedQueue names events that are handled one after the other.
 type orderedQueue struct {
 	partition int
@@ -274,9 +259,6 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 		return drainGoesOn
 	}
 	leases := d.leases.List()
-	if !slices.ContainsFunc(leases, d.delaysWakeUp) && d.wakeIfDue(ctx, next) { // it has made deferred events due
-		return drainNeedsFetch
-	}
 	step := d.followThrottles(len(leases) > 0, next)
 	if step != drainGoesOn {
 		return step

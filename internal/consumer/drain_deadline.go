@@ -129,7 +129,8 @@ func (d *Drain) takePostponed() []store.Place {
 	state.maxAttempt = slices.Min(slices.Collect(maps.Keys(state.postponed)))
 	places := state.postponed[state.maxAttempt]
 	delete(state.postponed, state.maxAttempt)
-	d.expectWork()
+	d.idleSince = time.Time{}
+	clear(d.lulls)
 	d.distrustEmptyFetch()
 	slices.SortFunc(places, func(a, b store.Place) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))

@@ -37,8 +37,6 @@ func (l lulls) noteOtherWork(partition int) {
 	}
 }
 
-func (l lulls) endAll() { clear(l) }
-
 // openPartitions has the partitions from which a drain still fetches. Only the fetch loop uses it.
 type openPartitions map[int]bool
 

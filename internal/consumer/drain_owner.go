@@ -3,7 +3,6 @@ package consumer
 import (
 	"context"
 
-	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -16,8 +15,6 @@ type drainOwner interface {
 	readPartitions(ctx context.Context) []PartitionInfo
 	// fetchOnlyFrom replaces the partitions of further fetches. An empty list means all.
 	fetchOnlyFrom(partitions []int)
-	// wakeDeferred makes the events due that the circuit breaker has deferred. It does nothing if the store cannot do that.
-	wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error
 	// retryNow ends the delay of events that have failed.
 	retryNow(ctx context.Context, ranges map[int][]store.Range) error
 	// isDisturbed reports whether the run cannot tell what is due: suspects are handled, its Health has an error, or it
@@ -43,16 +40,6 @@ func (r *Run) readPartitions(ctx context.Context) []PartitionInfo {
 		return nil
 	}
 	return info.Partitions
-}
-
-func (r *Run) wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error {
-	if !r.Client.store.Capabilities().WakesHeld {
-		return nil
-	}
-	ctx, end := r.fetches.WithTimeout(ctx, timing.MaxCallTime)
-	defer end()
-	_, err := r.repairGroup(ctx, store.RepairRequest{Action: store.Wake, Ranges: ranges})
-	return err
 }
 
 func (r *Run) retryNow(ctx context.Context, ranges map[int][]store.Range) error {

@@ -19,19 +19,13 @@ type drainBed struct {
 	*testbed
 	d *Drain
 
-	isLimit, hasTrouble bool
-	wakeErr             error
-	woken, retried      []store.Range // of partition 0
+	hasLimit, hasTrouble bool
+	retried              []store.Range // of partition 0
 }
 
 func (b *drainBed) readPartitions(context.Context) []PartitionInfo { return nil }
-func (b *drainBed) isLimited() bool                                { return b.isLimit }
+func (b *drainBed) isLimited() bool                                { return b.hasLimit }
 func (b *drainBed) hasIncident() bool                              { return b.hasTrouble }
-
-func (b *drainBed) wakeDeferred(_ context.Context, ranges map[int][]store.Range) error {
-	b.woken = append(b.woken, ranges[0]...)
-	return b.wakeErr
-}
 
 func (b *drainBed) retryNow(_ context.Context, ranges map[int][]store.Range) error {
 	b.retried = append(b.retried, ranges[0]...)
@@ -86,7 +80,7 @@ func TestDrainEndsAfterAFetchWithoutEvents(t *testing.T) {
 		"a suspect":          {prepare: func(b *drainBed) { b.isolation.noteFound() }, want: time.Hour},
 		"an event in flight": {prepare: func(b *drainBed) { b.giveLeases(1) }, want: time.Hour},
 		"an event that waits for its rate": {want: time.Minute, prepare: func(b *drainBed) {
-			b.isLimit = true
+			b.hasLimit = true
 			b.giveLeases(1)
 		}},
 	} {
@@ -148,34 +142,6 @@ func TestLullEndsAPartitionOnceAllEventsHadTheirTurn(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestDrainWakesDeferredEventsUntilItSucceeds(t *testing.T) {
-	t.Parallel()
-	withDrain(t, GroupConfig{}, func(b *drainBed) {
-		b.hasTrouble = true
-		b.wakeErr = errkind.ErrUnavailable
-		leases := b.prepareEvents(2)
-		b.decide(leases[0], lease.Decision{Outcome: store.Release, IsDeferred: true})
-		leases[1].SetProbe(true)
-		b.decide(leases[1], lease.Decision{Outcome: store.Acknowledge})
-		for want := range 3 { // at first, it leaves the waking to the circuit breaker
-			b.d.takeStep(b.t.Context(), &waitFor{})
-			if len(b.woken) != want {
-				b.t.Errorf("%d wake-ups, want %d", len(b.woken), want)
-			}
-			time.Sleep(drainWakeDelay)
-		}
-
-		probe := b.giveLeases(1)[0]
-		probe.SetProbe(true)
-		probe.GiveBack()
-		b.leases.Submit(lease.Settlement{Lease: probe, Decision: lease.Decision{Outcome: store.Release, IsDeferred: true}})
-		b.d.takeStep(b.t.Context(), &waitFor{})
-		if len(b.woken) != 2 {
-			b.t.Error("a wake-up has overtaken a deferral on its way to the store")
-		}
-	})
 }
 
 func TestDrainPrefersLeftoversOnlyAtItsStart(t *testing.T) {

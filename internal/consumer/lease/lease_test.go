@@ -84,7 +84,6 @@ func TestLeaseStates(t *testing.T) {
 		queued:    {"begin", "decide", "giveBack", "remove", "takeAway"},
 		working:   {"decide", "remove", "takeAway"},
 		decided:   {"remove"},
-		deferring: {"remove"},
 		finishing: {"remove"},
 		confirmed: {"remove"},
 	} {

@@ -42,11 +42,8 @@ type Settlement struct {
 // that the store must have finished first. The caller holds the settler's lock, so that event is always ahead of this one in the queue.
 func markSubmitted(item *Settlement) {
 	item.after = item.Lease.settlesAfter()
-	switch {
-	case !item.Decision.ComesAgain():
+	if !item.Decision.ComesAgain() {
 		item.Lease.take(submitFinish) // an acknowledgement or rejection, so the next event may name this one in its after
-	case item.Decision.IsDeferred:
-		item.Lease.take(submitDefer) // the circuit breaker has chosen the delay
 	}
 }
 

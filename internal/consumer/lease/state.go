@@ -17,8 +17,7 @@ const (
 	working              // a handler has it, or a caller of Receive
 	decided              // it is known how to settle the lease, or the lease was lost
 
-	// The settler sends outcomes to the store. An ordinary retry or release stays decided meanwhile.
-	deferring // the settler has an outcome that postpones the event, with a delay that an open circuit breaker has chosen
+	// The settler sends outcomes to the store. A retry or release stays decided meanwhile.
 	finishing // the settler has an outcome that finishes the event: an acknowledgement, or a rejection (a dead letter)
 	confirmed // the store has accepted that
 
@@ -37,7 +36,6 @@ const (
 	begin        step = iota // a handler or caller gets the event
 	giveBack                 // it is released before that
 	decide                   // its handler returns, or TakeAway cancels the handler
-	submitDefer              // the settler gets an outcome whose delay the circuit breaker has chosen
 	submitFinish             // the settler gets an acknowledgement or a rejection
 	confirm                  // the store has finished the event
 	remove                   // the manager forgets the lease
@@ -61,8 +59,7 @@ func to(next state) transition { return transition{next: next, isPossible: true}
 var transitions = [states][steps]transition{
 	queued:    {begin: to(working), giveBack: to(decided), decide: to(decided), remove: to(returned)},
 	working:   {decide: to(decided), remove: to(returned)},
-	decided:   {submitDefer: to(deferring), submitFinish: to(finishing), confirm: to(confirmed), remove: to(returned)},
-	deferring: {confirm: to(confirmed), remove: to(returned)},
+	decided:   {submitFinish: to(finishing), confirm: to(confirmed), remove: to(returned)},
 	finishing: {confirm: to(confirmed), remove: to(unconfirmed)},
 	confirmed: {remove: to(finished)},
 	returned:  {submitFinish: to(unconfirmed)}, // the lease was lost just after its handler had returned
@@ -92,10 +89,6 @@ func (l *Lease) IsDecided() bool {
 	s := l.state.load()
 	return s != queued && s != working
 }
-
-// IsDeferring reports whether the circuit breaker has deferred the event, and the store does not know that yet. A drain waits for
-// that before it makes deferred events due again.
-func (l *Lease) IsDeferring() bool { return l.state.load() == deferring }
 
 // wasToFinish reports whether the settler has got an acknowledgement or a rejection, even if the store has not accepted it.
 func (l *Lease) wasToFinish() bool {
