@@ -124,9 +124,9 @@ func (d *Dashboard) searchedLetters(ctx context.Context, s *selection) ([]failur
 }
 
 // findLettersAt reads only the dead letters at the given positions, ignoring duplicates.
-func (d *Dashboard) findLettersAt(ctx context.Context, id groupID, places []place) (found []failure, err error) {
-	for i, at := range places {
-		if slices.Contains(places[:i], at) {
+func (d *Dashboard) findLettersAt(ctx context.Context, id groupID, positions []position) (found []failure, err error) {
+	for i, at := range positions {
+		if slices.Contains(positions[:i], at) {
 			continue
 		}
 		for letter, err := range d.group(id).DeadLetters(ctx, at.filter()) {
@@ -149,14 +149,14 @@ func (d *Dashboard) retries(ctx context.Context, s *selection) ([]failure, error
 }
 
 // String formats the position for a URL.
-func (p place) String() string { return fmt.Sprintf("%d-%d", p.Partition, p.Sequence) }
+func (p position) String() string { return fmt.Sprintf("%d-%d", p.Partition, p.Sequence) }
 
-func placeOf(e *rheo.Event) place { return place{e.Partition, e.Sequence} }
+func positionOf(e *rheo.Event) position { return position{e.Partition, e.Sequence} }
 
-func parsePlace(text string) (p place, err error) {
+func parsePosition(text string) (p position, err error) {
 	partition, sequence, _ := strings.Cut(text, "-")
 	if p.Partition, err = strconv.Atoi(partition); err != nil {
-		return place{}, err
+		return position{}, err
 	}
 	p.Sequence, err = strconv.ParseInt(sequence, 10, 64)
 	return p, err

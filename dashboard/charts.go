@@ -236,6 +236,6 @@ func newRateChart(points []point, isFiltered bool) *chart {
 	if len(reported) > 1 && !points[len(points)-1].IsUnreported {
 		return newChart(title, reported, formatRate, handledSeries)
 	}
-	passed := series{"handled or skipped", func(p point) float64 { return p.Passed }}
-	return newChart(title, points, formatRate, passed, arriving)
+	finished := series{"handled or skipped", func(p point) float64 { return p.Finished }}
+	return newChart(title, points, formatRate, finished, arriving)
 }

@@ -67,7 +67,7 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 		page.Text += " " + replayable
 	}
 	if a.Name == redrive && len(chosen) > 1 && len(s.Events) == 0 {
-		page.TryOne = redrive + "?" + s.only(chosen[0].place).query().Encode()
+		page.TryOne = redrive + "?" + s.only(chosen[0].position).query().Encode()
 	}
 	return page, nil
 }
@@ -80,7 +80,7 @@ func (v *view) describeReplayable(ctx context.Context, stream string, letters []
 	}
 	removed := 0
 	for i := range letters {
-		at := letters[i].place
+		at := letters[i].position
 		if at.Partition < len(info.First) && at.Sequence < info.First[at.Partition] {
 			removed++
 		}

@@ -85,7 +85,7 @@ func New(client *rheo.Client, options *Options) *Dashboard {
 	}
 	d.options.Command = cmp.Or(d.options.Command, "rheo")
 	d.options.Logger = cmp.Or(d.options.Logger, slog.Default())
-	d.lifetime.Go(func() { d.noteProgress(d.lifetime.Context()) })
+	d.lifetime.Go(func() { d.sampleProgress(d.lifetime.Context()) })
 	return d
 }
 
@@ -93,8 +93,8 @@ func New(client *rheo.Client, options *Options) *Dashboard {
 // would otherwise wait for the live updates of open pages to end.
 func (d *Dashboard) Close() { d.lifetime.Close() }
 
-// noteProgress samples every group's progress once a minute for the charts, until ctx is cancelled.
-func (d *Dashboard) noteProgress(ctx context.Context) {
+// sampleProgress samples every group's progress once a minute for the charts, until ctx is cancelled.
+func (d *Dashboard) sampleProgress(ctx context.Context) {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {

@@ -175,13 +175,13 @@ func (v *view) offerRepairs(s selection, letters []failure) []offer {
 		return offers
 	}
 	return append([]offer{{
-		Label: "Try one first", URL: redrive + "?" + s.only(letters[0].place).query().Encode(), IsPost: true, IsMain: true, CanClick: true,
+		Label: "Try one first", URL: redrive + "?" + s.only(letters[0].position).query().Encode(), IsPost: true, IsMain: true, CanClick: true,
 	}}, offers...)
 }
 
 // deadLetterURL returns the URL of the current page with f selected.
 func (v *view) deadLetterURL(f *failure) string {
-	q := url.Values{"event": {f.place.String()}, "of-stream": {f.Stream}, "of-group": {f.Group}}
+	q := url.Values{"event": {f.position.String()}, "of-stream": {f.Stream}, "of-group": {f.Group}}
 	for _, name := range []string{"stream", "group"} {
 		if value := v.Query.Get(name); value != "" {
 			q.Set(name, value)

@@ -75,7 +75,7 @@ func (d *Dashboard) sampleLetters(ctx context.Context, g *rheo.GroupInfo) (found
 func (f *failure) isRead() bool { return f.ID != "" }
 
 func newFailure(id groupID, e *rheo.Event, attempts int, reason string, at time.Time) failure {
-	return failure{groupID: id, place: placeOf(e), ID: e.ID, Type: e.Type, Key: e.Key, Attempts: attempts, Error: reason, At: at}
+	return failure{groupID: id, position: positionOf(e), ID: e.ID, Type: e.Type, Key: e.Key, Attempts: attempts, Error: reason, At: at}
 }
 
 // ignoreTimeout drops a timeout error if there are partial results to show.
@@ -102,10 +102,10 @@ func isRetry(e *rheo.PendingEvent) bool { return e.Consumer == "" && e.Attempts 
 
 func (d *Dashboard) group(id groupID) *rheo.Group { return d.client.Stream(id.Stream).Group(id.Group) }
 
-type place struct {
+type position struct {
 	Partition int
 	Sequence  int64
 }
 
 // event returns a stub with only the partition and sequence set, which is enough for Rheo to identify the event.
-func (p place) event() rheo.Event { return rheo.Event{Partition: p.Partition, Sequence: p.Sequence} }
+func (p position) event() rheo.Event { return rheo.Event{Partition: p.Partition, Sequence: p.Sequence} }

@@ -158,7 +158,7 @@ func describeSettings(g *rheo.GroupInfo) string {
 }
 
 // chooseStrips decides which partitions get a large diagram. With only a few partitions, all do. Otherwise only the
-// slowest troubled partitions do, and up to 128 partitions get a small diagram.
+// slowest late or blocked partitions do, and up to 128 partitions get a small diagram.
 func (v *view) chooseStrips(strips []strip) (large, small []strip, hidden int) {
 	const (
 		few  = 8
@@ -192,7 +192,7 @@ func (v *view) showRetries(reasons []*reason, mayGiveUp bool) []reasonView {
 	for i, r := range reasons {
 		views[i] = newReasonView(r, func(f *failure) string {
 			q := f.groupID.query()
-			q.Set("event", f.place.String())
+			q.Set("event", f.position.String())
 			return "group?" + q.Encode() + "#event"
 		})
 		if len(r.Failures) > 1 && mayGiveUp {

@@ -42,9 +42,9 @@ type point struct {
 	Appended, Handled float64
 	Unfinished        float64
 	HandlerTime       time.Duration // 0 if unknown
-	// Passed is the rate according to the store's counts, which include events that a filter skips. For a group with a
-	// filter, Handled must therefore come from the handlers' reports, and IsUnreported is true if there were none.
-	Passed       float64
+	// Finished is the rate according to the store's counts, which include events that a filter skips. For a group with
+	// a filter, Handled must therefore come from the handlers' reports, and IsUnreported is true if there were none.
+	Finished     float64
 	IsUnreported bool
 }
 
@@ -107,15 +107,15 @@ func (h *history) pointsOf(g *rheo.GroupInfo, stored []rheo.Sample) (points []po
 		p := point{
 			At: s.At, Unfinished: float64(s.Unfinished), HandlerTime: s.HandlerTime,
 			Appended: float64(max(0, appended)) / seconds,
-			Passed:   float64(max(0, finished)) / seconds,
+			Finished: float64(max(0, finished)) / seconds,
 		}
 		switch {
 		case s.SuccessRate != nil:
 			p.Handled = *s.SuccessRate
-		case hasFilter(g) && p.Passed > 0:
+		case hasFilter(g) && p.Finished > 0:
 			p.IsUnreported = true
 		default:
-			p.Handled = p.Passed
+			p.Handled = p.Finished
 		}
 		points = append(points, p)
 	}

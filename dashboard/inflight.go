@@ -44,7 +44,7 @@ func (d *Dashboard) listUnfinished(ctx context.Context, s *selection) ([]failure
 }
 
 func (v *view) offerGiveUp(id groupID, e *rheo.Event) offer {
-	o := v.offer(giveUpInFlight, selection{groupID: id}.only(placeOf(e)), failure{ID: e.ID})
+	o := v.offer(giveUpInFlight, selection{groupID: id}.only(positionOf(e)), failure{ID: e.ID})
 	o.Label = "Give up in " + id.Group + "…"
 	o.Why = "To stop the handler of " + id.Group
 	return o

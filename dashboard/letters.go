@@ -104,17 +104,17 @@ func (v *view) listLetters(ctx context.Context, page *lettersPage, q url.Values,
 	}
 	here := pageURL(number)
 	page.List = q.Encode()
-	at, _ := parsePlace(v.Query.Get("event"))
-	selected := max(0, slices.IndexFunc(letters[from:to], func(f failure) bool { return f.place == at }))
+	at, _ := parsePosition(v.Query.Get("event"))
+	selected := max(0, slices.IndexFunc(letters[from:to], func(f failure) bool { return f.position == at }))
 	for i := range to - from {
 		f := &letters[from+i]
-		page.Rows = append(page.Rows, shownFailure{failure: f, URL: here + "&event=" + f.place.String() + "#event", IsSelected: i == selected})
+		page.Rows = append(page.Rows, shownFailure{failure: f, URL: here + "&event=" + f.position.String() + "#event", IsSelected: i == selected})
 	}
 	f := page.Rows[selected].failure
-	if page.Event, err = v.showEvent(ctx, f.Stream, f.place, f); err != nil {
+	if page.Event, err = v.showEvent(ctx, f.Stream, f.position, f); err != nil {
 		return err
 	}
-	page.Event.Actions = v.offerRepairs(selection{groupID: f.groupID, List: page.List}.only(f.place), []failure{*f})
+	page.Event.Actions = v.offerRepairs(selection{groupID: f.groupID, List: page.List}.only(f.position), []failure{*f})
 	page.Form.Fields = listFields(page.Event.Event)
 	return nil
 }

@@ -182,7 +182,7 @@ func TestMaskedPayloads(t *testing.T) {
 			}
 			return bytes.Replace(mask.ShowPayload(e), []byte("total"), []byte("sum"), 1)
 		}
-		at := placeOf(&must(rheo.Collect(b.client.Stream("orders").Query(b.Context(), rheo.Filter{IDs: []string{"o-4"}}, nil)))[0]).String()
+		at := positionOf(&must(rheo.Collect(b.client.Stream("orders").Query(b.Context(), rheo.Filter{IDs: []string{"o-4"}}, nil)))[0]).String()
 		for _, path := range []string{
 			"dead-letters", "letters?key=c-4", "stream?stream=orders&columns=customer,payload", "stream?stream=orders&event=" + at,
 			"payload?stream=orders&event=" + at,

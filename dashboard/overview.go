@@ -76,7 +76,7 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 }
 
 // verdicts counts the groups by health. A group may fall into none of the categories, for example while catching up.
-type verdicts struct{ groups, troubled, keepUp, unchecked int }
+type verdicts struct{ groups, needAttention, keepUp, unchecked int }
 
 func (v *verdicts) add(report *diagnosis.Report) {
 	switch {
@@ -86,7 +86,7 @@ func (v *verdicts) add(report *diagnosis.Report) {
 	case report.Findings[0].Cause == diagnosis.Incomplete:
 		v.unchecked++
 	default:
-		v.troubled++
+		v.needAttention++
 	}
 }
 
@@ -100,12 +100,12 @@ func (v *verdicts) describe() (title, text string) {
 		return "Both groups are keeping up", ""
 	case v.keepUp == v.groups:
 		return "All " + formatNumber(v.groups) + " groups are keeping up", ""
-	case v.troubled == 0 && v.unchecked > 0:
+	case v.needAttention == 0 && v.unchecked > 0:
 		title = countOf(v.unchecked, "group") + " could not be checked"
-	case v.troubled == 0:
+	case v.needAttention == 0:
 		title = "No group needs attention"
 	default:
-		title = countVerb(int64(v.troubled), "group", "needs", "need") + " attention"
+		title = countVerb(int64(v.needAttention), "group", "needs", "need") + " attention"
 	}
 	if v.keepUp > 0 {
 		text = countVerb(int64(v.keepUp), "group", "is", "are") + " keeping up."
@@ -156,8 +156,8 @@ func (r *groupRow) OnlyRetries() bool {
 	return r.IsLate() && r.Paused == "" && r.WaitingForTime > 0 && r.NotReached+r.Ready == 0
 }
 
-// Say returns a label such as "3 events" if only delayed events make the group late, or else "".
-func (r *groupRow) Say() string {
+// LateLabel returns a label such as "3 events" if only delayed events make the group late, or else "".
+func (r *groupRow) LateLabel() string {
 	if r.OnlyRetries() {
 		return countOf(r.WaitingForTime+r.WaitingForKey, "event")
 	}

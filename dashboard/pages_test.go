@@ -62,7 +62,7 @@ func TestEvent(t *testing.T) {
 		must(orders.Append(ctx, rheo.Event{Type: "OrderShipped"}.CausedBy(paid)))
 		b.pass(time.Minute)
 		b.see("stream?stream=payments&event=0-1", "OrderPlaced</a>", "OrderShipped</a>")
-		at := url.QueryEscape(placeOf(&placed).String())
+		at := url.QueryEscape(positionOf(&placed).String())
 		b.see("stream?stream=orders&event="+at, "PaymentReceived</a>", "dead letter", "not reached")
 		if got := b.see("payload?stream=orders&event=" + at); got != `{"total":4}` {
 			t.Errorf("payload %s", got)

@@ -77,9 +77,9 @@ func TestActions(t *testing.T) {
 		}
 		expect(5, 1, 1)
 		letters := must(rheo.Collect(b.client.Stream("orders").Query(b.Context(), rheo.Filter{IDs: []string{"o-3", "o-4"}}, nil)))
-		post(redriveAll+"&event="+placeOf(&letters[0]).String(), "try?")
+		post(redriveAll+"&event="+positionOf(&letters[0]).String(), "try?")
 		expect(4, 0+1+1, 2)
-		post("discard?stream=orders&group=billing&event="+placeOf(&letters[1]).String(), "dead-letters?")
+		post("discard?stream=orders&group=billing&event="+positionOf(&letters[1]).String(), "dead-letters?")
 		expect(3, 2, 2)
 		post("give-up?stream=orders&group=billing&reason=card+service+is+down", "group?")
 		expect(4, 1, 1)
@@ -103,7 +103,7 @@ func TestTry(t *testing.T) {
 		group := b.client.Stream("orders").Group("billing")
 		letter := must(rheo.Collect(group.DeadLetters(b.Context(), rheo.Filter{IDs: []string{"o-3"}})))[0]
 		redriveOne := func() (next string) {
-			return b.send(http.MethodPost, redriveAll+"&event="+placeOf(&letter.Event).String(), "User", "nadia").Header().Get("Location")
+			return b.send(http.MethodPost, redriveAll+"&event="+positionOf(&letter.Event).String(), "User", "nadia").Header().Get("Location")
 		}
 		next := redriveOne()
 		b.see(next, "Waiting for a consumer", "Redrive the other 4")

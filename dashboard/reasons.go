@@ -16,7 +16,7 @@ import (
 // A failure is a dead letter, or an event that is waiting for a retry.
 type failure struct {
 	groupID
-	place
+	position
 	ID, Type, Key string
 	Attempts      int
 	Error         string
@@ -137,11 +137,11 @@ func newReasonView(r *reason, url func(f *failure) string) reasonView {
 func (v *view) selectFailure(ctx context.Context, reasons []reasonView, id groupID) (*eventView, error) {
 	selected := &reasons[0].Failures[0]
 	open := &reasons[0]
-	at, _ := parsePlace(v.Query.Get("event"))
+	at, _ := parsePosition(v.Query.Get("event"))
 	for i := range reasons {
 		r := &reasons[i]
 		for j := range r.Failures {
-			if r.groupID == id && r.Failures[j].place == at {
+			if r.groupID == id && r.Failures[j].position == at {
 				selected = &r.Failures[j]
 				open = r
 			}
@@ -151,5 +151,5 @@ func (v *view) selectFailure(ctx context.Context, reasons []reasonView, id group
 	for i := range open.Shown {
 		open.Shown[i].IsSelected = open.Shown[i].failure == selected
 	}
-	return v.showEvent(ctx, selected.Stream, selected.place, selected)
+	return v.showEvent(ctx, selected.Stream, selected.position, selected)
 }

@@ -102,12 +102,12 @@ func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.F
 
 // countKept counts the retained copies of trimmed events that match the filter and are pending or dead in the group.
 func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n int64, err error) {
-	isKept := make(map[place]bool)
+	isKept := make(map[position]bool)
 	for e, err := range group.Stream().KeptEvents(ctx, filter) {
 		if err != nil {
 			return 0, err
 		}
-		isKept[placeOf(&e)] = true
+		isKept[positionOf(&e)] = true
 	}
 	if len(isKept) == 0 {
 		return 0, nil
@@ -116,7 +116,7 @@ func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n in
 		if err != nil {
 			return n, err
 		}
-		if isKept[placeOf(&pending.Event)] {
+		if isKept[positionOf(&pending.Event)] {
 			n++
 		}
 	}
@@ -124,7 +124,7 @@ func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n in
 		if err != nil {
 			return n, err
 		}
-		if isKept[placeOf(&letter.Event)] {
+		if isKept[positionOf(&letter.Event)] {
 			n++
 		}
 	}

@@ -19,7 +19,7 @@ import (
 type selection struct {
 	groupID
 	// Events selects individual events, and takes precedence over Reason and Until.
-	Events []place
+	Events []position
 	// Reason only applies if HasReason is true, because an event can fail with an empty error message.
 	Reason    string
 	HasReason bool
@@ -63,9 +63,9 @@ func parseSelection(q url.Values) (selection, error) {
 	if q.Has("until") {
 		s.Until, err = time.Parse(time.RFC3339Nano, q.Get("until"))
 	}
-	s.Events = make([]place, len(q["event"]))
+	s.Events = make([]position, len(q["event"]))
 	for i := 0; i < len(s.Events) && err == nil; i++ {
-		s.Events[i], err = parsePlace(q["event"][i])
+		s.Events[i], err = parsePosition(q["event"][i])
 	}
 	if err != nil {
 		return selection{}, fmt.Errorf("%w: the link is malformed: %w", rheo.ErrInvalid, err)
@@ -74,8 +74,8 @@ func parseSelection(q url.Values) (selection, error) {
 }
 
 // only narrows the selection to one event. It keeps the other criteria, so that the next page can offer the rest.
-func (s selection) only(at place) selection {
-	s.Events = []place{at}
+func (s selection) only(at position) selection {
+	s.Events = []position{at}
 	return s
 }
 
@@ -100,7 +100,7 @@ func (s selection) filter(failures []failure) []failure {
 	return slices.DeleteFunc(slices.Clone(failures), func(f failure) bool {
 		switch {
 		case len(s.Events) > 0:
-			return !slices.Contains(s.Events, f.place)
+			return !slices.Contains(s.Events, f.position)
 		case !s.Until.IsZero() && f.At.After(s.Until):
 			return true
 		case !s.HasReason:

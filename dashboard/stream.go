@@ -54,7 +54,7 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	}
 	page := &streamPage{
 		Title: name, Info: s.StreamInfo, Keeps: describeRetention(&s.Config), Search: parseSearch(v.Query),
-		Tables: []groupTable{v.newGroupTable(s, 1)}, Parts: compareParts(&s.StreamInfo),
+		Tables: []groupTable{v.newGroupTable(s, 1)}, Parts: comparePartitions(&s.StreamInfo),
 	}
 	page.Changed = describeLastChange(s.Config.Revision, s.LastChange)
 	page.Advice = "Let the group catch up, or delete it if nobody needs it."
@@ -90,7 +90,7 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 		page.Older = "stream?" + q.Encode()
 	}
 	if text := v.Query.Get("event"); text != "" {
-		at, err := parsePlace(text)
+		at, err := parsePosition(text)
 		if err != nil {
 			return nil, fmt.Errorf("%w: there is no event %q", rheo.ErrNotFound, text)
 		}
@@ -247,12 +247,12 @@ func (p *streamPage) OverdueWidth() float64 {
 // URL returns the URL of the current page with e selected.
 func (p *streamPage) URL(e *rheo.Event) string {
 	q := p.query()
-	q.Set("event", placeOf(e).String())
+	q.Set("event", positionOf(e).String())
 	return "stream?" + q.Encode() + "#event"
 }
 
 func (p *streamPage) IsSelected(e *rheo.Event) bool {
-	return p.Event != nil && placeOf(&p.Event.Event) == placeOf(e)
+	return p.Event != nil && positionOf(&p.Event.Event) == positionOf(e)
 }
 
 func (n *newest) fields() []string {
@@ -301,8 +301,8 @@ type partitionShare struct {
 	Width  float64 // in percent of the largest partition
 }
 
-// compareParts returns the partitions' sizes if they are clearly skewed, or else nil.
-func compareParts(s *rheo.StreamInfo) []partitionShare {
+// comparePartitions returns the partitions' sizes if they are clearly skewed, or else nil.
+func comparePartitions(s *rheo.StreamInfo) []partitionShare {
 	const (
 		few    = 100
 		most   = 32

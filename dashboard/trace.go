@@ -113,7 +113,7 @@ type eventTrace struct {
 // traceEvent returns e's state in every group, and the trace around e. For the other events in the trace, it keeps only
 // the states that may need attention.
 func (d *Dashboard) traceEvent(ctx context.Context, e *rheo.Event) (eventTrace, error) {
-	key := fmt.Sprintf("trace %s %s", placeOf(e), e.Stream)
+	key := fmt.Sprintf("trace %s %s", positionOf(e), e.Stream)
 	return share(ctx, d, key, func(ctx context.Context, _ eventTrace) (eventTrace, error) {
 		trace, err := d.client.TraceEvent(ctx, *e, &rheo.TraceOptions{MaxSearched: maxSearched, Timeout: eventTimeout})
 		if err != nil {
@@ -150,7 +150,7 @@ func (d *Dashboard) traceText(ctx context.Context, text string) (*traceView, err
 	})
 }
 
-func (d *Dashboard) findState(ctx context.Context, id groupID, at place) (rheo.EventState, error) {
+func (d *Dashboard) findState(ctx context.Context, id groupID, at position) (rheo.EventState, error) {
 	key := fmt.Sprintf("state %s %s\n%s", at, id.Stream, id.Group)
 	return share(ctx, d, key, func(ctx context.Context, _ rheo.EventState) (rheo.EventState, error) {
 		return d.group(id).StateOf(ctx, at.event())
