@@ -78,9 +78,9 @@ func (d *diagnosis) hasFruitlessDrain() bool {
 	return d.isRunByDrains() && hasTried && left > nextToNone*last.Done
 }
 
-// mayLastDrainGoOn reports whether the last run may still be in progress. A run that was killed never records its end,
-// so we treat it as over once it has missed a sample.
-func (d *diagnosis) mayLastDrainGoOn() bool {
+// mayLastDrainBeRunning reports whether the last run may still be in progress. A run that was killed never records its
+// end, so we treat it as over once it has missed a sample.
+func (d *diagnosis) mayLastDrainBeRunning() bool {
 	last := d.lastDrain()
 	return last.WasRunning && d.hasConsumer() && d.Now.Sub(last.Ended) < 2*timeline.Interval
 }
@@ -89,7 +89,7 @@ func (d *diagnosis) mayLastDrainGoOn() bool {
 // than the run before. If the stored runs cover less than 15 minutes, the samples must confirm the growth.
 func (d *diagnosis) doDrainsFallBehind() bool {
 	runs := d.Timeline.Drains
-	if d.mayLastDrainGoOn() {
+	if d.mayLastDrainBeRunning() {
 		runs = runs[:len(runs)-1]
 	}
 	first := len(runs) - 1

@@ -23,9 +23,9 @@ const (
 	pendingReads = 5
 	laterReads   = 2
 	// sampledEvents is the sample size for unreached events, and for pending events if none has failed. The unreached
-	// events are taken from sampledPlaces positions in the log.
-	sampledEvents = 100
-	sampledPlaces = 7
+	// events are taken from sampledPositions positions in the log.
+	sampledEvents    = 100
+	sampledPositions = 7
 	// A group's LastFailedAt is exact only if it has at most exactLetters dead letters. The value must equal
 	// storeparts.LastDeadLetters.
 	exactLetters = 20
@@ -268,8 +268,8 @@ func (s *State) readNotReached(ctx context.Context, stream *rheo.Stream, isSampl
 	limit := 1
 	isSelected := func(*rheo.Event) bool { return true }
 	if matcher, err := s.Group.Config.Filter.Matcher(); isSample && err == nil {
-		limit = sampledEvents / sampledPlaces
-		step = max(int64(limit), (step-int64(limit))/(sampledPlaces-1))
+		limit = sampledEvents / sampledPositions
+		step = max(int64(limit), (step-int64(limit))/(sampledPositions-1))
 		isSelected = matcher
 	}
 	var offset int64

@@ -72,37 +72,37 @@ func (d *diagnosis) measureWork() (w work) {
 	if d.Schedule.Late >= backlogAge {
 		w.late = d.Schedule.Late
 	}
-	sorted := d.sortPending()
-	w.counts = d.splitRetrying(&sorted)
+	classified := d.classifyPending()
+	w.counts = d.splitRetrying(&classified)
 	w.backlogRetrying = g.Retrying - w.counts[onPurpose]
-	passing := d.countPassing()
-	if passing == 0 {
-		d.addNotReached(&w, &sorted)
+	skipped := d.countLikelySkipped()
+	if skipped == 0 {
+		d.addNotReached(&w, &classified)
 	}
-	unfinished := g.Unfinished - passing
+	unfinished := g.Unfinished - skipped
 	w.due = unfinished - w.counts[onPurpose] - w.counts[lingering]
 
 	w.age = d.age
 	w.waited = d.age
 	if w.due < unfinished && d.Pending != nil { // the oldest event may not be due
-		w.waited = max(sorted.ages[forHandler], sorted.ages[afterFailure], sorted.ages[deferredAgain], d.measureNotReachedAge())
+		w.waited = max(classified.ages[forHandler], classified.ages[afterFailure], classified.ages[deferredAgain], d.measureNotReachedAge())
 		if d.MorePending && w.due > fewEvents {
 			w.waited = max(w.waited, d.calls.OldestCall, min(d.age, d.calls.LastCall().Sub(d.lastProgress)))
 		}
-		w.age = max(w.waited, sorted.ages[lingering])
+		w.age = max(w.waited, classified.ages[lingering])
 	}
 	w.waited = min(w.waited, d.longestStay)
-	w.failedFor = min(sorted.ages[afterFailure], d.longestStay)
+	w.failedFor = min(classified.ages[afterFailure], d.longestStay)
 	if d.Pending == nil && w.counts[afterFailure] > w.counts[forHandler] && w.due == unfinished {
 		w.failedFor = w.waited
 	}
 	return w
 }
 
-func (d *diagnosis) addNotReached(w *work, sorted *sortedEvents) {
+func (d *diagnosis) addNotReached(w *work, classified *classifiedEvents) {
 	for i := range d.g.Partitions {
 		p := &d.g.Partitions[i]
-		kind := d.classifyNotReached(p, sorted)
+		kind := d.classifyNotReached(p, classified)
 		w.counts[kind] += p.NotReached
 		if kind != onPurpose {
 			w.backlogNotReached += p.NotReached
@@ -110,10 +110,10 @@ func (d *diagnosis) addNotReached(w *work, sorted *sortedEvents) {
 	}
 }
 
-// countPassing returns how many unreached events the group's type filter will probably skip. A store may skip such
-// events only once per second, so even a healthy group always has some. We don't count them as work as long as the
+// countLikelySkipped returns how many unreached events the group's type filter will probably skip. A store may skip
+// such events only once per second, so even a healthy group always has some. We don't count them as work as long as the
 // group's cursor keeps up.
-func (d *diagnosis) countPassing() int64 {
+func (d *diagnosis) countLikelySkipped() int64 {
 	keepsUp := float64(d.g.NotReached) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds()
 	if len(d.g.Config.Filter.Types) == 0 || !d.hasConsumer() || !keepsUp {
 		return 0
@@ -169,16 +169,16 @@ type lane struct {
 	key       string
 }
 
-// sortedEvents summarizes the sampled pending events by waitKind.
-type sortedEvents struct {
+// classifiedEvents summarizes the sampled pending events by waitKind.
+type classifiedEvents struct {
 	counts [waitKinds]int64
 	total  int64
 	ages   [waitKinds]time.Duration
 	lanes  map[lane]waitKind
 }
 
-func (d *diagnosis) sortPending() sortedEvents {
-	sorted := sortedEvents{lanes: make(map[lane]waitKind)}
+func (d *diagnosis) classifyPending() classifiedEvents {
+	classified := classifiedEvents{lanes: make(map[lane]waitKind)}
 	limits := make(map[string]rheo.LimitKind)
 	for _, l := range d.Limits {
 		limits[l.Key] = l.Kind
@@ -191,7 +191,7 @@ func (d *diagnosis) sortPending() sortedEvents {
 		if ordering == rheo.OrderingKey {
 			l.key = e.Key
 		}
-		kind, isBehind := sorted.lanes[l]
+		kind, isBehind := classified.lanes[l]
 		if !isBehind {
 			kind = d.classifyEvent(e, limits[e.Key])
 		}
@@ -200,15 +200,15 @@ func (d *diagnosis) sortPending() sortedEvents {
 			kind = d.guessBehind()
 		}
 		if ordering == rheo.OrderingPartition || l.key != "" {
-			sorted.lanes[l] = kind
+			classified.lanes[l] = kind
 		}
-		sorted.ages[kind] = max(sorted.ages[kind], d.Now.Sub(e.Timestamp))
+		classified.ages[kind] = max(classified.ages[kind], d.Now.Sub(e.Timestamp))
 		if e.Consumer == "" {
-			sorted.counts[kind]++
-			sorted.total++
+			classified.counts[kind]++
+			classified.total++
 		}
 	}
-	return sorted
+	return classified
 }
 
 // classifyEvent returns why an event is waiting. limit is the limit on the event's key, or empty if we know of none.
@@ -296,41 +296,41 @@ func (d *diagnosis) guessBehind() waitKind {
 }
 
 // splitRetrying divides GroupInfo.Retrying, the pending events that are not in flight, among the wait kinds.
-func (d *diagnosis) splitRetrying(sorted *sortedEvents) (counts [waitKinds]int64) {
+func (d *diagnosis) splitRetrying(classified *classifiedEvents) (counts [waitKinds]int64) {
 	g := d.g
-	if sorted.total == 0 {
+	if classified.total == 0 {
 		counts[afterFailure] = countAwaitingRetry(g)
 		counts[d.classifyDelay(d.age)] += g.PutOff
 		counts[d.guessBehind()] += g.Behind
 		return counts
 	}
 	rest := g.Retrying
-	if d.MorePending && sorted.counts[afterFailure] == 0 { // the failed events may be beyond the sample
+	if d.MorePending && classified.counts[afterFailure] == 0 { // the failed events may be beyond the sample
 		counts[afterFailure] = max(0, min(countAwaitingRetry(g), g.WaitingForTime-g.PutOff))
 		rest -= counts[afterFailure]
 	}
 	left := rest
-	for kind, n := range sorted.counts {
+	for kind, n := range classified.counts {
 		// Don't extrapolate from a few events, or one failure among 50,000 paused events would be counted as 50.
 		if n > fewEvents {
-			n = takeShare(rest, n, sorted.total)
+			n = takeShare(rest, n, classified.total)
 		}
 		counts[kind] += n
 		left -= n
 	}
-	most := slices.Index(sorted.counts[:], slices.Max(sorted.counts[:]))
+	most := slices.Index(classified.counts[:], slices.Max(classified.counts[:]))
 	counts[most] = max(0, counts[most]+left)
 	return counts
 }
 
-func (d *diagnosis) classifyNotReached(p *rheo.PartitionInfo, sorted *sortedEvents) waitKind {
+func (d *diagnosis) classifyNotReached(p *rheo.PartitionInfo, classified *classifiedEvents) waitKind {
 	if d.isThrottled() {
 		return d.classifyWait(d.age)
 	}
 	if d.g.Config.Ordering != rheo.OrderingPartition || p.Retrying == 0 {
 		return forHandler
 	}
-	if kind, ok := sorted.lanes[lane{partition: p.Partition}]; ok {
+	if kind, ok := classified.lanes[lane{partition: p.Partition}]; ok {
 		return kind
 	}
 	return d.guessBehind()
@@ -340,8 +340,8 @@ func (d *diagnosis) listFailed() (failed []*rheo.PendingEvent) {
 	for i := range d.Pending {
 		e := &d.Pending[i]
 		// A long job that has saved progress and is still running failed in an earlier step, which no longer counts.
-		hasGoneOn := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now))
-		if e.Attempts > 0 && !hasGoneOn {
+		hasContinued := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now))
+		if e.Attempts > 0 && !hasContinued {
 			failed = append(failed, e)
 		}
 	}
