@@ -299,9 +299,9 @@ func (ap *appender) appendLines(ctx context.Context, in *input) error {
 	reader := ap.newReader(in)
 	next := reader.Next
 	if !ap.checked {
-		held := ap.app.holdRecords(next, newPathSearch(&ap.paths))
-		defer held.close()
-		next = held.next
+		buffered := ap.app.bufferRecords(next, newPathSearch(&ap.paths))
+		defer buffered.close()
+		next = buffered.next
 	}
 	bar := ap.app.showProgress("appending "+in.name, in.size, in.read.Load)
 	err := ap.appendRecords(ctx, in, next)

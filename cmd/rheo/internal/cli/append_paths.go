@@ -61,8 +61,9 @@ func (s *pathSearch) checkFound() error {
 		f.path.String(), f.flag, suggestPath(document, f.path, "the first line"))
 }
 
-// heldRecords buffers a pipe's records until every path has appeared. It uses a temporary file to bound its memory use.
-type heldRecords struct {
+// bufferedRecords buffers a pipe's records until every path has appeared. It uses a temporary file to bound its memory
+// use.
+type bufferedRecords struct {
 	app    *app
 	source func() (records.Record, error)
 	search *pathSearch
@@ -77,79 +78,79 @@ type heldRecords struct {
 	reader   *gob.Decoder
 }
 
-func (a *app) holdRecords(source func() (records.Record, error), search *pathSearch) *heldRecords {
-	return &heldRecords{app: a, source: source, search: search}
+func (a *app) bufferRecords(source func() (records.Record, error), search *pathSearch) *bufferedRecords {
+	return &bufferedRecords{app: a, source: source, search: search}
 }
 
-func (h *heldRecords) next() (r records.Record, err error) {
-	for len(h.search.missing) > 0 {
-		r, err = h.source()
-		if errors.Is(err, io.EOF) && h.count > 0 {
-			return records.Record{Place: records.Place{Line: 1}}, h.search.checkFound()
+func (b *bufferedRecords) next() (r records.Record, err error) {
+	for len(b.search.missing) > 0 {
+		r, err = b.source()
+		if errors.Is(err, io.EOF) && b.count > 0 {
+			return records.Record{Place: records.Place{Line: 1}}, b.search.checkFound()
 		}
-		if err != nil || !h.search.add(r) {
+		if err != nil || !b.search.add(r) {
 			return r, err // the caller rejects the record and stops
 		}
-		if len(h.search.missing) == 0 {
-			h.found = new(r)
-		} else if err := h.holdRecord(r); err != nil {
-			return r, fmt.Errorf("cannot hold back lines until one has %s: %w", h.search.missing[0].flag, err)
+		if len(b.search.missing) == 0 {
+			b.found = new(r)
+		} else if err := b.bufferRecord(r); err != nil {
+			return r, fmt.Errorf("cannot hold back lines until one has %s: %w", b.search.missing[0].flag, err)
 		}
 	}
 	switch {
-	case h.count > 0:
-		return h.releaseRecord()
-	case h.found != nil:
-		r = *h.found
-		h.found = nil
+	case b.count > 0:
+		return b.readBuffered()
+	case b.found != nil:
+		r = *b.found
+		b.found = nil
 		return r, nil
 	}
-	return h.source()
+	return b.source()
 }
 
-func (h *heldRecords) holdRecord(r records.Record) (err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.isClosed {
+func (b *bufferedRecords) bufferRecord(r records.Record) (err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.isClosed {
 		return os.ErrClosed
 	}
-	if h.file == nil {
-		if h.file, err = os.CreateTemp("", "rheo-append-"); err != nil {
+	if b.file == nil {
+		if b.file, err = os.CreateTemp("", "rheo-append-"); err != nil {
 			return err
 		}
-		_ = os.Remove(h.file.Name()) // where possible, unlink it now so that a kill can't leave it behind
-		h.writer = gob.NewEncoder(h.file)
-		f := h.search.missing[0]
-		h.note = time.AfterFunc(2*time.Second, func() {
-			h.app.printNote("Nothing is appended until a line has the field of %s %s.", f.flag, f.path.String())
+		_ = os.Remove(b.file.Name()) // where possible, unlink it now so that a kill can't leave it behind
+		b.writer = gob.NewEncoder(b.file)
+		f := b.search.missing[0]
+		b.note = time.AfterFunc(2*time.Second, func() {
+			b.app.printNote("Nothing is appended until a line has the field of %s %s.", f.flag, f.path.String())
 		})
 	}
-	h.count++
-	return h.writer.Encode(r)
+	b.count++
+	return b.writer.Encode(r)
 }
 
-func (h *heldRecords) releaseRecord() (r records.Record, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.reader == nil {
-		h.note.Stop()
-		if _, err := h.file.Seek(0, io.SeekStart); err != nil {
+func (b *bufferedRecords) readBuffered() (r records.Record, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.reader == nil {
+		b.note.Stop()
+		if _, err := b.file.Seek(0, io.SeekStart); err != nil {
 			return r, err
 		}
-		h.reader = gob.NewDecoder(bufio.NewReader(h.file))
+		b.reader = gob.NewDecoder(bufio.NewReader(b.file))
 	}
-	h.count--
-	err = h.reader.Decode(&r)
+	b.count--
+	err = b.reader.Decode(&r)
 	return r, err
 }
 
-func (h *heldRecords) close() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.isClosed = true
-	if h.file != nil {
-		h.note.Stop()
-		_ = h.file.Close() // the content is no longer needed
-		_ = os.Remove(h.file.Name())
+func (b *bufferedRecords) close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.isClosed = true
+	if b.file != nil {
+		b.note.Stop()
+		_ = b.file.Close() // the content is no longer needed
+		_ = os.Remove(b.file.Name())
 	}
 }

@@ -145,11 +145,11 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	if complete == 0 && len(w.part) > maxPart {
 		complete = len(w.part)
 	}
-	w.passOn(complete)
+	w.forward(complete)
 	return len(p), nil
 }
 
-func (w *lineWriter) passOn(n int) {
+func (w *lineWriter) forward(n int) {
 	if n == 0 || w.err != nil {
 		return
 	}
@@ -158,7 +158,7 @@ func (w *lineWriter) passOn(n int) {
 }
 
 func (w *lineWriter) flush() error {
-	w.passOn(len(w.part))
+	w.forward(len(w.part))
 	return w.err
 }
 

@@ -132,7 +132,7 @@ type consumption struct {
 
 	begun                                 atomic.Int64
 	acknowledged, failed, rejected, tried atomic.Int64
-	putOff                                atomic.Int64 // events that were released, for example after HTTP 429
+	released                              atomic.Int64 // events that were released, for example after HTTP 429
 }
 
 func (a *app) runConsumer(ctx context.Context, group *rheo.Group, o consumeOptions) error {
@@ -271,7 +271,7 @@ func (c *consumption) countOutcome(err error, deliveries ...*rheo.Delivery) erro
 	case isRejection(err), isWebhookRejection(err):
 		outcome = &c.rejected
 	case isRelease(err):
-		c.putOff.Add(int64(len(deliveries)))
+		c.released.Add(int64(len(deliveries)))
 		return err
 	}
 	outcome.Add(int64(len(deliveries)))
@@ -296,7 +296,7 @@ func (c *consumption) printSummary(waiting int64) {
 	rejected := c.rejected.Load()
 	text := fmt.Sprintf("handled %s: %s acknowledged, %s failed, %s rejected",
 		countOf(acknowledged+failed+rejected, "event"), formatNumber(acknowledged), formatNumber(failed), formatNumber(rejected))
-	if n := c.putOff.Load(); n > 0 {
+	if n := c.released.Load(); n > 0 {
 		text += fmt.Sprintf("; %s had to wait for the service", formatNumber(n))
 	}
 	if n := c.tried.Load(); n > 0 {

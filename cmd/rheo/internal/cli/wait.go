@@ -150,8 +150,8 @@ func waitWithoutDeadLetters(ctx context.Context, group *rheo.Group, position rhe
 	return nil
 }
 
-// reportUnfinished prints the progress of the group until ctx is cancelled. It prints whole lines, because the output of a deploy
-// script goes to a log.
+// reportUnfinished prints the progress of the group until ctx is cancelled. It prints whole lines, because the output
+// of a deploy script goes to a log.
 func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
 	const (
 		firstDelay = 500 * time.Millisecond
