@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file finds failures: open circuit breakers, events that are retried, dead letters and missed events.
+// This file diagnoses failures: open circuit breakers, retries, dead letters and missed events.
 
 // adviseRetry adds the advice to a finding about failing events.
 func (d *diagnosis) adviseRetry(f *Finding) {
@@ -32,7 +32,8 @@ func (d *diagnosis) adviseRetry(f *Finding) {
 	}
 }
 
-// doOthersGoOn reports whether calls have just succeeded, and no circuit breaker has opened since.
+// doOthersGoOn reports whether other events are still succeeding. A recent success doesn't count if it came before the
+// circuit breaker opened.
 func (d *diagnosis) doOthersGoOn() bool {
 	if holds := d.listHolds(); len(holds) > 0 && d.lastProgress.Sub(reasons.MergeHolds(holds).Since()) < time.Second && d.hasEvidence {
 		return false
@@ -47,7 +48,8 @@ func (d *diagnosis) mayGiveUp() bool {
 	return d.doOthersGoOn() || len(d.g.Holds) == 0 && d.failed <= fewEvents && d.verdict != Critical
 }
 
-// listHolds leaves out those for slow calls, and those of a bad process, which say nothing about keys and types.
+// listHolds returns the circuit breakers that indicate failing events. It omits breakers that are open for slow calls
+// or in a failing process, because they don't show that a key or type is at fault.
 func (d *diagnosis) listHolds() []rheo.Hold {
 	return slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool {
 		return h.Slow || slices.ContainsFunc(d.badProcesses, func(p rheo.ProcessInfo) bool { return p.Name == h.Consumer })
@@ -124,8 +126,8 @@ func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
 	})
 }
 
-// checkRetries finds the failing events that no other finding has named. Under StrictOrder it also reports those of an
-// open circuit breaker, because its finding takes the place of the one about dead letters.
+// checkRetries reports failing events that no earlier finding covers. Under StrictOrder it also includes events behind
+// an open circuit breaker, because they never become dead letters and would block their keys indefinitely.
 func (d *diagnosis) checkRetries() {
 	omitsHeld := d.hasFinding(SomeFailing) && !d.g.Config.StrictOrder
 	failing := d.listFailing()
@@ -159,7 +161,7 @@ func (d *diagnosis) checkRetries() {
 	d.addFor(d.work.counts[afterFailure], f)
 }
 
-// describeBehindRetries says how many events the ordering keeps behind a retry. It returns "" if there are none.
+// describeBehindRetries says how many events are queued behind a retry in an ordered group, or returns "".
 func (d *diagnosis) describeBehindRetries() string {
 	behind := d.work.counts[afterFailure] - d.g.WaitingForTime
 	switch {
@@ -207,7 +209,7 @@ func describeLetters(letters []rheo.DeadLetter) (intro, reason string) {
 	return describeReasons(errors)
 }
 
-// describeReasons returns the most frequent reason of the errors, and the words that introduce it.
+// describeReasons returns the most common reason among the errors, and a phrase to introduce it.
 func describeReasons(errors []string) (intro, most string) {
 	reasonOf := reasons.Group(slices.Values(errors))
 	counts := make(map[string]int)
@@ -227,7 +229,7 @@ func describeReasons(errors []string) (intro, most string) {
 	return fmt.Sprintf("There are %d different errors. The most common one affects %s:", len(counts), wording.Count(counts[most], "event")), most
 }
 
-// reorderAdvice introduces "rheo dead-letters", which reads every dead letter and so knows where to start redelivering.
+// reorderAdvice introduces "rheo dead-letters", which reads all dead letters to work out where redelivery must start.
 const reorderAdvice = "A redrive would break this group's order, because later events do not wait for dead letters. " +
 	"To see them, and how to redeliver them in order:"
 
@@ -239,7 +241,7 @@ func (d *diagnosis) checkDeadLetters() {
 	if d.g.DeadLetters == 0 {
 		return
 	}
-	total := max(d.g.DeadLetters, int64(len(d.DeadLetters))) // they were read after the count
+	total := max(d.g.DeadLetters, int64(len(d.DeadLetters))) // the list is newer than the count
 	f := Finding{
 		Cause: DeadLetters, Severity: Info, Summary: "has " + wording.Count(total, "dead letter"),
 		Advice: "Fix the cause, then redrive or discard them. To see them:", Command: d.command("dead-letters"),

@@ -29,7 +29,7 @@ what the group is still waiting for.
 
 ` + positionHelp
 
-// waitRequest says what a command waits for: the event with an ID, or else a position.
+// waitRequest says what to wait for: the event with the given id if that is set, or else the position.
 type waitRequest struct {
 	id, key  string
 	position rheo.Position
@@ -93,7 +93,8 @@ func (a *app) waitForGroup(ctx context.Context, group *rheo.Group, r *waitReques
 	switch {
 	case err != nil:
 		return err
-	case waitErr != nil: // the group exists, so withStore must not offer to create it
+	// The group exists, so drop ErrNotFound from the chain, or withStore would suggest creating the group.
+	case waitErr != nil:
 		return errors.New(waitErr.Error())
 	case r.id != "":
 		return a.printAwaitedEvent(ctx, group, &info, r)
@@ -150,8 +151,8 @@ func waitWithoutDeadLetters(ctx context.Context, group *rheo.Group, position rhe
 	return nil
 }
 
-// reportUnfinished prints the progress of the group until ctx is cancelled. It prints whole lines, because the output
-// of a deploy script goes to a log.
+// reportUnfinished prints the group's progress until ctx is cancelled. It prints lines instead of a progress bar,
+// because a deploy script's output usually goes to a log.
 func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
 	const (
 		firstDelay = 500 * time.Millisecond
@@ -180,7 +181,7 @@ func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
 	}
 }
 
-// printProgress prints the counts, and the findings that were not among the last ones. It returns all findings.
+// printProgress prints the counts and any findings that are not in last. It returns the findings for the next call.
 func (a *app) printProgress(g *diagnosedGroup, last []diagnosis.Finding) []diagnosis.Finding {
 	a.printNote("%s", describeUnfinished(&g.GroupInfo))
 	hasPrinted := false
