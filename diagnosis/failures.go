@@ -32,9 +32,9 @@ func (d *diagnosis) adviseRetry(f *Finding) {
 	}
 }
 
-// doOthersGoOn reports whether other events are still succeeding. A recent success doesn't count if it came before the
-// circuit breaker opened.
-func (d *diagnosis) doOthersGoOn() bool {
+// areOthersSucceeding reports whether other events are still succeeding. A recent success doesn't count if it came
+// before the circuit breaker opened.
+func (d *diagnosis) areOthersSucceeding() bool {
 	if holds := d.listHolds(); len(holds) > 0 && d.lastProgress.Sub(reasons.MergeHolds(holds).Since()) < time.Second && d.hasEvidence {
 		return false
 	}
@@ -45,7 +45,7 @@ func (d *diagnosis) mayGiveUp() bool {
 	if d.hasFinding(AllFailing) || d.hasFinding(ProcessFailing) {
 		return false
 	}
-	return d.doOthersGoOn() || len(d.g.Holds) == 0 && d.failed <= fewEvents && d.verdict != Critical
+	return d.areOthersSucceeding() || len(d.g.Holds) == 0 && d.failed <= fewEvents && d.verdict != Critical
 }
 
 // listHolds returns the circuit breakers that indicate failing events. It omits breakers that are open for slow calls
@@ -61,7 +61,7 @@ func (d *diagnosis) isOutage() bool {
 		return slices.ContainsFunc(d.listHolds(), func(h rheo.Hold) bool { return h.Kind == kind })
 	}
 	switch {
-	case d.doOthersGoOn():
+	case d.areOthersSucceeding():
 		return false
 	case hasHold(rheo.HoldEverything):
 		return true

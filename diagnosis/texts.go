@@ -23,7 +23,7 @@ func (d *diagnosis) describeLastProgress() string {
 	switch {
 	case !d.hasEvidence || d.lastProgress.IsZero():
 		return ""
-	case d.doOthersGoOn():
+	case d.areOthersSucceeding():
 		return "Other events are still succeeding."
 	}
 	return "The last known success was " + wording.Duration(d.Now.Sub(d.lastProgress)) + " ago."
