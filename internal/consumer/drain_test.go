@@ -79,6 +79,12 @@ func TestDrainEndsAfterAFetchWithoutEvents(t *testing.T) {
 		"an incident":        {prepare: func(b *drainBed) { b.hasTrouble = true }, want: drainProbeTime},
 		"a suspect":          {prepare: func(b *drainBed) { b.isolation.noteFound() }, want: time.Hour},
 		"an event in flight": {prepare: func(b *drainBed) { b.giveLeases(1) }, want: time.Hour},
+		"a short throttle": {want: 30*time.Second + 2*throttleMargin, prepare: func(b *drainBed) {
+			b.d.throttles.noteStored([]time.Time{time.Now().Add(30 * time.Second), time.Now().Add(time.Hour)})
+		}},
+		"a long throttle of the group": {report: store.FetchReport{Skipped: 1}, prepare: func(b *drainBed) {
+			b.decide(&lease.Lease{}, lease.Decision{Outcome: store.Release, IsThrottle: true, Delay: time.Hour})
+		}},
 		"an event that waits for its rate": {want: time.Minute, prepare: func(b *drainBed) {
 			b.hasLimit = true
 			b.giveLeases(1)
@@ -95,6 +101,24 @@ func TestDrainEndsAfterAFetchWithoutEvents(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDrainFetchesOnceAfterAThrottle(t *testing.T) {
+	t.Parallel()
+	withDrain(t, GroupConfig{}, func(b *drainBed) {
+		b.d.throttles.await(time.Now().Add(time.Second))
+		next := waitFor{}
+		b.d.takeStep(b.t.Context(), &next)
+		if wait := time.Until(next.until); wait != time.Second+throttleMargin {
+			b.t.Errorf("it waits %v", wait)
+		}
+		time.Sleep(time.Until(next.until))
+		for _, want := range []drainStep{drainNeedsFetch, drainGoesOn} {
+			if step := b.d.takeStep(b.t.Context(), &waitFor{}); step != want {
+				b.t.Errorf("the step is %d, want %d", step, want)
+			}
+		}
+	})
 }
 
 func TestDrainOwesTheNextStepOfAJob(t *testing.T) {
