@@ -239,7 +239,6 @@ func Diagnose(s *State) Report {
 	return report
 }
 
-// diagnosis is the working state of one call of Diagnose.
 type diagnosis struct {
 	*State
 	g   *rheo.GroupInfo
@@ -276,7 +275,6 @@ func newDiagnosis(s *State) *diagnosis {
 	return d
 }
 
-// measureAge returns the age of the oldest unfinished event.
 func (s *State) measureAge() time.Duration {
 	if s.Group.OldestUnfinished.IsZero() {
 		return 0
@@ -316,7 +314,6 @@ func (d *diagnosis) sortFindings() {
 	slices.SortStableFunc(d.findings, func(a, b Finding) int { return Compare(&a, &b) })
 }
 
-// explainVerdict adds a generic finding if no check found a cause that is as severe as the verdict.
 func (d *diagnosis) explainVerdict() {
 	explains := func(f Finding) bool { return f.Severity == Critical || f.Severity == d.verdict && f.Cause != KeyPaused }
 	if d.verdict == "" || slices.ContainsFunc(d.findings, explains) {

@@ -29,8 +29,6 @@ func (d *diagnosis) isRunByDrains() bool {
 
 func (d *diagnosis) isBetweenDrains() bool { return !d.hasConsumer() && d.isRunByDrains() }
 
-// isDrainStarting reports whether a Drain job has only just started, in which case the group's recent idleness is no
-// sign of a problem.
 func (d *diagnosis) isDrainStarting() bool {
 	hasRunLong := func(p rheo.ProcessInfo) bool { return p.LastSeen.Sub(p.StartedAt) >= stuckAge }
 	return d.isRunByDrains() && len(d.selectProcesses(hasRunLong)) == 0
@@ -66,7 +64,6 @@ func (d *diagnosis) countLeftByDrain() int64 {
 	return min(d.work.due, d.lastDrain().Left-(d.g.Unfinished-d.work.due))
 }
 
-// hasFruitlessDrain reports whether the last run attempted its events but finished almost none of them.
 func (d *diagnosis) hasFruitlessDrain() bool {
 	last := d.lastDrain()
 	hasTried := last.Failed > last.Done || last.Done == 0 && (d.failed > 0 || d.waitsAgain())
@@ -78,8 +75,7 @@ func (d *diagnosis) hasFruitlessDrain() bool {
 	return d.isRunByDrains() && hasTried && left > nextToNone*last.Done
 }
 
-// mayLastDrainBeRunning reports whether the last run may still be in progress. A run that was killed never records its
-// end, so we treat it as over once it has missed a sample.
+// mayLastDrainBeRunning treats a run as over once it has missed a sample, because a killed run never records its end.
 func (d *diagnosis) mayLastDrainBeRunning() bool {
 	last := d.lastDrain()
 	return last.WasRunning && d.hasConsumer() && d.Now.Sub(last.Ended) < 2*timeline.Interval

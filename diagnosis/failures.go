@@ -12,9 +12,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file diagnoses failures: open circuit breakers, retries, dead letters and missed events.
-
-// adviseRetry adds the advice to a finding about failing events.
 func (d *diagnosis) adviseRetry(f *Finding) {
 	// Under StrictOrder, an event whose handler has misused its transaction gets the longest possible delay, because a
 	// retry could repeat its effect.
@@ -32,8 +29,7 @@ func (d *diagnosis) adviseRetry(f *Finding) {
 	}
 }
 
-// areOthersSucceeding reports whether other events are still succeeding. A recent success doesn't count if it came
-// before the circuit breaker opened.
+// areOthersSucceeding ignores successes from before the circuit breaker opened.
 func (d *diagnosis) areOthersSucceeding() bool {
 	if holds := d.listHolds(); len(holds) > 0 && d.lastProgress.Sub(reasons.MergeHolds(holds).Since()) < time.Second && d.hasEvidence {
 		return false
@@ -48,8 +44,8 @@ func (d *diagnosis) mayGiveUp() bool {
 	return d.areOthersSucceeding() || len(d.g.Holds) == 0 && d.failed <= fewEvents && d.verdict != Critical
 }
 
-// listHolds returns the circuit breakers that indicate failing events. It omits breakers that are open for slow calls
-// or in a failing process, because they don't show that a key or type is at fault.
+// listHolds omits circuit breakers that are open for slow calls or in a failing process, because they don't show that a
+// key or type is at fault.
 func (d *diagnosis) listHolds() []rheo.Hold {
 	return slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool {
 		return h.Slow || slices.ContainsFunc(d.badProcesses, func(p rheo.ProcessInfo) bool { return p.Name == h.Consumer })
@@ -161,7 +157,6 @@ func (d *diagnosis) checkRetries() {
 	d.addFor(d.work.counts[afterFailure], f)
 }
 
-// describeBehindRetries says how many events are queued behind a retry in an ordered group, or returns "".
 func (d *diagnosis) describeBehindRetries() string {
 	behind := d.work.counts[afterFailure] - d.g.WaitingForTime
 	switch {
@@ -209,7 +204,6 @@ func describeLetters(letters []rheo.DeadLetter) (intro, reason string) {
 	return describeReasons(errors)
 }
 
-// describeReasons returns the most common reason among the errors, and a phrase to introduce it.
 func describeReasons(errors []string) (intro, most string) {
 	reasonOf := reasons.Group(slices.Values(errors))
 	counts := make(map[string]int)

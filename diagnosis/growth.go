@@ -15,7 +15,6 @@ import (
 //	0 90 80 70 60 50 40 30    one low point: an import is being worked off
 //	0 90 50 20 99 70 40 99    0, 20 and 40: the group is falling behind
 
-// risingTime is how long the low points must rise before the group counts as falling behind.
 const risingTime = 15 * time.Minute
 
 type lowPoint struct {

@@ -12,8 +12,6 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file diagnoses deliberate waits: paused keys, throttles, releases, rate limits and MaxConcurrent.
-
 func (d *diagnosis) selectLimits(kind rheo.LimitKind) []rheo.Limit {
 	return slices.DeleteFunc(slices.Clone(d.Limits), func(l rheo.Limit) bool { return l.Kind != kind })
 }
@@ -54,7 +52,6 @@ func (d *diagnosis) describeKeyWaits() string {
 	return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "is waiting for its key", "are waiting for their key") + "."
 }
 
-// isNoticeable reports whether a limit delays events for longer than is normal in a busy group.
 func (d *diagnosis) isNoticeable(l rheo.Limit) bool {
 	return d.age >= backlogAge || l.Until.Sub(d.Now) >= backlogAge
 }

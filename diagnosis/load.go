@@ -17,8 +17,7 @@ import (
 
 const (
 	// usedShare is the utilization at which a limit counts as reached.
-	usedShare = 0.8
-	// slowLatency is the latency at which a store call counts as slow.
+	usedShare   = 0.8
 	slowLatency = 100 * time.Millisecond
 )
 
@@ -30,7 +29,6 @@ func (d *diagnosis) countHandlers() (handlers int) {
 	return handlers
 }
 
-// measureBusyHandlers returns the average number of concurrent handler calls.
 func (d *diagnosis) measureBusyHandlers() (busy float64) {
 	for i := range d.g.Processes {
 		p := &d.g.Processes[i]
@@ -64,7 +62,6 @@ func (d *diagnosis) measureThroughput() float64 {
 	return d.Trend.perSecond(d.Trend.Finished)
 }
 
-// usesProcessRates reports whether the throughput is close to the sum of the processes' ConsumerOptions.RateLimit.
 func (d *diagnosis) usesProcessRates() bool {
 	var allowed float64
 	for i := range d.g.Processes {
@@ -77,7 +74,6 @@ func (d *diagnosis) usesProcessRates() bool {
 	return allowed > 0 && d.measureThroughput() >= usedShare*allowed
 }
 
-// isStoreSlow reports whether store calls are slow, both in absolute terms and relative to the handler.
 func (d *diagnosis) isStoreSlow() bool {
 	return d.calls.StoreLatency >= max(slowLatency, d.calls.HandlerTime/10)
 }
@@ -111,7 +107,6 @@ func (d *diagnosis) hasWorkForMore(slots int) bool {
 	return perKey <= 0 || isSampleSmall || keys[""] > 0 || perKey*len(keys) > slots
 }
 
-// describeLoad returns the measurements that back up our advice about speed.
 func (d *diagnosis) describeLoad() string {
 	var calls, busy, store string
 	if d.calls.HandlerTime >= time.Millisecond {

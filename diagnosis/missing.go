@@ -8,7 +8,7 @@ import (
 // When the store is slow, a Reader may run out of time. This file decides whether the partial state still supports a
 // verdict. If not, the group gets a warning, so that no tool mistakes it for healthy.
 
-// The parts of a State that can be missing. They appear in Report.Missing.
+// These names appear in Report.Missing.
 const (
 	partTimeline    = "timeline"
 	partSchedule    = "scheduled events"
@@ -19,7 +19,6 @@ const (
 
 func (d *diagnosis) lacks(part string) bool { return slices.Contains(d.missing, part) }
 
-// isVerdictUnknown reports whether the missing parts of the state could overturn the suggested verdict.
 func (d *diagnosis) isVerdictUnknown(suggested Severity) bool {
 	switch {
 	case d.lacks(partTimeline): // without a timeline, a Drain job between runs looks like a dead service

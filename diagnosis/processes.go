@@ -10,10 +10,6 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file diagnoses individual processes that fail while others succeed, have a hanging call, or run a release that
-// is too old for one of the group's settings.
-
-// nameProcesses names the first process with its build, and counts the others.
 func (d *diagnosis) nameProcesses(processes ...rheo.ProcessInfo) string {
 	p := &processes[0]
 	name := fmt.Sprintf("process %.60q", p.Name)
@@ -81,7 +77,6 @@ func (d *diagnosis) checkOldProcesses() {
 	})
 }
 
-// checkStrictOrder finds processes whose release ignores StrictOrder and would continue past a rejected event.
 func (d *diagnosis) checkStrictOrder() {
 	old := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.IgnoresStrictOrder || p.IsEarlierRelease })
 	if !d.g.Config.StrictOrder || len(old) == 0 {
@@ -181,7 +176,6 @@ func (d *diagnosis) describeOldestCall() string {
 	return fmt.Sprintf("The oldest call has been running for %s. It is handling %s in %s.", wording.Duration(c.OldestCall), event, d.nameProcesses(owners[0]))
 }
 
-// describeMissingEvidence says which call statistics are missing or stale, or returns "" if all are current.
 func (d *diagnosis) describeMissingEvidence() string {
 	const consequence = ", so this relies on the store's counts."
 	if unknown := d.selectProcesses(lacksActivity); len(unknown) > 0 {

@@ -15,7 +15,6 @@ import (
 // This file measures a group's progress. The best evidence is the call statistics in its processes' heartbeats. Without
 // those we fall back on the store's counts, which also treat dead letters and filtered events as finished.
 
-// isSilent reports whether a process has missed a heartbeat.
 func isSilent(p rheo.ProcessInfo) bool {
 	return !p.IsEarlierRelease && p.Idle > heartbeat.Interval+5*time.Second
 }
@@ -77,7 +76,6 @@ func (d *diagnosis) isNextToNone() bool {
 	return d.calls.Failed > max(done, fewEvents) && min(growth, d.work.due) > nextToNone*done
 }
 
-// hasProgressingCall reports whether a running call is likely to succeed.
 func (d *diagnosis) hasProgressingCall() bool {
 	busy := d.measureBusyTime()
 	switch {
@@ -129,7 +127,6 @@ func (d *diagnosis) measureBusyTime() (busy time.Duration) {
 	return busy
 }
 
-// waitsForRate reports whether a very low rate limit explains the lack of calls.
 func (d *diagnosis) waitsForRate() bool {
 	var interval time.Duration
 	for _, rate := range []rheo.Rate{d.g.Config.Rate, d.g.Config.RatePerKey} {
@@ -162,7 +159,7 @@ func (d *diagnosis) waitsAgain() bool {
 // hasConsumer also counts leases, because a process can fetch events before its first heartbeat reaches the store.
 func (d *diagnosis) hasConsumer() bool { return d.g.HasConsumers || d.g.InFlight > 0 }
 
-// areConsumersGone reports whether the group has lost its consumers, as opposed to being new and waiting for its first.
+// areConsumersGone is false for a new group whose first consumer has yet to start.
 func (d *diagnosis) areConsumersGone() bool {
 	hadSome := len(d.Timeline.Samples) > 0 || d.Now.Add(-d.g.Idle).Sub(d.g.CreatedAt) > backlogAge
 	return !d.hasConsumer() && hadSome

@@ -58,10 +58,9 @@ type Reader struct {
 	SkipDeadLetters bool
 }
 
-// budget counts, per kind of detail, the groups for which one call of Read has loaded it.
+// budget counts the groups for which one Read has loaded each kind of detail.
 type budget struct{ limits, pending, waiting, logs, newLetters, oldLetters atomic.Int64 }
 
-// take counts a read and reports whether it is within the budget.
 func take(used *atomic.Int64) bool { return used.Add(1) <= detailedGroups }
 
 // Read returns the state of each group. Pass it freshly read [rheo.GroupInfo] values.
@@ -206,7 +205,6 @@ func (r Reader) readDeadLetters(ctx context.Context, s *State, used *budget) (er
 	return err
 }
 
-// allowsLetters reports whether a group may have recent dead letters, and the budget allows reading them.
 func (b *budget) allowsLetters(s *State) bool {
 	if s.mayHaveRecentLetters() {
 		return take(&b.newLetters)
@@ -295,7 +293,6 @@ func (s *State) readOldestCall(ctx context.Context, stream *rheo.Stream, partiti
 	return err
 }
 
-// readLog returns the events after a sequence, without their payloads and metadata.
 func readLog(ctx context.Context, stream *rheo.Stream, partition int, after int64, limit int) ([]rheo.Event, error) {
 	filter := rheo.Filter{Where: []rheo.Condition{{Field: "partition", Op: "=", Value: partition}}}
 	options := &rheo.QueryOptions{Limit: limit}

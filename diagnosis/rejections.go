@@ -32,7 +32,6 @@ func (d *diagnosis) lastSuccess() time.Time {
 	return timing.Later(d.g.CreatedAt, timing.Later(d.Timeline.LastProgress, d.calls.LastProgress))
 }
 
-// rejectionHorizon returns the time before which dead letters are too old to affect the verdict.
 func (d *diagnosis) rejectionHorizon() time.Time {
 	if d.isRunByDrains() {
 		return d.lastDrain().Began.Add(-rejectionMemory)
@@ -126,12 +125,10 @@ func (d *diagnosis) lastCall() time.Time {
 	return timing.Later(d.Timeline.LastCall, d.calls.LastCall())
 }
 
-// isRejectingNow reports whether the handlers' recent failures are being dead-lettered instead of retried.
 func (d *diagnosis) isRejectingNow() bool {
 	return d.failed == 0 && d.countQueued() > fewEvents && d.calls.Failed > fewEvents
 }
 
-// findSampleAfter returns the index of the first sample at or after the given time, or else of the last sample.
 func (d *diagnosis) findSampleAfter(at time.Time) int {
 	i, _ := slices.BinarySearchFunc(d.samples, at, func(s rheo.Sample, at time.Time) int { return s.At.Compare(at) })
 	return min(i, len(d.samples)-1)

@@ -76,7 +76,6 @@ func (d *diagnosis) showsThatItKeepsUp() bool {
 	return d.countQueued() == 0 && (d.g.Retrying <= fewEvents || d.hasProgressWithin(quietTime))
 }
 
-// checkPools reports a full connection pool, but only if the group isn't keeping up.
 func (d *diagnosis) checkPools() {
 	starved := slices.DeleteFunc(slices.Clone(d.g.Processes), func(p rheo.ProcessInfo) bool { return p.FullPool.Size == 0 })
 	if len(starved) == 0 || !d.hasBacklog() && d.verdict == "" {
@@ -96,7 +95,6 @@ func (d *diagnosis) checkPools() {
 	})
 }
 
-// checkStore finds a backlog that is waiting for the store rather than for the handlers or a limit.
 func (d *diagnosis) checkStore() {
 	isExplained := slices.ContainsFunc(limitCauses, d.hasFinding) || d.usesSlots(d.countHandlers()) || d.usesProcessRates()
 	if isExplained || !d.isStoreSlow() || !d.hasBacklog() {
@@ -183,7 +181,6 @@ func (d *diagnosis) chooseRemedy() string {
 	return ""
 }
 
-// describeSlowHolds names the keys and types whose calls succeed, but so slowly that their concurrency is capped.
 func (d *diagnosis) describeSlowHolds() string {
 	slow := slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool { return !h.Slow })
 	if len(slow) == 0 {
@@ -192,7 +189,6 @@ func (d *diagnosis) describeSlowHolds() string {
 	return "Calls are slow for " + reasons.MergeHolds(slow).Subject() + ", so they only get a share of the handlers."
 }
 
-// findBusiestKey returns the key with at least a third of the backlog and twice the share of any other key, if any.
 func (d *diagnosis) findBusiestKey() (busiest string, share float64) {
 	if 2*d.work.counts[onPurpose] > d.g.Unfinished || len(d.NotReached)+len(d.Pending) < 2*fewEvents {
 		return "", 0
@@ -206,7 +202,6 @@ func (d *diagnosis) findBusiestKey() (busiest string, share float64) {
 	return keys[0], share
 }
 
-// estimateKeyShares returns each sampled key's share of the unfinished events.
 func (d *diagnosis) estimateKeyShares() map[string]float64 {
 	shares := make(map[string]float64)
 	notReached := float64(d.g.NotReached) / float64(d.g.Unfinished)

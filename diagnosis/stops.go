@@ -9,9 +9,6 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file diagnoses why events don't reach their handlers: a position beyond the end of the log, a pause, a missing
-// consumer, a blocked partition, or consumers that fail to fetch or to append scheduled events.
-
 // forgottenAfter is how long an idle group can go without a consumer before we warn about it.
 const forgottenAfter = 10 * time.Minute
 

@@ -48,7 +48,6 @@ func joinSentences(sentences ...string) string {
 	return strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), " ")
 }
 
-// command returns a command for this group. The optional flag consists of a name and a value.
 func (d *diagnosis) command(name string, flag ...string) *Command {
 	c := &Command{Name: name, Args: []string{d.g.Stream, d.g.Name}}
 	if len(flag) == 2 {

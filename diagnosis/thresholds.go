@@ -5,19 +5,16 @@ import "time"
 // Several rules share each of these thresholds, so a change can affect the verdict, the findings and what a Reader
 // loads.
 const (
-	// backlogAge is how long events must wait to count as a backlog.
 	backlogAge = 5 * time.Second
 	// stuckAge is how old events must be before a group that finishes nothing counts as stuck.
 	stuckAge = 30 * time.Second
 	// normalAge is how long an event may wait for a process to start, or for a retry to succeed.
 	normalAge = time.Minute
 	// quietTime is how long a group with overdue work may go without progress.
-	quietTime = 3 * time.Minute
-	// overdueAge is how long work can wait before it is overdue.
+	quietTime  = 3 * time.Minute
 	overdueAge = 5 * time.Minute
 	// oldAge is the age at which an event needs attention, if we know nothing else about it.
-	oldAge = time.Hour
-	// recently is how long a dead letter counts as recent.
+	oldAge   = time.Hour
 	recently = 24 * time.Hour
 
 	// Up to fewEvents failures are treated as isolated cases, and a change by fewer events is treated as noise.

@@ -34,7 +34,7 @@ func (t Trend) grows() bool { return t.Arrived-t.Finished > t.noise() }
 
 func (t Trend) shrinks() bool { return t.Finished-t.Arrived > t.noise() }
 
-// timeFor returns how long it will take to clear a backlog of this size. The trend must be shrinking.
+// timeFor requires a shrinking trend.
 func (t Trend) timeFor(events int64) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
 	seconds := float64(events) / t.perSecond(t.Finished-t.Arrived)
@@ -43,10 +43,9 @@ func (t Trend) timeFor(events int64) time.Duration {
 
 const (
 	// A trend normally covers trendSpan, and at least minSpan. Readings older than maxSpan are too stale to use.
-	trendSpan = time.Minute
-	minSpan   = time.Second
-	maxSpan   = 15 * time.Minute
-	// readingInterval is the minimum time between the readings that a History keeps.
+	trendSpan       = time.Minute
+	minSpan         = time.Second
+	maxSpan         = 15 * time.Minute
 	readingInterval = 2 * time.Second
 )
 
@@ -123,7 +122,6 @@ func (d *diagnosis) trendOver(span time.Duration) Trend {
 	return Trend{}
 }
 
-// findStoredTrend returns the trend of the last one or two minutes of the timeline.
 func (s *State) findStoredTrend() Trend {
 	recent := slices.DeleteFunc(slices.Clone(s.Timeline.Samples), func(one rheo.Sample) bool {
 		age := s.Now.Sub(one.At)

@@ -70,7 +70,6 @@ func (d *diagnosis) hasFewFailing() bool {
 	return d.hasConsumer() && isTried && due <= fewEvents && d.work.late < overdueAge
 }
 
-// keepsFailing reports whether some events have been failing for longer than is normal in a healthy group.
 func (d *diagnosis) keepsFailing() bool {
 	for _, e := range d.listFailing() {
 		if d.Now.Sub(e.Timestamp) >= 2*normalAge {
@@ -85,7 +84,7 @@ func (d *diagnosis) countsShowRetries() bool {
 	return d.Pending == nil && d.failed > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
 }
 
-// findBadProcesses returns the processes in which most calls fail, provided that over 90% of calls succeed elsewhere.
+// findBadProcesses blames processes only if over 90% of calls succeed in the others.
 func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
 	// No process has managed to finish these events, so we can't blame a particular one.
 	if d.work.failedFor >= overdueAge && len(d.listFailing()) > fewEvents {

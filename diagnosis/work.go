@@ -27,7 +27,6 @@ const (
 	waitKinds // the number of kinds
 )
 
-// work describes the unfinished events of a group.
 type work struct {
 	counts [waitKinds]int64 // excludes events in flight
 	due    int64            // unfinished events that are neither onPurpose nor lingering
@@ -40,7 +39,6 @@ type work struct {
 	late      time.Duration // how long a scheduled event has been due
 }
 
-// takeShare returns n*part/whole, rounded, or n if whole is not positive.
 func takeShare(n, part, whole int64) int64 {
 	if whole <= 0 {
 		return n
@@ -169,7 +167,6 @@ type lane struct {
 	key       string
 }
 
-// classifiedEvents summarizes the sampled pending events by waitKind.
 type classifiedEvents struct {
 	counts [waitKinds]int64
 	total  int64
