@@ -8,8 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store/redisstore"
 )
 
 // The groups of one client share a read of the new events, and each of them skips the documents in its own fetches.
@@ -20,6 +23,13 @@ func TestFilteredGroupsDownloadNoOtherPayloads(t *testing.T) {
 		t.Helper()
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
+		if strings.HasPrefix(d.url, "redis:") { // the XREAD that waits for other processes' events returns their payloads
+			client := redis.NewClient(&redis.Options{Addr: d.proxy.Address(), ReadTimeout: time.Minute})
+			closeAtEnd(t, client)
+			s := redisstore.New(client, &redisstore.Options{WithoutBlockingReads: true})
+			closeAtEnd(t, s)
+			stream = rheo.New(s, nil).Stream(stream.Name())
+		}
 		document := rheo.Event{Type: "uploaded", Payload: rheo.JSON(strings.Repeat("a", documentBytes))}
 		check(t, errorOf(stream.AppendTo(ctx, 1, rheo.Event{}))) // loads scripts and prepares statements
 		beforeUpload := d.proxy.Bytes()
