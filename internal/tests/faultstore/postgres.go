@@ -83,8 +83,11 @@ func (p postgres) countDue(ctx context.Context, g store.GroupName, partitions []
 		if len(partitions) > 0 && !slices.Contains(partitions, info.Partition) {
 			continue
 		}
-		count += info.NotReached + info.Ready
-		if info.Estimated || info.WaitingForKey > 0 {
+		count += info.NotReached
+		if !info.EstimatedByKey { // like PostgreSQL's fetch, do not count the long queues of a few keys as a backlog
+			count += info.Ready
+		}
+		if info.Estimated || info.EstimatedByKey || info.WaitingForKey > 0 {
 			count++
 		}
 	}
