@@ -97,7 +97,7 @@ type Breaker struct {
 func New(c *Config) *Breaker {
 	return &Breaker{
 		config: *c, circuits: circuits.NewCircuits(), slowCalls: make(map[*lease.Lease]bool),
-		bulkhead: bulkhead{turns: make(map[lane]time.Time)},
+		bulkhead: bulkhead{turns: make(map[lane]time.Time), eventsByKey: make(map[string]int)},
 	}
 }
 
@@ -139,6 +139,7 @@ func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 	if now.Sub(b.lastTrouble) > circuits.QuietTime {
 		b.hasIncident.Store(false)
 		b.circuits.EndIncident()
+		clear(b.bulkhead.eventsByKey)
 	}
 }
 

@@ -3,6 +3,7 @@ package breaker
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
@@ -30,11 +31,17 @@ const (
 	maxRest = 30 * time.Second
 	// After recoveryCalls consecutive quick successes, queued events wait for a handler instead of being deferred.
 	recoveryCalls = 3
+
+	// A key with no more than rareEvents in an incident may be a healthy customer inside a failing backlog, so its events
+	// are probed first (TestRareKeysInsideBacklog). maxCountedKeys bounds the memory for these counts.
+	rareEvents     = 5
+	maxCountedKeys = 20_000
 )
 
 type bulkhead struct {
 	queue, running []probe
 	turns          map[lane]time.Time // when each lane last started a call
+	eventsByKey    map[string]int     // new events that were queued in this incident
 	tries          int                // probes started, for the log
 
 	budget     float64
@@ -47,9 +54,9 @@ type bulkhead struct {
 
 type probe struct {
 	*lease.Lease
-	state       circuits.State
-	cause       *circuits.Circuit
-	keyFailures int // consecutive failures of the event's key
+	state   circuits.State
+	cause   *circuits.Circuit
+	keyRank int // the key's consecutive failures, plus one if the key is not rare
 }
 
 // A lane groups the probes that are waiting for the same kind of reason. Lanes take turns and each has its own room in
@@ -86,7 +93,7 @@ func (h *bulkhead) compare(x, y probe) int {
 	}
 	return cmp.Or(
 		x.cause.TriedAt().Compare(y.cause.TriedAt()),
-		cmp.Compare(x.keyFailures, y.keyFailures),
+		cmp.Compare(x.keyRank, y.keyRank),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
 		byAge,
 	)
@@ -95,6 +102,9 @@ func (h *bulkhead) compare(x, y probe) int {
 func (h *bulkhead) add(l *lease.Lease) {
 	l.SetProbe(true)
 	h.queue = append(h.queue, probe{Lease: l})
+	if !l.Token.WasHeld && len(h.eventsByKey) < maxCountedKeys {
+		h.eventsByKey[strings.Clone(l.Key)]++ // without the copy, the key could keep a large reply in memory
+	}
 }
 
 func (h *bulkhead) noteResult(call *circuits.Call, hasFailed bool, now time.Time) {
@@ -120,7 +130,10 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 	for i := range h.queue {
 		p := &h.queue[i]
 		p.state, p.cause = b.findCircuit(p.Lease, now)
-		p.keyFailures = b.circuits.CountFailures(p.Key)
+		p.keyRank = b.circuits.CountFailures(p.Key)
+		if p.state == circuits.Open && h.eventsByKey[p.Key] > rareEvents {
+			p.keyRank++
+		}
 		if p.state == circuits.Closed && p.IsQueued() {
 			p.SetProbe(false)
 			healthy = append(healthy, p.Lease)

@@ -103,6 +103,7 @@ func TestOrderOfProbes(t *testing.T) {
 		"newest failing event first":  {repeat(3, event{kind: "down"}), []int{2, 1, 0}},
 		"fewest attempts first":       {[]event{{kind: "down"}, {kind: "down", attempt: 2}}, []int{0, 1}},
 		"keys without failures first": {[]event{{kind: "down"}, {kind: "down", key: "failed"}}, []int{0, 1}},
+		"rare keys first":             {append(repeat(1, event{kind: "down"}), repeat(6, event{kind: "down", key: "busy"})...), []int{0, 6, 5, 4, 3}}, // on half of the handlers
 		"slow events in log order":    {repeat(3, event{key: "slow"}), []int{0, 1, 2}},
 		"unless they were deferred":   {repeat(2, event{key: "slow", deferred: true}), []int{1, 0}},
 		"circuits take turns":         {[]event{{key: "a"}, {key: "b"}, {key: "b"}}, []int{2, 0, 1}},
