@@ -16,7 +16,7 @@ func TestBurstOfFailuresDoesNotMakeARunYield(t *testing.T) {
 		if b.failures.isFailing() || len(b.failures.events) > maxRetries {
 			b.t.Errorf("failing is %v, and it remembers %d events", b.failures.isFailing(), len(b.failures.events))
 		}
-		time.Sleep(failingTime)
+		b.pass(failingTime)
 		b.failures.addFailure(&lease.Lease{})
 		if !b.failures.isFailing() {
 			b.t.Error("the run does not yield when the failures continue")
@@ -44,12 +44,12 @@ func TestRunDoesNotTakeItsOffersBack(t *testing.T) {
 	t.Parallel()
 	withConsumer(t, GroupConfig{}, func(b *testbed) {
 		first := b.failures.planRelease(0, time.Second)
-		time.Sleep(10 * ms)
+		b.pass(10 * ms)
 		second := b.failures.planRelease(0, time.Second)
 		if first != second+10*ms {
 			b.t.Errorf("events that are released 10 ms apart have delays of %v and %v", first, second)
 		}
-		time.Sleep(second)
+		b.pass(second)
 		b.Polled(b.t.Context(), true, nil)
 		if received(b.wakeups.events) {
 			b.t.Error("the run fetches before its peers have polled")

@@ -129,3 +129,6 @@ func countQueued(leases []*lease.Lease) (n int) {
 	}
 	return n
 }
+
+// pass lets simulated time pass.
+func (b *testbed) pass(d time.Duration) { time.Sleep(d) }

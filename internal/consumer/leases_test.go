@@ -93,7 +93,7 @@ func TestSurplusIsReleased(t *testing.T) {
 			b.measureHandlers()
 			leases := b.giveLeases(500)
 			b.demand.addWorking(10)
-			time.Sleep(test.after)
+			b.pass(test.after)
 			b.demand.noteHandled(test.handled)
 			b.giveBackSurplus()
 			if kept := countQueued(leases); kept < test.want-1 || kept > test.want {

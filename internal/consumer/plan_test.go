@@ -114,7 +114,7 @@ func TestLeasesGrowToOneMinuteAtMost(t *testing.T) {
 	t.Parallel()
 	withConsumer(t, GroupConfig{}, func(b *testbed) {
 		_, end := b.calls.callTime.WithQueuedTimeout(b.t.Context(), time.Minute, time.Minute)
-		time.Sleep(20 * time.Second)
+		b.pass(20 * time.Second)
 		end()
 		if leaseTime := b.leases.LeaseTime(); leaseTime != time.Minute {
 			b.t.Errorf("after a crash, events would wait %v", leaseTime)

@@ -44,7 +44,7 @@ func TestPermitEndsBeforeAPauseMustTakeEffect(t *testing.T) {
 	t.Parallel()
 	withLimits(t, store.Limits{Rate: hourly}, func(b *testbed) {
 		l := b.fetch("a")
-		time.Sleep(3 * time.Second)
+		b.pass(3 * time.Second)
 		permit := b.admit(l).Permit
 		if time.Until(permit.Ends) != time.Second || time.Until(permit.BatchEnds) != 10*ms {
 			b.t.Errorf("it must begin within %v, and waits %v for a batch", time.Until(permit.Ends), time.Until(permit.BatchEnds))
@@ -56,7 +56,7 @@ func TestRefundOpensTheKey(t *testing.T) {
 	t.Parallel()
 	withLimits(t, store.Limits{RatePerKey: hourly}, func(b *testbed) {
 		b.admit(b.fetch("a"))
-		time.Sleep(time.Minute)
+		b.pass(time.Minute)
 		b.must(b.TakeStep(b.t.Context()))
 		if !slices.Equal(b.openedKeys, []string{"a"}) {
 			b.t.Errorf("it has opened %v", b.openedKeys)
@@ -105,7 +105,7 @@ func TestOldEventBeginsAfterOneMoreCall(t *testing.T) {
 	for limits, want := range map[store.Limits]bool{{}: true, {Rate: hourly}: false} {
 		withLimits(t, store.Limits{}, func(b *testbed) {
 			l := b.fetch("a")
-			time.Sleep(time.Minute)
+			b.pass(time.Minute)
 			b.limits = limits
 			b.latency = 10 * time.Second
 			for range 2 {
@@ -146,7 +146,7 @@ func TestSweepsContinueWhileTheGroupHasLimits(t *testing.T) {
 			if b.expired > 0 {
 				b.t.Errorf("%d records are left", b.expired)
 			}
-			time.Sleep(sweepInterval)
+			b.pass(sweepInterval)
 		}
 	})
 }

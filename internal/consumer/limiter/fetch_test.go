@@ -86,7 +86,7 @@ func TestWaitingRunStillQueuesEvents(t *testing.T) {
 			expect("right after a fetch", false)
 			b.NoteFetch(Plan{Max: 1}, time.Now(), 1, &store.FetchReport{Limits: limits, Skipped: 1})
 			expect("with new events left", true)
-			time.Sleep(limitInterval)
+			b.pass(limitInterval)
 			expect("after a pause", true)
 		})
 	}
@@ -108,7 +108,7 @@ func TestClosedKeysAreBounded(t *testing.T) {
 			key := strconv.Itoa(i)
 			b.closeKey(key, b.snapshotOf(rates.Key(key), 24*time.Hour))
 		}
-		time.Sleep(time.Second)
+		b.pass(time.Second)
 		closed := b.listClosed()
 		left := rates.Time(closed["0"]).Sub(b.clock.now())
 		if len(closed) != manyClosedKeys || left > MaxClosedTime {

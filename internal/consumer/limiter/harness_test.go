@@ -196,3 +196,6 @@ func (b *testbed) BeforeSettle(context.Context, []lease.Settlement) {}
 func (b *testbed) Settled(context.Context, *lease.Settlement)       {}
 func (b *testbed) Lost(context.Context, []*lease.Lease)             {}
 func (b *testbed) Removed([]*lease.Lease, bool)                     {}
+
+// pass lets simulated time pass.
+func (b *testbed) pass(d time.Duration) { time.Sleep(d) }

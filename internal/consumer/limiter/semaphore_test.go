@@ -40,7 +40,7 @@ func TestLimitChangesOnlyWithNewerProof(t *testing.T) {
 	t.Parallel()
 	withSlots(t, func(b *testbed, _ *leaser) {
 		b.slots.SetLimit(5, time.Now().Add(-time.Second))
-		time.Sleep(limitInterval)
+		b.pass(limitInterval)
 		b.NoteFetch(Plan{}, time.Now(), 0, &store.FetchReport{})
 		b.must(b.TakeStep(b.t.Context()))
 		if b.slots.Limit() != 2 || b.statusReads != 1 {
@@ -93,7 +93,7 @@ func TestRunKeepsTheSlotsThatItIsAboutToUse(t *testing.T) {
 func TestIdleRunWantsSlotsForProbesAndSuspects(t *testing.T) {
 	t.Parallel()
 	withSlots(t, func(b *testbed, _ *leaser) {
-		time.Sleep(time.Minute)
+		b.pass(time.Minute)
 		b.hasIncident = true
 		b.slots.Pin()
 		if d := b.readDemand(); d.Wanted != 2 || d.ShortSince == 0 || d.Pinned != 1 {
@@ -112,7 +112,7 @@ func TestServedRunGoesBehindTheOthers(t *testing.T) {
 		b.slots.TryAcquire()
 		b.slots.TryAcquire()
 		first := b.readDemand().ShortSince
-		time.Sleep(time.Second)
+		b.pass(time.Second)
 		b.slots.demand.noteStored(2, 1)
 		if second := b.readDemand().ShortSince; second <= first {
 			b.t.Errorf("it has given up a slot, and its request still counts from %v", second)
@@ -170,7 +170,7 @@ func TestShareEndsBeforeItsLease(t *testing.T) {
 	t.Parallel()
 	withSlots(t, func(b *testbed, l *leaser) {
 		b.must(l.update(b.t.Context()))
-		time.Sleep(b.leases.LeaseTime() * 9 / 10)
+		b.pass(b.leases.LeaseTime() * 9 / 10)
 		if b.slots.TryAcquire() {
 			b.t.Error("cancelled handlers have no time to return before another process takes their slots")
 		}

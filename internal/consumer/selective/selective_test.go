@@ -44,7 +44,7 @@ func (l *unwantedLog) grow(events int64) {
 var someFilter = make([]store.Predicate, 1)
 
 // withSubscription runs a test with one of a stream's two groups, which has just skipped 50 events and begun a fetch.
-func withSubscription(t *testing.T, test func(t *testing.T, s *Subscription, log *unwantedLog)) {
+func withSubscription(t *testing.T, test func(s *Subscription, log *unwantedLog)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		var streams Streams
@@ -60,13 +60,13 @@ func withSubscription(t *testing.T, test func(t *testing.T, s *Subscription, log
 		if s.WantsNotifications() {
 			t.Fatal("the group does not rely on the reader")
 		}
-		test(t, s, log)
+		test(s, log)
 	})
 }
 
 func TestEventsOfABusyStreamShareReads(t *testing.T) {
 	t.Parallel()
-	withSubscription(t, func(t *testing.T, _ *Subscription, log *unwantedLog) {
+	withSubscription(t, func(_ *Subscription, log *unwantedLog) {
 		for range 500 {
 			log.grow(1)
 			time.Sleep(time.Millisecond)
@@ -87,7 +87,7 @@ func TestGroupIsWokenIfTheReaderCannotFollow(t *testing.T) {
 		"a burst after a pause":   {pause: checkInterval, growth: 10 * pageSize},
 		"a failover loses events": {pause: checkInterval, growth: -10},
 	} {
-		withSubscription(t, func(t *testing.T, s *Subscription, log *unwantedLog) {
+		withSubscription(t, func(s *Subscription, log *unwantedLog) {
 			time.Sleep(test.pause)
 			log.grow(test.growth)
 			synctest.Wait()
@@ -100,7 +100,7 @@ func TestGroupIsWokenIfTheReaderCannotFollow(t *testing.T) {
 
 func TestGroupThatHasLeftAnEventWantsNotifications(t *testing.T) {
 	t.Parallel()
-	withSubscription(t, func(t *testing.T, s *Subscription, _ *unwantedLog) {
+	withSubscription(t, func(s *Subscription, _ *unwantedLog) {
 		s.EndFetch(0, &store.FetchReport{KeyWaits: true})
 		if !s.WantsNotifications() {
 			t.Error("the group ignores the notification that the key is free")
@@ -110,7 +110,7 @@ func TestGroupThatHasLeftAnEventWantsNotifications(t *testing.T) {
 
 func TestGroupLeavesTheReaderWhenItWantsMoreEvents(t *testing.T) {
 	t.Parallel()
-	withSubscription(t, func(t *testing.T, s *Subscription, _ *unwantedLog) {
+	withSubscription(t, func(s *Subscription, _ *unwantedLog) {
 		s.EndFetch(0, &store.FetchReport{Skipped: 1_000_000})
 		s.EndFetch(30, &store.FetchReport{})
 		s.BeginFetch(t.Context(), someFilter)
