@@ -649,9 +649,7 @@ func TestThrottleAgainAndAgain(t *testing.T) {
 		b.pass(10 * time.Minute)
 		run.stop()
 		handled.expect(b, "busy", 110, 110)
-		// A backlog is prefetched for 250 ms, so each of the ten throttles releases its own event and five others. One
-		// more fetch of as many events then closes the key.
-		if most, all := b.countReleases(); most > 3 || all > 10*2*6 {
+		if most, all := b.countReleases(); most > 3 || all > 100 {
 			t.Errorf("%d events were given back, one of them %d times", all, most)
 		}
 	})
