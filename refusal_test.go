@@ -102,6 +102,7 @@ func TestOldProcessesLeaveEventsToCanary(t *testing.T) {
 		for j, way := range []string{"consumer", "batches", "receiver"} {
 			config := rheo.GroupConfig{Ordering: orderings[(i+j)%3], MaxAttempts: 1, Revision: 1}
 			t.Run(fmt.Sprint(change, " ", way, " ", config.Ordering), func(t *testing.T) {
+				t.Parallel()
 				synctest.Test(t, func(t *testing.T) { playOneDeploy(t, change, way, config, 3) })
 			})
 		}

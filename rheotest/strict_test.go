@@ -2,7 +2,6 @@ package rheotest_test
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,7 +41,7 @@ func TestConsumeLeavesBlockedEvents(t *testing.T) {
 					return nil
 				})
 				info, err := group.Info(t.Context())
-				if err != nil || info.Unfinished != c.unfinished || fmt.Sprint(results[0]) != "retry: down" {
+				if err != nil || info.Unfinished != c.unfinished || results[0].String() != "retry: down" {
 					t.Errorf("%d events are unfinished after %v: %v", info.Unfinished, results, err)
 				}
 			})

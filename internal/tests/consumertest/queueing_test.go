@@ -34,6 +34,7 @@ func withEachQueue(t *testing.T, test func(b *testbed, db *sql.DB, occupy func()
 	t.Helper()
 	for _, queue := range []string{"turn", "slot", "connection"} {
 		t.Run(queue, func(t *testing.T) {
+			t.Parallel()
 			withPlainStore(t, func(b *testbed) {
 				db := sql.OpenDB(emptyDatabase{})
 				defer db.Close()

@@ -93,15 +93,17 @@ func TestGroupsAreNotWokenForOtherPayloads(t *testing.T) {
 	t.Parallel()
 	withPlainStore(t, func(b *testbed) {
 		var handled atomic.Int64
+		var runs []*running
 		for _, country := range []string{"DE", "FR"} {
 			filter := rheo.Filter{Where: []rheo.Condition{{Field: "payload", Op: "=", Value: country}}}
 			group, err := b.group.Stream().EnsureGroup(t.Context(), country, &rheo.GroupConfig{Filter: filter})
 			b.must(err)
-			defer b.run(rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error {
+			runs = append(runs, b.run(rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error {
 				handled.Add(1)
 				return nil
-			}, nil)).stop()
+			}, nil)))
 		}
+		defer stopAll(runs)
 		b.appendLive(20, "order")
 		before := b.store.Count(faultstore.Fetch)
 		b.appendLive(50, "order")

@@ -116,6 +116,7 @@ func useOwnSchema(tb testing.TB, config *pgxpool.Config) {
 		return err
 	}
 }
+
 func runStatements(ctx context.Context, config *pgxpool.Config, statements ...string) error {
 	connConfig := config.ConnConfig.Copy()
 	if config.BeforeConnect != nil { // the hook may supply the password
