@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20270101193048-07b5e6df547d
+	github.com/rheo-go/rheo v0.0.0-20270102084927-b31c4d140c8b
 	go.uber.org/goleak v1.3.0
 )
 

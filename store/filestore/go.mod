@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270101193048-07b5e6df547d
+	github.com/rheo-go/rheo v0.0.0-20270102084927-b31c4d140c8b
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
