@@ -11,24 +11,25 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file checks fetched events against the rate limits and pauses, which the store has in a record for each scope (a key, or the group). Events that may
-// go are charged: a compare-and-swap uses up their quota. They get a permit, a deadline by which a handler must begin. The others go back to the store.
+// This file checks fetched events against rate limits and pauses, which are stored in one record per scope (a key or
+// the group). An admitted event is charged, which means that a compare-and-swap uses up its quota, and gets a permit: a
+// deadline by which its handler must start. Refused events are released.
 //
-// A change must keep two things, which TestLimitProperties checks. The charge is stored before the handler begins, so that after a crash the service gets
-// one call too few, and never one too many. And each charge whose event never begins is refunded: the handlers may be stuck, an earlier event of its batch
-// may fail, or the process may stop. At one event an hour, its key would otherwise wait an hour for nothing.
+// TestLimitProperties checks two invariants. The charge is stored before the handler starts, so that a crash causes one
+// call too few rather than one too many. And an event that never starts is refunded, because at one event per hour its
+// key would otherwise wait an hour for nothing.
 
-// admittedEvents has the events from Admit until their permit ends.
+// admittedEvents tracks events from Admit until their permits expire.
 type admittedEvents struct {
-	unchecked [][]*lease.Lease  // events between Admit and their check
-	checkAt   time.Time         // when to check them
-	checkTime timing.RecentTime // the latency of a check
-	grants    []*grant          // the checks whose permits may need a refund, the oldest first
+	unchecked [][]*lease.Lease // waiting for checkEvents
+	checkAt   time.Time
+	checkTime timing.RecentTime // latency of checkEvents
+	grants    []*grant          // may still need a refund; oldest first
 }
 
 func (a *admittedEvents) awaitsCheck() bool { return len(a.unchecked) > 0 }
 
-// findNextStep returns when advanceAdmitted has something to do.
+// findNextStep returns when advanceAdmitted next has work to do.
 func (a *admittedEvents) findNextStep() (next timing.Deadline) {
 	if a.awaitsCheck() {
 		next.Tighten(timing.At(a.checkAt))
@@ -39,14 +40,16 @@ func (a *admittedEvents) findNextStep() (next timing.Deadline) {
 	return next
 }
 
-// grant is the result of one check. The limiter keeps it until its permit ends, for the refund.
+// grant is the result of one checkEvents call. It is kept until its permit expires, so that unstarted events can be
+// refunded.
 type grant struct {
-	charges map[rates.Scope]rates.Charge // that are stored
-	going   [][]*lease.Lease             // the events that may go
-	ends    timing.Deadline              // of their permit
+	charges map[rates.Scope]rates.Charge // successfully stored
+	going   [][]*lease.Lease             // the admitted events
+	ends    timing.Deadline              // when their permit expires
 }
 
-// Admit takes fetched events. If the group has limits, they wait for checkEvents. The events of each batch must be handled in order.
+// Admit dispatches fetched events, or queues them for checkEvents if the group has limits. The events within each batch
+// must be handled in order.
 func (m *Limiter) Admit(batches [][]*lease.Lease) {
 	if !m.IsLimited() {
 		m.dispatch(batches)
@@ -56,7 +59,7 @@ func (m *Limiter) Admit(batches [][]*lease.Lease) {
 	m.admitted.checkAt = time.Now()
 }
 
-// advanceAdmitted makes the refunds and the check that are due.
+// advanceAdmitted refunds expired grants, and checks the waiting events if their check is due.
 func (m *Limiter) advanceAdmitted(ctx context.Context) error {
 	for len(m.admitted.grants) > 0 && m.admitted.grants[0].ends.IsDue() {
 		expired := m.admitted.grants[0]
@@ -71,22 +74,23 @@ func (m *Limiter) advanceAdmitted(ctx context.Context) error {
 	return nil
 }
 
-// releaseAdmitted gives back and refunds all events that have not begun.
+// releaseAdmitted releases and refunds all unstarted events.
 func (m *Limiter) releaseAdmitted(ctx context.Context) {
 	m.config.Leases.ReleaseUnstarted(slices.Concat(m.admitted.unchecked...))
 	m.admitted.unchecked = nil
-	for _, g := range slices.Backward(m.admitted.grants) { // only the last charge of a scope can be undone
-		_ = m.refundUnstarted(ctx, g) // Health and the log have the errors
+	for _, g := range slices.Backward(m.admitted.grants) { // only a scope's latest charge can be undone
+		_ = m.refundUnstarted(ctx, g) // callStore has already reported the error
 	}
 	m.admitted.grants = nil
 }
 
-// checkEvents passes on the unchecked events that may go, and gives back the others.
+// checkEvents dispatches the waiting events that the limits allow, and releases the rest.
 func (m *Limiter) checkEvents(ctx context.Context) error {
 	batches := m.admitted.unchecked
 	m.admitted.unchecked = nil
 	leases := slices.Concat(batches...)
-	// If an event was lost or given back while it has waited, the order of its batch is in doubt. mayHandleGroup is false if the group may be paused.
+	// Start over if the group may be paused, or if an event was lost or released while waiting, which could break the
+	// order of its batch.
 	if slices.ContainsFunc(leases, (*lease.Lease).IsDecided) || !m.mayHandleGroup(ctx) {
 		m.config.Leases.ReleaseUnstarted(leases)
 		return nil
@@ -106,7 +110,7 @@ func (m *Limiter) checkEvents(ctx context.Context) error {
 		return err
 	}
 	if len(g.going) == 0 {
-		return m.refundUnstarted(ctx, g) // one scope may be charged although the swap of another was lost
+		return m.refundUnstarted(ctx, g) // one scope may be charged even if another's swap failed
 	}
 	m.dispatchGrant(g, began)
 	return nil
@@ -118,7 +122,8 @@ func (m *Limiter) dispatchGrant(g *grant, checkBegan time.Time) {
 	m.dispatch(g.going)
 }
 
-// chargeEvents stores the charges of the events that may go, and refuses the others, including those whose key or group another process has charged first.
+// chargeEvents charges the events that the limits allow. It refuses the rest, including events whose key or group
+// another process charged first.
 func (m *Limiter) chargeEvents(ctx context.Context, batches [][]*lease.Lease) (*grant, error) {
 	keys := make([][]string, len(batches))
 	for i, batch := range batches {
@@ -131,7 +136,7 @@ func (m *Limiter) chargeEvents(ctx context.Context, batches [][]*lease.Lease) (*
 		return nil, err
 	}
 	decision := m.rule.Decide(keys, &records.Snapshot)
-	lost, err := m.group.Records.Swap(ctx, records, decision.NewStates()) // it adds the stored states to records
+	lost, err := m.group.Records.Swap(ctx, records, decision.NewStates()) // also updates records
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +163,8 @@ func (m *Limiter) chargeEvents(ctx context.Context, batches [][]*lease.Lease) (*
 	return g, nil
 }
 
-// noteCharge schedules a fetch for when a charged scope has quota again. Only the process that has charged it does so: the others would fetch in vain.
+// noteCharge schedules a fetch for when the scope has quota again. Only the process that charged the scope does this,
+// so that processes don't all compete for the next event.
 func (m *Limiter) noteCharge(scope rates.Scope, s *rates.Snapshot) {
 	state := s.States[scope]
 	m.sweep.noteExpiry(state.Expires().Sub(s.Now))
@@ -173,22 +179,25 @@ func (m *Limiter) noteCharge(scope rates.Scope, s *rates.Snapshot) {
 		delay += peerLead
 	}
 	m.config.FetchAfter(delay)
-	if wait <= shortWait { // a long wait would cost reads, even if the key has no more events
-		m.closeKey(scope.Key, s) // the next fetch asks the store to close the key's queue: to skip the key while it waits (closed.go)
+	if wait <= shortWait { // a long wait would cost extra reads, even if the key has no more events
+		m.closeKey(scope.Key, s)
 	}
 }
 
-// issuePermit gives the events of a grant the time by which they must begin. After a slow check, that time may be over already.
+// issuePermit sets the deadline by which a grant's events must start. After a slow check, it may already have passed.
 func (m *Limiter) issuePermit(g *grant, checkBegan time.Time) {
 	now := time.Now()
-	// Lateness is how long after its charge an event may begin. The usual latency of a check is added: it delays all events alike, so it causes no burst.
+	// Lateness is how long after its charge an event may start. Adding the usual check latency causes no burst, because
+	// it delays all events equally.
 	ends := checkBegan.Add(m.admitted.checkTime.Estimate + m.rule.Lateness())
-	statusEnds := timing.Later(m.status.last.Load().ends, now.Add(minStatusTime)) // the store's last "not paused" counts until then (begin.go)
+	// A permit must not outlast the store's last confirmation that the group isn't paused (begin.go).
+	statusEnds := timing.Later(m.status.last.Load().ends, now.Add(minStatusTime))
 	ends = timing.Earlier(ends, statusEnds)
 	g.ends = timing.At(ends)
 	m.admitted.checkTime.Add(now.Sub(checkBegan))
-	batchWait := ends.Sub(now) / 2 // how long events may wait for a batch handler's batch to fill up; the other half is left to begin
-	if m.rule.HasRate() {          // then they wait only for the rest of their fetch, or an ordered key would not use its rate
+	// Events may spend half of their permit waiting for a batch to fill up.
+	batchWait := ends.Sub(now) / 2
+	if m.rule.HasRate() { // a longer wait would keep an ordered key below its rate
 		batchWait = min(batchWait, 10*time.Millisecond)
 	}
 	permit := &lease.Permit{Ends: ends, BatchEnds: now.Add(batchWait)}
@@ -197,36 +206,41 @@ func (m *Limiter) issuePermit(g *grant, checkBegan time.Time) {
 	}
 }
 
-// refuseBatch gives back a batch whose first event must wait. It may keep a suspect (a possible poison message, handled alone) or a probe.
+// refuseBatch releases a batch whose first event has to wait. A suspected poison message or a circuit breaker probe may
+// stay leased instead.
 func (m *Limiter) refuseBatch(batch []*lease.Lease, s *rates.Snapshot) {
 	const (
-		maxDelay       = 2 * time.Second // of an event whose key waits; short, because an operator who ends the wait cannot end the delay
-		maxSuspectWait = 5 * time.Second // how long a suspect may wait in the process, which it blocks
-		suspectDelay   = time.Minute     // of a suspect that is given back; long, because a process also stops for suspects that are due within 30s
+		// The delay for a waiting key's event is short, because resuming the key can't cancel it.
+		maxDelay = 2 * time.Second
+		// A suspect blocks its whole process while it waits.
+		maxSuspectWait = 5 * time.Second
+		// A released suspect needs a long delay, because a process also stops for suspects due within 30s.
+		suspectDelay = time.Minute
 	)
 	first := batch[0]
 	keyWait := m.rule.Wait(rates.Key(first.Key), s)
 	wait := max(keyWait, m.rule.Wait(rates.Group, s))
 	waitsOnlyForGroupRate := keyWait == 0 && s.States[rates.Group].ThrottledUntil <= s.Now
-	isSuspect := first.Token.Alone                            // it was fetched to be handled alone
-	wasClosed := m.lastFetch.closed[first.Key] > int64(s.Now) // the fetch has asked the store to skip this key (closed.go)
+	isSuspect := first.Token.Alone
+	wasClosed := m.lastFetch.closed[first.Key] > int64(s.Now) // the fetch asked the store to skip this key
 	m.closeKey(first.Key, s)
 	switch {
 	case waitsOnlyForGroupRate && (first.IsProbe() || isSuspect), isSuspect && wait <= maxSuspectWait:
-		// If given back, a suspect or a probe (a circuit breaker's test event) would lose that role. So it stays leased, and is checked again.
+		// A released suspect or probe would lose that role, so keep it leased and check it again later.
 		m.admitted.unchecked = append(m.admitted.unchecked, batch)
 		m.admitted.checkAt = m.clock.readAt.Add(min(wait, pollInterval))
 		return
 	case isSuspect:
 		m.config.Leases.ReleaseLater(first, suspectDelay)
-	case keyWait > 0 && (wasClosed || m.lastFetch.isOrdered): // the store cannot skip the event, and would deliver it again at once
+	// The store can't skip this event, and would redeliver it immediately without a delay.
+	case keyWait > 0 && (wasClosed || m.lastFetch.isOrdered):
 		m.config.Leases.ReleaseLater(first, min(keyWait, maxDelay))
 	}
-	m.config.Leases.ReleaseUnstarted(batch) // the events that are still queued, without a delay
+	m.config.Leases.ReleaseUnstarted(batch)
 }
 
-// refundUnstarted gives back the events of a grant that have not begun, and restores their quota. If that fails, it is not repeated: it may have been
-// stored, and a second refund could undo the charge of another process.
+// refundUnstarted releases a grant's unstarted events and restores their quota. A failed refund isn't retried, because
+// it may have been stored, and a second refund could undo another process's charge.
 func (m *Limiter) refundUnstarted(ctx context.Context, g *grant) error {
 	leases := slices.Concat(g.going...)
 	m.config.Leases.ReleaseUnstarted(leases)
@@ -237,11 +251,12 @@ func (m *Limiter) refundUnstarted(ctx context.Context, g *grant) error {
 			begun[rates.Key(l.Key)]++
 		}
 	}
-	maps.DeleteFunc(g.charges, func(scope rates.Scope, c rates.Charge) bool { return begun[scope] == c.After.Count }) // fully used: nothing to refund
+	// Fully used charges need no refund.
+	maps.DeleteFunc(g.charges, func(scope rates.Scope, c rates.Charge) bool { return begun[scope] == c.After.Count })
 	if len(g.charges) == 0 {
 		return nil
 	}
-	var waitingKeys []string // whose queues some process may have closed because of the charge
+	var waitingKeys []string // keys that a process may have closed because of the charge
 	undo := func(scope rates.Scope, s *rates.State, now rates.Time) {
 		if !scope.IsGroup && m.rule.RateUntil(scope, *s, now) > now {
 			waitingKeys = append(waitingKeys, scope.Key)

@@ -9,34 +9,38 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file makes the store skip keys that wait for a rate, throttle or pause. A key's wait is in a stored record that only limiters interpret. So a
-// fetch names the keys that wait, and the store closes (skips) their queues of events for all processes. Otherwise it would deliver them again and again.
+// This file makes the store skip keys that are waiting for a rate limit, throttle or pause. Stores can't interpret
+// limit records, so each fetch lists the waiting keys, and the store closes (skips) their queues for all processes.
 //
-// If an operator resumes a key, its queue opens, but a fetch that still names the key would close it again. So for a long wait, the limiter rereads
-// the key's record before each such fetch. A resume may fall between that read and the fetch, so it also rereads within a second after the fetch,
-// or at shutdown. If the record shows a shorter wait, the limiter opens the queue (TestResumeKeyOvertakesFetch).
+// Resuming a key reopens its queue, but a fetch that still lists the key would close it again. For long waits, the
+// limiter therefore rereads the key's record before each such fetch. Because a resume can race with the fetch, it reads
+// again within a second afterwards, or at shutdown. If the wait has become shorter, it reopens the queue
+// (TestResumeKeyOvertakesFetch).
 
 const (
-	// A wait up to shortWait needs no rereading: it ends by itself within the 5 seconds in which an operator's resume must take effect.
+	// Waits up to shortWait need no rereading, because they end within the 5 seconds that a resume may take.
 	shortWait = 3 * time.Second
-	// MaxClosedTime is the longest time for which a fetch closes a queue, in case the call that should open it fails.
+	// MaxClosedTime limits how long a fetch closes a queue, in case the call to reopen it fails.
 	MaxClosedTime = 10 * time.Minute
-	// rememberTime is how long fetches name a key. The store closes a queue only when the key's turn comes, which should happen by then.
-	rememberTime   = 2 * time.Second
-	manyClosedKeys = 1000 // with so many, rememberTime is halved, and it shrinks further, so that requests stay small
+	// rememberTime is how long fetches keep listing a key. The store closes a queue only when its turn comes, which
+	// should happen within this time.
+	rememberTime = 2 * time.Second
+	// To keep requests small, keys are listed for less time when there are many: half as long at manyClosedKeys.
+	manyClosedKeys = 1000
 )
 
 type closedKeys struct {
 	byKey     map[string]closedKey
-	refreshAt timing.Deadline // when to call refreshAfterFetch; set while the read after a fetch is outstanding
+	refreshAt timing.Deadline // when to call refreshAfterFetch; unset if no reread is needed
 }
 
-// closedKey is a key that the next fetches name.
+// closedKey is a waiting key that upcoming fetches ask the store to skip.
 type closedKey struct {
-	until, forgetAt rates.Time // the end of its wait, and when fetches stop naming it
+	until, forgetAt rates.Time // when its wait ends, and when fetches stop listing it
 }
 
-// closeKey remembers a key if it waits. It never lowers until: refreshWaits compares that with the record to see that the queue must be opened.
+// closeKey remembers a key if it has to wait. It never lowers until, because refreshWaits compares until with the
+// record to detect a shortened wait.
 func (m *Limiter) closeKey(key string, s *rates.Snapshot) {
 	wait := min(m.rule.Wait(rates.Key(key), s), MaxClosedTime)
 	if wait > 0 {
@@ -54,7 +58,8 @@ func (m *Limiter) listLongWaits() (keys []string) {
 	return keys
 }
 
-// listClosed forgets old keys, plans the read after the fetch, and returns [store.Turns].Closed for a fetch. Call refreshWaits right before.
+// listClosed returns [store.Turns].Closed for a fetch, and schedules the reread that follows the fetch. Call
+// refreshWaits immediately before.
 func (m *Limiter) listClosed() map[string]int64 {
 	maps.DeleteFunc(m.closed.byKey, func(_ string, k closedKey) bool { return k.forgetAt <= m.clock.now() })
 	named := make(map[string]int64, len(m.closed.byKey))
@@ -62,17 +67,18 @@ func (m *Limiter) listClosed() map[string]int64 {
 		named[key] = int64(k.until)
 	}
 	if len(m.listLongWaits()) > 0 {
-		m.closed.refreshAt = timing.After(pollInterval) // an operator may end a wait between the read and this fetch
+		m.closed.refreshAt = timing.After(pollInterval) // a resume may race with this fetch
 	}
 	return named
 }
 
 func (m *Limiter) refreshAfterFetch(ctx context.Context) error {
-	m.closed.refreshAt = timing.After(pollInterval) // in case it fails
+	m.closed.refreshAt = timing.After(pollInterval) // retry if the call fails
 	return m.callStore(ctx, m.refreshWaits)
 }
 
-// refreshWaits reads the group's own record, and those of the keys with long waits. If a key's wait has become shorter, it opens the queue.
+// refreshWaits rereads the records of the group and of keys with long waits, and reopens any key whose wait has become
+// shorter.
 func (m *Limiter) refreshWaits(ctx context.Context) error {
 	keys := m.listLongWaits()
 	s, err := m.readRecords(ctx, keys)
@@ -92,7 +98,6 @@ func (m *Limiter) refreshWaits(ctx context.Context) error {
 	return nil
 }
 
-// openKeys opens the queues of some keys, and forgets their waits.
 func (m *Limiter) openKeys(ctx context.Context, keys []string) error {
 	if len(keys) == 0 {
 		return nil

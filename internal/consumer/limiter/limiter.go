@@ -1,24 +1,23 @@
-// Package limiter applies a group's rate limits, throttles (waits that a handler asks for) and pauses in one consumer or rheo.Receiver. They apply when a
-// handler begins, which may be long after the fetch of its event. A change must keep four properties, which TestLimitProperties checks:
+// Package limiter applies a group's rate limits, throttles (waits that a handler asks for) and pauses in one consumer
+// or rheo.Receiver. Limits apply when a handler starts, which may be long after the fetch. TestLimitProperties checks
+// four invariants:
 //
-//  1. No handler begins more than 5 seconds after a pause. An event begins only while a recent answer of the store allows it (begin.go).
-//  2. An event whose handler never began has used no quota. Quota is charged before dispatch, and refunded if the event does not begin (admit.go).
-//  3. A resume or a new rate counts within 5 seconds plus the gap between two events. A key is skipped only as long as a fresh read says (closed.go).
-//  4. What rheo.Group.Limits announces is what happens. Both ask [rates.Rule.Until], and no process reserves a time ahead.
+//  1. No handler starts more than 5 seconds after a pause (begin.go).
+//  2. An event whose handler never started uses no quota (admit.go).
+//  3. A resume or a new rate takes effect within 5 seconds plus the interval between two events (closed.go).
+//  4. rheo.Group.Limits reports the waits that are enforced: both call [rates.Rule.Until], and nobody reserves quota.
 //
-// A run is a consumer or a receiver. A permit is the deadline by which a handler must begin an event. A closed key is
-// one that fetches ask the store to skip. A scope is a key or the whole group, and a charge uses some of its quota. A
-// place is the right to run one handler under MaxConcurrent, and a run's share is the places that it may use.
-//
-// An event takes this way:
+// A scope is a key or the whole group, and a charge uses some of its quota. A permit is the deadline by which an
+// event's handler must start. A closed key is one that fetches ask the store to skip. An event takes this path:
 //
 //	PlanFetch ──> fetch ──> NoteFetch ──> Admit ──> TakeStep: read, charge ──> dispatch ──> MayBegin ──> handler
 //
-// The store has a record for the group and each limited key. Without limits, no record is read, and Admit passes events on. See docs/design/rates.md.
-// A throttle or timed pause is in these records, so Limits.WaitsUntil says until when they must be read even so. A
-// limiter's copy of that time only grows after Start: by the report of a fetch, or by a throttle of its own.
+// The store has a record for the group and for each limited key. A group without limits reads no records, except until
+// Limits.WaitsUntil, by which all throttles and timed pauses have ended. The limiter's copy of that time never
+// decreases.
 //
-// A [Semaphore] applies the group's MaxConcurrent. Under it, events take the same way, but need no read and no charge.
+// A [Semaphore] enforces MaxConcurrent. Events then take the same path, but without the read and the charge. See
+// docs/design/rates.md.
 package limiter
 
 import (
@@ -35,49 +34,50 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Config has all that a [Limiter] knows of its consumer or receiver.
+// Config connects a [Limiter] to its consumer or receiver.
 type Config struct {
-	// FetchAfter plans a fetch, because an event may be due after the delay.
+	// FetchAfter schedules a fetch.
 	FetchAfter func(delay time.Duration)
 	// FetchTime returns how long recent fetches have taken.
 	FetchTime func() time.Duration
-	// ReadStatus asks the store about the group. It also tells Places the limit.
+	// ReadStatus reads the group from the store, and updates the semaphore's limit.
 	ReadStatus func(ctx context.Context) (isPaused, hasLimits bool, err error)
-	// OpenKeys makes the store deliver keys again that a fetch has told it to skip (closed.go), and plans a fetch.
+	// OpenKeys makes the store deliver closed keys again, and schedules a fetch.
 	OpenKeys func(ctx context.Context, keys []string) error
-	// Yields reports whether the run may use only the quota that other processes leave, because all its calls fail.
+	// Yields reports whether all handler calls are failing, so that we may use only quota that other processes leave.
 	Yields func(ctx context.Context) bool
 
 	Leases *lease.Manager
 	Places *Semaphore
-	Calls  lease.Monitor // of the calls for the records
+	Calls  lease.Monitor // monitors the calls that access records
 	Logger *slog.Logger
-	Room   chan<- struct{} // receives a value when the fetch loop should call PlanFetch again
+	Room   chan<- struct{} // signalled when the fetch loop should call PlanFetch again
 }
 
 // Group describes the group that a limiter is for.
 type Group struct {
-	Records ratestate.Records // its Unsupported is set if the store cannot keep limit records
-	Limits  store.Limits      // until a fetch reports them
-	// HasOwnPartitions is true if the consumer fetches only from some partitions. It then cannot count on other processes to fetch its events.
+	Records ratestate.Records // Unsupported is set if the store has no limit records
+	Limits  store.Limits      // initial limits, until a fetch reports them
+	// HasOwnPartitions is true if the consumer is restricted to some partitions, and so can't rely on other processes
+	// to fetch its events.
 	HasOwnPartitions bool
 }
 
-// Limiter belongs to the fetch loop. Only the methods that say so may be called by other goroutines.
+// Limiter belongs to the fetch loop. Other goroutines may call only the methods that say so.
 type Limiter struct {
 	yields atomic.Bool // the last result of Config.Yields
 
 	config         Config
 	dispatch       func(batches [][]*lease.Lease)
-	rule           rates.Rule // a copy of the rates in group.Limits, for use without mu
+	rule           rates.Rule // copy of the rates in group.Limits, readable without mu
 	isLimitInDoubt bool       // see noteMaxConcurrent
 
-	mu      sync.Mutex // handlers and the settler, which sends their outcomes to the store, also use the next fields
-	group   Group      // after Start only Limits changes, so the fetch loop reads the other fields without mu
-	clock   storeClock // only the fetch loop writes it, and so may read it without mu
+	mu      sync.Mutex // guards the next three fields
+	group   Group      // only Limits changes after Start, so the rest can be read without mu
+	clock   storeClock // written only by the fetch loop, which can read it without mu
 	unsaved unsavedThrottles
 
-	// Each of these, like unsaved, is changed only in the file that declares its type.
+	// Each of these is modified only in the file that declares its type.
 	status    statusCache
 	admitted  admittedEvents
 	groupWait groupWait
@@ -86,7 +86,8 @@ type Limiter struct {
 	sweep     sweepPlan
 }
 
-// storeClock estimates the store's clock from its last reading. Before the first one, its time is long past, so any Limits.WaitsUntil causes a read.
+// storeClock estimates the store's time from the last reading. Until the first reading it is far in the past, so that
+// any Limits.WaitsUntil triggers a read.
 type storeClock struct {
 	isKnown bool
 	reading rates.Time
@@ -95,7 +96,7 @@ type storeClock struct {
 
 func (c *storeClock) now() rates.Time { return c.reading.Add(time.Since(c.readAt)) }
 
-// New returns a limiter that knows of no limits. Call Start before the first fetch.
+// New returns a limiter without limits. Call Start before the first fetch.
 func New(c *Config) *Limiter {
 	return &Limiter{
 		config: *c, status: statusCache{asking: make(chan struct{}, 1)}, clock: storeClock{readAt: time.Now()},
@@ -103,7 +104,7 @@ func New(c *Config) *Limiter {
 	}
 }
 
-// Start takes the function that passes events to the handlers. Call Stop after the last fetch.
+// Start sets the group and the function that passes events to the handlers. Call Stop after the last fetch.
 func (m *Limiter) Start(g *Group, dispatch func(batches [][]*lease.Lease)) {
 	m.dispatch = dispatch
 	m.config.Places.setRecords(g.Records)
@@ -113,15 +114,16 @@ func (m *Limiter) Start(g *Group, dispatch func(batches [][]*lease.Lease)) {
 	m.group = *g
 }
 
-// Stop gives back the events that have not begun, and leaves nothing in the store that would delay another process.
+// Stop releases unstarted events, and leaves nothing in the store that would delay another process.
 func (m *Limiter) Stop(ctx context.Context) {
 	m.releaseAdmitted(ctx)
 	if m.closed.refreshAt.IsSet() {
-		_ = m.callStore(ctx, m.refreshWaits) // calls OpenKeys for the keys whose wait has become shorter since a fetch closed them
+		_ = m.callStore(ctx, m.refreshWaits) // reopens keys that were resumed during the last fetch
 	}
 }
 
-// TakeStep does what is due. After an error it goes on by itself, so the caller need only decide whether the error ends the run.
+// TakeStep does the work that is due. It recovers from errors by itself, so the caller only has to decide whether to
+// stop.
 func (m *Limiter) TakeStep(ctx context.Context) error {
 	if err := m.advanceAdmitted(ctx); err != nil {
 		return err
@@ -129,7 +131,7 @@ func (m *Limiter) TakeStep(ctx context.Context) error {
 	switch {
 	case m.isLimitInDoubt:
 		m.isLimitInDoubt = false
-		_, _, _ = m.config.ReadStatus(ctx) // after an error, the limit stays, and the next fetch raises the doubt again
+		_, _, _ = m.config.ReadStatus(ctx) // on error, keep the limit; the next fetch triggers another check
 	case m.closed.refreshAt.IsDue():
 		return m.refreshAfterFetch(ctx)
 	case m.planSweep().IsDue():
@@ -138,7 +140,7 @@ func (m *Limiter) TakeStep(ctx context.Context) error {
 	return nil
 }
 
-// NextStep returns when TakeStep has something to do.
+// NextStep returns when TakeStep next has work to do.
 func (m *Limiter) NextStep() timing.Deadline {
 	next := m.planSweep()
 	next.Tighten(m.closed.refreshAt)
@@ -146,18 +148,18 @@ func (m *Limiter) NextStep() timing.Deadline {
 	return next
 }
 
-// adoptLimits takes the limits that a fetch has reported.
 func (m *Limiter) adoptLimits(limits store.Limits, fetchBegan time.Time) {
 	m.noteMaxConcurrent(limits.MaxConcurrent, fetchBegan)
 	m.mu.Lock()
-	limits.WaitsUntil = max(limits.WaitsUntil, m.group.Limits.WaitsUntil) // this process may have stored a throttle since the fetch began
+	// This process may have stored a throttle since the fetch started.
+	limits.WaitsUntil = max(limits.WaitsUntil, m.group.Limits.WaitsUntil)
 	m.group.Limits = limits
 	m.mu.Unlock()
 	m.rule = rates.Rule{Rate: limits.Rate, PerKey: limits.RatePerKey}
 }
 
-// noteMaxConcurrent takes the limit that a fetch has reported. If there is none, only the group's settings prove that
-// it was removed: Redis reports a copy, which a process of an earlier release rewrites without this field.
+// noteMaxConcurrent applies the limit that a fetch reported. A missing limit must be confirmed from the group's
+// settings, because Redis reports a copy that an earlier release may have rewritten without this field.
 func (m *Limiter) noteMaxConcurrent(limit int, fetchBegan time.Time) {
 	if limit > 0 {
 		m.config.Places.SetLimit(limit, fetchBegan)
@@ -178,17 +180,18 @@ func (m *Limiter) IsLimited() bool { return m.needsRecords() || m.hasMaxConcurre
 
 func (m *Limiter) hasMaxConcurrent() bool { return m.config.Places.Limit() > 0 }
 
-// needsRecords reports whether events must be checked against the records of their keys and of the group.
+// needsRecords reports whether events must be checked against the stored limit records.
 func (m *Limiter) needsRecords() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l := &m.group.Limits
-	mayWait := l.WaitsUntil > 0 && rates.Time(l.WaitsUntil) > m.clock.now() && m.group.Records.Unsupported == nil // a throttle or timed pause may last
+	// A throttle or timed pause may still be in effect.
+	mayWait := l.WaitsUntil > 0 && rates.Time(l.WaitsUntil) > m.clock.now() && m.group.Records.Unsupported == nil
 	return l.Rate.Events > 0 || l.RatePerKey.Events > 0 || l.HasPausedKeys || mayWait
 }
 
-// readRecords returns the states of the group and of some keys. It also sets clock, and groupWait, so each read
-// changes when PlanFetch next allows a read or a fetch of events.
+// readRecords reads the records of the group and the given keys. As a side effect, it updates clock and groupWait,
+// which changes when PlanFetch next allows a fetch.
 func (m *Limiter) readRecords(ctx context.Context, keys []string) (*ratestate.Snapshot, error) {
 	scopes := []rates.Scope{rates.Group}
 	for _, key := range keys {
@@ -205,8 +208,7 @@ func (m *Limiter) readRecords(ctx context.Context, keys []string) (*ratestate.Sn
 	return s, nil
 }
 
-// callStore gives some calls for the records a timeout, and reports their result. After an error, fetches back off
-// (groupWait).
+// callStore runs call with a timeout and reports the result to the monitor. After an error, fetches back off.
 func (m *Limiter) callStore(ctx context.Context, call func(context.Context) error) error {
 	timed, end := m.config.Calls.WithTimeout(ctx, timing.MaxCallTime)
 	err := call(timed)

@@ -13,49 +13,50 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file keeps a consumer or receiver within its share of the group's MaxConcurrent. Package semaphore has
-// the rule. The fetch loop says with Ask how many places it could use, and each call of a handler lies between
-// Acquire and Release. None of them calls the store: a goroutine leases the places meanwhile (semaphore_lease.go).
+// This file keeps a consumer or receiver within its share of the group's MaxConcurrent; the algorithm is in package
+// semaphore. The fetch loop calls Ask to say how many concurrency slots it could use, and every handler call runs
+// between Acquire and Release. None of these calls the store, because a background goroutine leases the slots
+// (semaphore_lease.go).
 //
-// Calls are counted without a limit, too, because an operator may set one while they run.
+// Calls are counted even without a limit, because an operator may set one while they are running.
 
-// limitInterval is how often a run that fetches no events asks whether the limit has changed.
+// limitInterval is how often a consumer that isn't fetching checks whether the limit has changed.
 const limitInterval = 2 * time.Second
 
-// SemaphoreConfig has all that a [Semaphore] knows of its consumer or receiver.
+// SemaphoreConfig connects a [Semaphore] to its consumer or receiver.
 type SemaphoreConfig struct {
-	// CountSlow returns how many slow calls and probes run, and whether the circuit breaker has an incident.
+	// CountSlow returns how many slow calls and probes are running, and whether the circuit breaker has an incident.
 	CountSlow func() (running int, hasIncident bool)
-	// CancelHandlers is called when the lease of the places is about to expire while handlers run.
+	// CancelHandlers is called when the slots' lease is about to expire while handlers are running.
 	CancelHandlers func(context.Context)
-	// Yields reports whether all calls of the run fail; see [semaphore.Demand].
+	// Yields reports whether all handler calls are failing; see [semaphore.Demand].
 	Yields func() bool
 
 	Leases   *lease.Manager
 	Calls    lease.Monitor
-	Room     chan<- struct{} // receives a value when the fetch loop should call Ask again
-	Events   chan<- struct{} // also does if the run gets more places, because it has left events in the store
-	Stopping <-chan struct{} // closed when no handler will begin any more
+	Room     chan<- struct{} // signalled when the fetch loop should call Ask again
+	Events   chan<- struct{} // signalled when we get more slots, since events may be waiting
+	Stopping <-chan struct{} // closed once no more handlers will start
 }
 
-// Semaphore has the places of one consumer or receiver. It is safe for concurrent use.
+// Semaphore holds the concurrency slots of one consumer or receiver. It is safe for concurrent use.
 type Semaphore struct {
 	config SemaphoreConfig
 	id     string
-	wake   chan struct{} // makes the goroutine update the lease at once
+	wake   chan struct{} // makes the leaser update the lease immediately
 
 	mu          sync.Mutex
-	startLeaser func() // starts that goroutine, once
+	startLeaser func() // idempotent
 	records     ratestate.Records
-	limit       int       // 0 if there is none
-	limitReadAt time.Time // when the call began that has reported it
+	limit       int       // 0 means unlimited
+	limitReadAt time.Time // start of the store call that reported limit
 
 	share     semaphore.Share
-	stored    int       // the places in the store; more than those of the share while it gives some up
-	validTill time.Time // when the share ends, unless it is renewed
-	hasAnswer bool      // the store has said what the share is
+	stored    int       // our slots in the store; exceeds share while we give some up
+	validTill time.Time // when share expires unless renewed
+	hasAnswer bool      // share has been read from the store
 	running   int
-	waiters   []chan bool // the calls of Acquire that wait, the oldest first
+	waiters   []chan bool // blocked Acquire calls, oldest first
 	capacity  int         // the last argument of Ask
 	demand    recentDemand
 }
@@ -69,8 +70,8 @@ func NewSemaphore(c *SemaphoreConfig) *Semaphore {
 	}
 }
 
-// Start lets the semaphore lease places. Call stop when no handler runs any more: it gives the places back, unless its
-// context is cancelled first. The places of handlers that still run are left to expire.
+// Start lets the semaphore lease slots. Call stop after the last handler has returned; it gives the slots back unless
+// its context is cancelled first. Slots that are still in use are left to expire.
 func (s *Semaphore) Start(ctx context.Context) (stop func(context.Context)) {
 	leasing, endLeasing := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -113,7 +114,7 @@ func (s *Semaphore) Limit() int {
 	return s.limit
 }
 
-// SetLimit takes the group's MaxConcurrent from a call of the store that began at the given time.
+// SetLimit records the MaxConcurrent that a store call reported, unless a later call has already done so.
 func (s *Semaphore) SetLimit(limit int, callBegan time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,21 +137,21 @@ func (s *Semaphore) wakeFetchLoop() {
 	timing.TrySend(s.config.Events)
 }
 
-// lacksShare reports whether the run could use places, and has none.
+// lacksShare reports whether the consumer could use slots but has none.
 func (s *Semaphore) lacksShare() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.capacity > s.running && s.countPlaces() == 0
 }
 
-// isLimitStale reports whether the run has or wants places, and no call has lately reported the limit.
+// isLimitStale reports whether the consumer could use slots, but no recent store call has confirmed the limit.
 func (s *Semaphore) isLimitStale() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.limit > 0 && s.capacity > 0 && time.Since(s.limitReadAt) >= limitInterval
 }
 
-// Ask notes that the run could use so many places, and returns how many it has. Without a limit, it has them all.
+// Ask records that the consumer could use capacity slots, and returns how many of them it has: all, without a limit.
 func (s *Semaphore) Ask(capacity int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -165,8 +166,8 @@ func (s *Semaphore) Ask(capacity int) int {
 	return min(s.countPlaces(), capacity)
 }
 
-// Pin keeps one place from the requests of other processes for some seconds, and reports whether a place is free. A
-// possible poison message needs that while it waits for the other work of its process to end.
+// Pin protects one slot from other processes' requests for a few seconds, and reports whether a slot is free. A
+// suspected poison message needs this while it waits for the process's other handlers to finish.
 func (s *Semaphore) Pin() (isFree bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -174,28 +175,28 @@ func (s *Semaphore) Pin() (isFree bool) {
 	return s.hasFreePlace()
 }
 
-// IsStarting reports whether the run has yet to learn if a place is free.
+// IsStarting reports whether the consumer has yet to learn whether a slot is free.
 func (s *Semaphore) IsStarting() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.limit > 0 && !s.hasAnswer
 }
 
-// Share returns the places that the run may use. It returns false if the group has no limit.
+// Share returns the slots that the consumer may use, or false if the group has no limit.
 func (s *Semaphore) Share() (semaphore.Share, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.share, s.limit > 0
 }
 
-// TryAcquire takes a place if one is free.
+// TryAcquire takes a slot if one is free.
 func (s *Semaphore) TryAcquire() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.takeFreePlace()
 }
 
-// Acquire waits for a place. It returns false at the deadline, and as soon as the run has no places at all.
+// Acquire waits for a slot. It returns false at the deadline, at shutdown, or if the consumer has no slots at all.
 func (s *Semaphore) Acquire(deadline time.Time) bool {
 	answer := make(chan bool, 1)
 	s.mu.Lock()
@@ -214,14 +215,14 @@ func (s *Semaphore) Acquire(deadline time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := slices.Index(s.waiters, answer)
-	if i < 0 { // it has got its answer just now
+	if i < 0 { // answered while we were waiting for the lock
 		return <-answer
 	}
 	s.waiters = slices.Delete(s.waiters, i, i+1)
 	return false
 }
 
-// Release ends the use of a place.
+// Release frees a slot.
 func (s *Semaphore) Release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,17 +232,18 @@ func (s *Semaphore) Release() {
 		return
 	}
 	s.answerWaiters()
-	if s.stored > max(s.share.Places, s.running) { // another process waits for this place
+	if s.stored > max(s.share.Places, s.running) { // another process is waiting for this slot
 		timing.TrySend(s.wake)
 	}
 	timing.TrySend(s.config.Room)
 }
 
-// The leaser calls planUpdate before it writes the stored table of places, and adoptShare after it.
+// The leaser calls planUpdate before writing the slot table to the store, and adoptShare afterwards.
 
-// planUpdate changes the table. If the share becomes smaller, that applies at once.
+// planUpdate applies our current demand to the table. A smaller share takes effect immediately, before the write.
 func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) (d semaphore.Demand, share semaphore.Share, isChanged bool) {
-	slow, hasIncident := s.config.CountSlow() // before the lock, because the circuit breaker calls Share
+	// Call this before locking, because the circuit breaker calls Share.
+	slow, hasIncident := s.config.CountSlow()
 	leaseTime := s.config.Leases.LeaseTime()
 	hasEvents := s.config.Leases.Len() > 0
 
@@ -255,7 +257,7 @@ func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) 
 	if s.limit > 0 {
 		d.Running = s.running
 	}
-	if hasEvents { // they may wait for their batch to fill up
+	if hasEvents { // they may be waiting for a batch to fill up
 		d.Used = max(d.Used, 1)
 	}
 	needsPlaceForSlow := hasIncident && s.share.ForSlow == 0
@@ -266,7 +268,7 @@ func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) 
 	return d, share, isChanged
 }
 
-// adoptShare lets the handlers use a share that is stored. It returns false if the limit has changed meanwhile.
+// adoptShare lets handlers use a share once it is stored. It returns false if the limit has changed in the meantime.
 func (s *Semaphore) adoptShare(share semaphore.Share, stored, limit int, validTill time.Time, expiry *time.Timer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -277,7 +279,7 @@ func (s *Semaphore) adoptShare(share semaphore.Share, stored, limit int, validTi
 	if !s.hasAnswer || share.Places > s.countPlaces() || share.ForSlow > s.share.ForSlow {
 		s.wakeFetchLoop()
 	}
-	if stored > max(share.Places, s.running) { // a handler has returned during the write
+	if stored > max(share.Places, s.running) { // a handler returned during the write
 		timing.TrySend(s.wake)
 	}
 	s.hasAnswer = true
@@ -296,7 +298,7 @@ func (s *Semaphore) wantsPlaces() bool {
 	return s.countWanted(hasIncident) > 0
 }
 
-// dropExpired gives up the share if its lease is over, and reports whether handlers still use it.
+// dropExpired gives up the share if its lease has expired, and reports whether handlers are still using it.
 func (s *Semaphore) dropExpired() (isInUse bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -308,9 +310,9 @@ func (s *Semaphore) dropExpired() (isInUse bool) {
 	return s.limit > 0 && s.running > 0
 }
 
-// The callers of the next methods hold the lock.
+// The following methods require s.mu.
 
-// countPlaces looks at the clock, because a process that was frozen may get here before the timer of the lease fires.
+// countPlaces checks the clock, because a process that was frozen may get here before the expiry timer fires.
 func (s *Semaphore) countPlaces() int {
 	if time.Until(s.validTill) <= 0 {
 		return 0
@@ -342,7 +344,7 @@ func (s *Semaphore) lowerShare(most, mostForSlow int) {
 	s.answerWaiters()
 }
 
-// noteUse notes how many places are in use, and whether the run could use more than it has.
+// noteUse records how many slots are in use, and whether the consumer could use more than it has.
 func (s *Semaphore) noteUse() {
 	if s.limit == 0 {
 		return
@@ -356,7 +358,6 @@ func (s *Semaphore) noteUse() {
 	}
 }
 
-// countWanted returns how many places the run has a use for.
 func (s *Semaphore) countWanted(hasIncident bool) int {
 	select {
 	case <-s.config.Stopping:
@@ -364,7 +365,7 @@ func (s *Semaphore) countWanted(hasIncident bool) int {
 	default:
 	}
 	wanted := max(s.demand.readPeak(), s.running)
-	if hasIncident { // the circuit breaker begins calls without a fetch
+	if hasIncident { // the circuit breaker starts calls without a fetch
 		wanted = max(wanted, s.capacity)
 	}
 	return min(wanted, s.limit)

@@ -8,22 +8,22 @@ import (
 	"github.com/rheo-go/rheo/internal/rates/semaphore"
 )
 
-// A run that has too few places requests more from the other processes. A turn is the least time between two requests
-// that are served. It is at least minTurn, because a place is unused while it changes hands.
+// A consumer with too few slots requests more from other processes. A turn is the minimum time between two served
+// requests. It lasts at least minTurn, because a slot is idle while it changes hands.
 const minTurn = 3 * time.Second
 
-// recentDemand remembers how many places a run has lately needed, so that it keeps them between two calls. It affects
-// who gets places, but not the limit. The lock of its Semaphore guards it.
+// recentDemand remembers how many slots a consumer has needed recently, so that it keeps them between handler calls. It
+// is guarded by Semaphore.mu.
 type recentDemand struct {
-	turn       time.Duration // asked, shortAt and pinnedAt count for so long
-	asked      recentPeak    // of the places that the run could use, as it tells [Semaphore.Ask]
-	used       recentPeak    // of the handlers that run
-	shortAt    time.Time     // when the run last had too few places
-	shortSince rates.Time    // when it began to wait for more, or 0; of equal requests, the oldest is served
-	pinnedAt   time.Time     // of the last [Semaphore.Pin], which keeps one place for a possible poison message
+	turn       time.Duration // how long asked, shortAt and pinnedAt stay in effect
+	asked      recentPeak    // capacity passed to [Semaphore.Ask]
+	used       recentPeak    // running handlers
+	shortAt    time.Time     // when we last had too few slots
+	shortSince rates.Time    // when we started waiting for more, or 0; the oldest request wins a tie
+	pinnedAt   time.Time     // last call of [Semaphore.Pin]
 }
 
-// adaptTurn makes turns longer on a slow store, so that the round trips of a handover stay a small part of them
+// adaptTurn lengthens turns on a slow store, so that handing over a slot takes only a small part of a turn
 // (TestTurnsAreLongerOnSlowStore).
 func (r *recentDemand) adaptTurn(readTime time.Duration) {
 	const (
@@ -49,9 +49,9 @@ func (r *recentDemand) noteShortage() (isNew bool) {
 	return isNew
 }
 
-// noteStored takes the run's places in the store, before and after an update.
+// noteStored records how many slots we had in the store before and after an update.
 func (r *recentDemand) noteStored(before, after int) {
-	if after != before { // it goes behind the others that wait
+	if after != before { // go to the back of the queue
 		r.shortSince = 0
 	}
 	if after > before {
@@ -61,7 +61,7 @@ func (r *recentDemand) noteStored(before, after int) {
 
 func (r *recentDemand) readPeak() int { return max(r.asked.read(r.turn), r.used.read(pollInterval)) }
 
-// addTo adds the recent demand to the present one. It also begins or ends the wait for more places.
+// addTo merges the recent demand into d, and starts or ends our wait for more slots.
 func (r *recentDemand) addTo(d *semaphore.Demand, isShortNow bool, now rates.Time) {
 	d.Turn = r.turn
 	d.Used = max(d.Used, r.used.read(pollInterval))
@@ -77,7 +77,7 @@ func (r *recentDemand) addTo(d *semaphore.Demand, isShortNow bool, now rates.Tim
 // recentPeak is the highest value of the last one or two periods.
 type recentPeak struct {
 	current, previous int
-	began             time.Time // the current period
+	began             time.Time // start of the current period
 }
 
 func (p *recentPeak) note(value int, period time.Duration) {

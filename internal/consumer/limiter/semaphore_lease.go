@@ -8,31 +8,32 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// The leaser is the goroutine that takes, renews and gives back the places of a semaphore. It starts when the group
-// gets a MaxConcurrent, and calls the store only while the run has or wants places. It outlives the fetch loop, because
-// handlers keep their places during a graceful shutdown.
+// The leaser is the goroutine that acquires, renews and returns a semaphore's slots. It starts when the group gets a
+// MaxConcurrent, and calls the store only while the consumer has or wants slots. It outlives the fetch loop, because
+// handlers keep their slots during a graceful shutdown.
 //
-// The order of its steps keeps the limit, even if a write fails: a smaller share applies before the write, and a larger
-// one only after it (TestConcurrencyProperties).
+// A smaller share applies before the write and a larger one only after it, so that a failed write can't break the limit
+// (TestConcurrencyProperties).
 
-// requestInterval is the time between the reads of the one process that is next, and has no place yet. A place can be
-// unused for this long in each turn. A process that gives up its last place reads as often until that is taken, because
-// the request may be withdrawn.
+// requestInterval is the poll interval of a process that has no slot and is next in line, so a slot can sit idle for
+// this long at each handover. A process that gives up its last slot polls equally often until the slot is taken, in
+// case the request is withdrawn.
 const requestInterval = 100 * time.Millisecond
 
-// leaser reads and writes the table, the stored record of who has the places and whose request for more is next.
+// leaser maintains our entry in the slot table, the stored record of who holds slots and whose request is next.
 type leaser struct {
 	semaphore *Semaphore
-	expiry    *time.Timer // fires when the share ends, unless it is renewed
-	isListed  bool        // the table has an entry or a request of this run
-	isNext    bool        // it has the request, and no place
-	isGiving  bool        // it has given up its last place, and nobody has taken it yet
-	isInDoubt bool        // a write has failed, and may still arrive
-	failures  int         // in a row
+	expiry    *time.Timer // fires when the share expires
+	isListed  bool        // the table contains our entry or request
+	isNext    bool        // our request is next, and we have no slot
+	isGiving  bool        // we gave up our last slot, and nobody has taken it yet
+	isInDoubt bool        // a failed write may still be applied
+	failures  int         // consecutive
 	readTime  timing.RecentTime
 }
 
-// watchExpiry cancels the handlers if the lease was not renewed. It has its own goroutine, because a renewal may hang.
+// watchExpiry cancels the handlers if the lease isn't renewed in time. It needs its own goroutine because a renewal may
+// hang.
 func (l *leaser) watchExpiry(ctx context.Context, ended <-chan struct{}) {
 	for {
 		select {
@@ -61,7 +62,7 @@ func (l *leaser) updateRegularly(ctx context.Context, ended <-chan struct{}) {
 			stopping = nil
 		case <-ended:
 			if l.isListed || l.isInDoubt {
-				_ = l.update(ctx) // otherwise the places expire
+				_ = l.update(ctx) // on error, the slots simply expire
 			}
 			return
 		}
@@ -75,13 +76,13 @@ func (l *leaser) chooseDelay() time.Duration {
 		delay = timing.StoreBackoff.Delay(l.failures)
 	case l.isNext, l.isGiving:
 		delay = requestInterval
-	case !l.isListed: // many may wait, and none of them is next
+	case !l.isListed: // many processes may be waiting, and we aren't next
 		delay *= 2
 	}
-	return min(delay, l.semaphore.config.Leases.LeaseTime()/6) // a renewal is due after a third
+	return min(delay, l.semaphore.config.Leases.LeaseTime()/6) // renewal is due after a third of the lease
 }
 
-// update brings the table and the share up to date. If another process writes first, it tries again.
+// update brings the table and our share up to date, retrying if another process writes first.
 func (l *leaser) update(ctx context.Context) error {
 	for losses := 1; ; losses++ {
 		isDone, err := l.tryUpdate(ctx)
@@ -100,7 +101,8 @@ func (l *leaser) update(ctx context.Context) error {
 
 func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 	records := l.semaphore.loadRecords()
-	timeout := min(l.semaphore.config.Leases.LeaseTime()/4, timing.MaxCallTime) // if a call hangs, there is time for another
+	// Leave time for a retry if a call hangs.
+	timeout := min(l.semaphore.config.Leases.LeaseTime()/4, timing.MaxCallTime)
 
 	began := time.Now()
 	timed, end := l.semaphore.config.Calls.WithTimeout(ctx, timeout)
@@ -113,7 +115,7 @@ func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 
 	hadPlace := table.Find(l.semaphore.id).Places > 0
 	demand, share, isChanged := l.semaphore.planUpdate(table, l.readTime.Estimate)
-	if isChanged || l.isInDoubt { // a new version makes the doubtful write fail
+	if isChanged || l.isInDoubt { // bumping the version stops a delayed write from being applied
 		timed, end := l.semaphore.config.Calls.WithTimeout(ctx, timeout)
 		isStored, err := records.SwapPlaces(timed, table)
 		end()
@@ -127,6 +129,7 @@ func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 	l.isListed = entry.Places > 0 || table.Request.ID == l.semaphore.id
 	l.isNext = entry.Places == 0 && table.Request.ID == l.semaphore.id
 	l.isGiving = (hadPlace || l.isGiving) && entry.Places == 0 && share.Others < demand.Limit
-	left := entry.Expires.Sub(table.Now) - demand.Lease/10 // cancelled handlers have the last tenth to return
+	// Leave the last tenth of the lease for cancelled handlers to return.
+	left := entry.Expires.Sub(table.Now) - demand.Lease/10
 	return l.semaphore.adoptShare(share, entry.Places, demand.Limit, began.Add(left), l.expiry), nil
 }

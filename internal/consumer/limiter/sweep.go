@@ -7,9 +7,9 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// A record that has expired says no more than a missing one. Consumers sweep such records away, so that a million keys leave nothing behind.
+// An expired record is equivalent to a missing one. Consumers delete expired records so that they don't pile up.
 const (
-	sweepDelay    = 10 * time.Second // after a charge of this process has expired (TestKeysWithRateLeaveNothingBehind)
+	sweepDelay    = 10 * time.Second // after one of our charges expires (TestKeysWithRateLeaveNothingBehind)
 	sweepInterval = 5 * time.Minute  // while the group has limits, and after an error
 )
 
@@ -18,13 +18,14 @@ type sweepPlan struct {
 	hadLimits bool // at the last call of planSweep
 }
 
-// noteExpiry plans the removal of a record that expires after the delay.
+// noteExpiry schedules a sweep for a record that expires after delay.
 func (p *sweepPlan) noteExpiry(delay time.Duration) { p.at.Tighten(timing.After(delay + sweepDelay)) }
 
-// planSweep returns when to sweep. If limits have begun or ended since the last call, that is now: a run may be too short for a regular sweep
-// (TestShortRunsRemoveRecords), and a group without limits has no regular sweeps.
+// planSweep returns when to sweep. A sweep is due immediately when the group gains or loses its limits, because a
+// consumer may stop before the next regular sweep (TestShortRunsRemoveRecords), and a group without limits has none.
 func (m *Limiter) planSweep() timing.Deadline {
-	isCertain := m.rule.HasRate() || m.clock.isKnown // without the store's time, Limits.WaitsUntil may be long past
+	// Until we know the store's time, we can't tell whether Limits.WaitsUntil has passed.
+	isCertain := m.rule.HasRate() || m.clock.isKnown
 	hasLimits := m.needsRecords() && isCertain && m.group.Records.Unsupported == nil
 	if hasLimits != m.sweep.hadLimits {
 		m.sweep.hadLimits = hasLimits

@@ -11,25 +11,27 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// A handler returns Throttle when a service says "come back in a minute". The settler, which sends outcomes to the store, first writes that time into the
-// key's limit record, where all processes find it. Until then, the key is "unsaved": this process fetches nothing, and begins no event of it.
-// So each batch that NoteThrottles gets must also reach SaveThrottles, or the process never fetches again.
+// When a handler returns Throttle, the settler (which sends outcomes to the store) first writes the end of the wait
+// into the key's limit record, where all processes can see it. Until then the throttle is "unsaved": this process stops
+// fetching and starts no event with that key. Every batch passed to NoteThrottles must therefore also reach
+// SaveThrottles, or the process will never fetch again.
 
-// unsavedThrottles has the throttles that the settler has yet to store. Limiter.mu guards it.
+// unsavedThrottles is guarded by Limiter.mu.
 type unsavedThrottles struct {
 	scopes map[rates.Scope]bool
 }
 
-// findThrottle returns the scope (the key, or the whole group) for which a handler has asked for a throttle, if it has.
+// findThrottle returns the key or group that a settlement throttles, if any.
 func findThrottle(p *lease.Settlement) (scope rates.Scope, ok bool) {
-	ok = p.Decision.IsThrottle && p.Decision.Delay > 0 && !p.Lease.IsDuplicate() // a duplicate settles an event again, and has no key
+	// A duplicate settlement has no key, so it would throttle the whole group.
+	ok = p.Decision.IsThrottle && p.Decision.Delay > 0 && !p.Lease.IsDuplicate()
 	if p.Decision.IsForGroup || p.Lease.Key == "" {
 		return rates.Group, ok
 	}
 	return rates.Key(p.Lease.Key), ok
 }
 
-// NoteThrottles takes the results of handlers before the settler gets them. Any goroutine may call it.
+// NoteThrottles must see handler results before the settler does. Any goroutine may call it.
 func (m *Limiter) NoteThrottles(batch []lease.Settlement) {
 	for i := range batch {
 		if scope, ok := findThrottle(&batch[i]); ok {
@@ -52,8 +54,9 @@ func (m *Limiter) hasUnsaved() bool {
 	return len(m.unsaved.scopes) > 0
 }
 
-// SaveThrottles stores the throttles of a batch. The settler calls it before it gives their events back. These then need no delay of their own,
-// so they keep their position in the queue, and an operator can end the wait. If the store fails, the delay stays, and the handler's next call asks again.
+// SaveThrottles stores a batch's throttles before the settler releases its events. It then clears the events' own
+// delays, so that they keep their position in the queue and an operator can end the wait. If the write fails, the
+// delays remain.
 func (m *Limiter) SaveThrottles(ctx context.Context, batch []lease.Settlement) {
 	delays := make(map[rates.Scope]time.Duration)
 	for i := range batch {
@@ -72,17 +75,19 @@ func (m *Limiter) SaveThrottles(ctx context.Context, batch []lease.Settlement) {
 		if _, ok := findThrottle(&batch[i]); ok && err == nil {
 			batch[i].Decision.Delay = 0
 		}
-		batch[i].Decision.IsThrottle = false // so that a retry of the settlement does not store it again
+		batch[i].Decision.IsThrottle = false // don't store it again if the settlement is retried
 	}
 	isFree := func(l *lease.Lease) bool { return delays[rates.Group] == 0 && delays[rates.Key(l.Key)] == 0 }
-	m.config.Leases.ReleaseUnstarted(slices.DeleteFunc(m.config.Leases.List(), isFree)) // the throttled events, while unsaved still keeps them from beginning
+	// Release the throttled events while m.unsaved still prevents them from starting.
+	m.config.Leases.ReleaseUnstarted(slices.DeleteFunc(m.config.Leases.List(), isFree))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.unsaved.scopes, func(scope rates.Scope, _ bool) bool { return delays[scope] > 0 })
-	timing.TrySend(m.config.Room) // tells the fetch loop that it may fetch again
+	timing.TrySend(m.config.Room)
 }
 
-// writeThrottles writes the limit records. Consumers of a group without limits read no records, so it also stores until when they must (WaitsUntil).
+// writeThrottles updates the limit records. It also extends WaitsUntil, because consumers of a group without limits
+// would otherwise not read the records.
 func (m *Limiter) writeThrottles(ctx context.Context, delays map[rates.Scope]time.Duration) error {
 	ctx, end := m.config.Calls.WithTimeout(ctx, timing.MaxCallTime)
 	defer end()
@@ -94,14 +99,15 @@ func (m *Limiter) writeThrottles(ctx context.Context, delays map[rates.Scope]tim
 		s.Key = scope.Key
 		s.ThrottledUntil = max(s.ThrottledUntil, now.Add(delays[scope]))
 		latest = max(latest, s.ThrottledUntil)
-		m.config.FetchAfter(s.ThrottledUntil.Sub(now)) // plans a fetch for the end of the throttle
+		m.config.FetchAfter(s.ThrottledUntil.Sub(now))
 	}
 	scopes := slices.Collect(maps.Keys(delays))
 	err := group.Records.Edit(ctx, throttle, scopes...)
-	if err != nil || latest <= rates.Time(group.Limits.WaitsUntil) { // consumers already read the records for that long
+	if err != nil || latest <= rates.Time(group.Limits.WaitsUntil) { // WaitsUntil is already late enough
 		return err
 	}
-	announced := latest.Add(time.Minute) // the extra minute spares later throttles this call and a log line (TestManyThrottlesAreAnnouncedOnce)
+	// The extra minute saves later throttles a store call and a log line (TestManyThrottlesAreAnnouncedOnce).
+	announced := latest.Add(time.Minute)
 	if err := group.Records.AnnounceWait(ctx, announced); err != nil {
 		return err
 	}
