@@ -2,32 +2,32 @@ package suspects
 
 import "time"
 
-// During an isolation, a process stops fetching, so that it can handle suspects (possible poison messages) one at a time. Processes do not
-// coordinate their isolations, so all of them could stop fetching at once. This file detects such a standstill.
+// A process stops fetching while it isolates suspects (possible poison messages). Processes don't coordinate, so they
+// could all stop at once. This file detects such a standstill.
 //
-// A process polls its groups twice in the first second of an isolation. It assumes a standstill if other processes have leases, new events
-// wait, and no cursor has moved between the polls. The first process to notice yields: it ends its isolation early, and fetches again.
-// This watch must never lengthen an isolation, and suspects must still be handled (TestSuspectsDoNotStopAllProcesses).
+// A process polls its groups twice early in an isolation. It assumes a standstill if other processes hold leases, new
+// events are waiting, and no cursor moved between the polls. It then yields: it ends the isolation early and resumes
+// fetching. This must never lengthen an isolation or starve the suspects (TestSuspectsDoNotStopAllProcesses).
 
-// pollDelay is the time until the first poll. The second follows after one to three times as long, so that processes poll at different times.
+// pollDelay is the time until the first poll. The second follows after one to three times as long, as jitter.
 const pollDelay = 250 * time.Millisecond
 
-// Progress has the result of one poll of a group.
+// Progress is the result of polling a group.
 type Progress struct {
-	Fetched   int64 // the sum of the cursors: how far each partition was fetched
-	HasNew    bool  // events wait that nobody has fetched
-	HasOthers bool  // other processes have leases
+	Fetched   int64 // sum of the partitions' cursors
+	HasNew    bool  // unfetched events are waiting
+	HasOthers bool  // other processes hold leases
 }
 
 // watch looks for a standstill during one isolation.
 type watch struct {
 	phase     watchPhase
 	nextPoll  time.Time
-	first     map[string]Progress // the result of the first poll, by group
-	mustYield bool                // the second poll has shown a standstill, so Consumer.Next ends the isolation early
+	first     map[string]Progress // result of the first poll, by group
+	mustYield bool                // the second poll showed a standstill
 }
 
-// watchPhase moves through its values in this order, and begins anew with each isolation.
+// watchPhase advances through these values once per isolation.
 type watchPhase int
 
 const (
@@ -37,7 +37,6 @@ const (
 	finished
 )
 
-// begin does nothing if the watch has begun.
 func (w *watch) begin(now time.Time) {
 	if w.phase == notBegun {
 		w.phase = beforeFirstPoll
@@ -45,8 +44,8 @@ func (w *watch) begin(now time.Time) {
 	}
 }
 
-// waitOrPoll is the answer of Consumer.Next while an isolation waits for the process's handlers or for a suspect. It returns a poll if one is due,
-// whose result goes to NoteProgress. Otherwise it returns a wait until the given time, or until the next poll if that is earlier.
+// waitOrPoll returns a poll if one is due. Otherwise it returns a wait until the given time or the next poll, whichever
+// is earlier.
 func (c *Consumer) waitOrPoll(until, now time.Time) Step {
 	w := &c.watch
 	hasPollsLeft := w.phase == beforeFirstPoll || w.phase == beforeSecondPoll
@@ -61,14 +60,14 @@ func (c *Consumer) waitOrPoll(until, now time.Time) Step {
 	case c.mayYield(now):
 		return Step{Action: PollGroups}
 	}
-	c.NoteProgress(nil, now) // the result could not end the isolation, so go on as if the poll had failed
+	c.NoteProgress(nil, now) // the result couldn't end the isolation, so skip the poll
 	return c.waitOrPoll(until, now)
 }
 
-// yields remembers for how long a process has ended its isolations early.
+// yields tracks how long a process has been ending its isolations early.
 type yields struct {
-	hasYielded bool      // in its last isolation
-	since      time.Time // and in all since then
+	hasYielded bool      // the last isolation ended early
+	since      time.Time // every isolation since this time ended early
 }
 
 func (y *yields) noteIsolationEnd(hasYielded bool, now time.Time) {
@@ -78,16 +77,16 @@ func (y *yields) noteIsolationEnd(hasYielded bool, now time.Time) {
 	y.hasYielded = hasYielded
 }
 
-// mayYield reports whether the consumer may end the isolation of its process early. It may not once the process has cut every isolation short for a
-// minute. Other processes may be so slow that they only seem to have stopped, and the suspects must not starve (TestSuspectBesideSlowProcess).
+// mayYield reports whether the consumer may end the isolation early. A process stops yielding after a minute of doing
+// so, because its peers may merely be slow, and the suspects must not starve (TestSuspectBesideSlowProcess).
 func (c *Consumer) mayYield(now time.Time) bool {
 	p := c.process
-	hasYieldedLong := p.yields.hasYielded && now.Sub(p.yields.since) >= maxAloneTime // one minute
-	// A process may have several consumers. Only the one that runs the isolation may end it.
+	hasYieldedLong := p.yields.hasYielded && now.Sub(p.yields.since) >= maxAloneTime
+	// Only the consumer that started the isolation may end it.
 	return p.isolating == c && !hasYieldedLong
 }
 
-// NoteProgress notes the progress of the process's groups, each under a name of its own. Leave out those that could not be read.
+// NoteProgress records a poll of the process's groups, keyed by unique names. Omit groups that couldn't be read.
 func (c *Consumer) NoteProgress(groups map[string]Progress, now time.Time) {
 	w := &c.watch
 	if w.phase == beforeFirstPoll {

@@ -1,24 +1,24 @@
 // Package suspects decides when a process handles events that may have crashed it.
 //
-// A suspect is an event whose lease has expired twice, as it does after a crash. It may be a poison message. Nobody can see why a process has
-// ended. But if a process ends while it handles that event and nothing else, the event is the reason, and no other event is blamed. So a process
-// that finds suspects isolates them: none of its consumers fetches, their handlers finish, and then one consumer handles suspects one by one.
+// A suspect is an event whose lease has expired twice, which makes it a possible poison message. We can't see why a
+// process died, but if it dies while handling only that event, the event is to blame. A process therefore isolates
+// suspects: its consumers stop fetching, their handlers finish, and one consumer handles the suspects one at a time.
 //
 //	state     what happens                                               next state
-//	working   suspects are found, and no cooldown lasts                  emptying
+//	working   suspects are found, outside a cooldown                     emptying
 //	emptying  the process has no leases, or has waited for 10 seconds    handling; working if no suspect is left
-//	emptying  the process must yield, or has a cooldown                  working
+//	emptying  the process must yield, or is in a cooldown                working
 //	handling  the suspect is settled                                     emptying; working after 2 seconds of suspects
-//	handling  the suspect has taken a minute, or a second in a yield     working, while its handler goes on
+//	handling  the suspect has run for a minute, or a second if yielding  working, while its handler continues
 //
-// After a series of kills, every process has suspects. So an isolation is followed by a cooldown: after 2 seconds, the process does its other work
-// for 6. If all processes isolated at once, nobody would fetch. So a process yields (ends its isolation early) if the others seem to have
-// stopped fetching, too (standstill.go).
+// After a series of kills, every process has suspects. To keep ordinary work moving, each isolation is followed by a
+// cooldown, and a process yields (ends its isolation early) if its peers seem to have stopped too (standstill.go).
 //
-// A change must keep that no other consumer of the process may fetch beside a suspect, and that every isolation ends (TestRandomIsolations).
+// TestRandomIsolations checks that no other consumer in the process fetches during an isolation, and that every
+// isolation ends.
 //
-// The package has no I/O, no clock, no lock and no goroutine. The caller passes the time, and does what [Consumer.Next] returns. One lock
-// must guard a [Process] and all its consumers.
+// The package has no I/O, clock, lock or goroutine. The caller passes in the time, and does what [Consumer.Next]
+// returns. One lock must guard a [Process] and all its consumers.
 package suspects
 
 import (
@@ -27,69 +27,69 @@ import (
 )
 
 const (
-	// emptyingTime is how long a process waits for its handlers to finish. Then a suspect begins beside those that still work.
+	// emptyingTime is how long a process waits for its handlers to finish before it starts a suspect anyway.
 	emptyingTime = 10 * time.Second
 	// maxAloneTime is how long a suspect may keep its process from other work.
 	maxAloneTime = time.Minute
-	// minAloneTime is how long a suspect stays alone even if its process yields.
+	// minAloneTime is how long a suspect runs alone even if its process yields.
 	minAloneTime = time.Second
-	// isolationTime is the time after which an isolation begins no further suspect.
+	// isolationTime is how long an isolation keeps starting new suspects.
 	isolationTime = 2 * time.Second
-	// cooldownFactor times the length of an isolation is the length of its cooldown, up to maxAloneTime.
-	// Even many suspects then take only about a quarter of a process's time, and do not starve the other events (TestSuspectsTakeTurnsWithOtherWork).
+	// A cooldown lasts cooldownFactor times as long as the isolation, up to maxAloneTime. This limits suspects to about
+	// a quarter of a process's time (TestSuspectsTakeTurnsWithOtherWork).
 	cooldownFactor = 3
-	// PollTime is how often a consumer checks whether the other consumers of its process have changed.
+	// PollTime is how often a consumer checks on the other consumers in its process.
 	PollTime = 10 * time.Millisecond
 )
 
-// Process has the state that the consumers of one process share. The zero value is ready.
+// Process is the state shared by a process's consumers. The zero value is ready to use.
 type Process struct {
 	isolating    *Consumer // nil if all consumers may fetch
-	since        time.Time // when that isolation began
-	cooldownEnds time.Time // when the next isolation may begin
+	since        time.Time // when the isolation started
+	cooldownEnds time.Time
 	yields       yields
 }
 
-// EndCooldown lets the next isolation begin at once. Call it if the process has nothing else to do.
+// EndCooldown lets the next isolation start immediately. Call it if the process has nothing else to do.
 func (p *Process) EndCooldown() { p.cooldownEnds = time.Time{} }
 
-// Reset forgets the past. Call it when the last consumer has stopped.
+// Reset clears the state. Call it when the last consumer has stopped.
 func (p *Process) Reset() { *p = Process{} }
 
 type state int
 
 const (
-	working  state = iota // it fetches as usual
-	emptying              // it waits until it may fetch a suspect
-	handling              // a handler has a suspect
+	working  state = iota // fetching as usual
+	emptying              // waiting for the process's handlers to finish
+	handling              // a handler is running a suspect
 )
 
-// Consumer has the state of one consumer, or of one rheo.Receiver, whose user pulls the events.
+// Consumer is the state of one consumer or rheo.Receiver.
 type Consumer struct {
 	process     *Process
 	random      *rand.Rand
 	state       state
-	hasSuspects bool // a fetch has reported some
-	isolation        // Stop resets it
+	hasSuspects bool
+	isolation   // reset by Stop
 }
 
-// isolation has the state of a consumer from the time at which it stops fetching until it goes on.
+// isolation is a consumer's state from when it stops fetching until it resumes.
 type isolation struct {
-	hasFetched bool      // it has asked for its first suspect
-	end        time.Time // isolationTime after that, so that slow emptying does not use the time up
-	aloneSince time.Time // when the present suspect began
-	watch      watch     // sets mustYield if the other processes have stopped fetching (standstill.go)
+	hasFetched bool      // the first suspect has been requested
+	end        time.Time // isolationTime after that request, so that waiting for handlers doesn't count
+	aloneSince time.Time // when the current suspect started
+	watch      watch
 }
 
-// NewConsumer returns a consumer of the process that has found no suspects.
+// NewConsumer returns the state for a new consumer in p.
 func NewConsumer(p *Process, random *rand.Rand) *Consumer {
 	return &Consumer{process: p, random: random}
 }
 
-// Status tells the rules about the handlers and leases of the consumer and its process.
+// Status describes the handlers and leases of the consumer and its process.
 type Status struct {
 	HasFreeHandler bool
-	IsProcessEmpty bool // no consumer of the process has leases, or is about to get some
+	IsProcessEmpty bool // no consumer in the process holds leases or is about to
 	HasSuspect     bool // the last suspect is not settled yet
 }
 
@@ -101,30 +101,30 @@ const (
 	Work Action = iota
 	// Wait means to fetch nothing. Ask again when a lease has ended or a handler is free.
 	Wait
-	// MakeRoom means to give back the events that no handler has begun.
+	// MakeRoom means to release unstarted events.
 	MakeRoom
 	// FetchSuspect means to fetch one suspect, pass it to a handler, and call [Consumer.Fetched].
 	FetchSuspect
-	// EndAlone means to tell the store that the suspect is no longer alone, and then to call [Consumer.Stop].
-	// Other work resumes, so a crash no longer proves that the suspect is the reason.
+	// EndAlone means to tell the store that the suspect is no longer alone, and then call [Consumer.Stop]. Once other
+	// work resumes, a crash no longer proves that the suspect caused it.
 	EndAlone
-	// PollGroups means to read how far the groups of the process have fetched, and call [Consumer.NoteProgress]. That decides whether to yield.
+	// PollGroups means to read the progress of the process's groups, and call [Consumer.NoteProgress].
 	PollGroups
 )
 
-// Step says what to do next. For Work and Wait, Until is when to ask again at the latest; it is zero if the time does not matter.
+// Step says what to do next. For Work and Wait, a nonzero Until is the latest time to ask again.
 type Step struct {
 	Action Action
 	Until  time.Time
 }
 
-// MayFetch reports whether no other consumer of the process isolates suspects.
+// MayFetch returns false while another consumer in the process is isolating suspects.
 func (c *Consumer) MayFetch() bool { return c.process.isolating == nil || c.process.isolating == c }
 
-// HasSuspects reports whether the consumer knows of suspects. Otherwise [Consumer.Next] needs no status.
+// HasSuspects reports whether the consumer knows of suspects. If not, [Consumer.Next] needs no status.
 func (c *Consumer) HasSuspects() bool { return c.hasSuspects }
 
-// Found notes that a fetch has reported suspects. It returns true if their isolation begins now.
+// Found records that a fetch reported suspects. It returns true if their isolation starts now.
 func (c *Consumer) Found(now time.Time) (beginsNow bool) {
 	isNews := !c.hasSuspects
 	c.hasSuspects = true
@@ -151,10 +151,11 @@ func (c *Consumer) Next(status Status, now time.Time) Step {
 
 func (c *Consumer) waitUntilEmpty(status Status, now time.Time) Step {
 	p := c.process
-	if !status.HasFreeHandler { // this may take long, so the other consumers go on; if they had stopped, a cooldown begins
+	// Waiting for a free handler may take long, so let the other consumers continue.
+	if !status.HasFreeHandler {
 		c.freeProcess(now)
 	}
-	if c.watch.mustYield || now.Before(p.cooldownEnds) { // the cooldown may be from another consumer of the process
+	if c.watch.mustYield || now.Before(p.cooldownEnds) { // another consumer may have started the cooldown
 		c.Stop(now)
 		return Step{Action: Work, Until: p.cooldownEnds}
 	}
@@ -177,7 +178,8 @@ func (c *Consumer) waitUntilEmpty(status Status, now time.Time) Step {
 	return Step{Action: FetchSuspect}
 }
 
-// Fetched notes whether [FetchSuspect] has brought a suspect. If not, the consumer forgets them: an ordinary fetch finds those that are left.
+// Fetched records whether [FetchSuspect] returned a suspect. If not, the isolation ends, and an ordinary fetch will
+// report any suspects that remain.
 func (c *Consumer) Fetched(hasSuspect bool, now time.Time) {
 	if !hasSuspect {
 		c.hasSuspects = false
@@ -203,8 +205,8 @@ func (c *Consumer) waitForSuspect(status Status, now time.Time) Step {
 	if end := c.aloneSince.Add(longest); now.Before(end) {
 		return c.waitOrPoll(end, now)
 	}
-	// Without a yield, this suspect has taken a minute. The store hides the remaining suspects from other processes for only 30 seconds
-	// (ledger.SuspectDelay). Those processes probably have them by now, so the consumer forgets them.
+	// If we aren't yielding, this suspect has taken a minute. The store hides the remaining suspects from other
+	// processes for only 30 seconds (ledger.SuspectDelay), so they have probably been taken by now.
 	if !c.watch.mustYield {
 		c.hasSuspects = false
 	}
@@ -218,7 +220,7 @@ func (c *Consumer) Stop(now time.Time) {
 	c.isolation = isolation{}
 }
 
-// freeProcess lets the other consumers fetch again, and begins the cooldown.
+// freeProcess lets the other consumers fetch again, and starts the cooldown.
 func (c *Consumer) freeProcess(now time.Time) {
 	p := c.process
 	if p.isolating != c {
