@@ -9,7 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Log has the calls on a stream that the reader needs. Package rheo implements it.
+// Log is the reader's view of a stream. Package rheo implements it.
 type Log interface {
 	// WatchStream returns all notifications of the stream.
 	WatchStream() (notifications <-chan struct{}, stop func())
@@ -25,31 +25,33 @@ type Matcher func(filter []store.Predicate) bool
 // Page describes the events of one read.
 type Page struct {
 	Matches Matcher
-	Last    int64 // the sequence after which the next read begins
+	Last    int64 // the next read starts after this sequence
 	IsFull  bool  // more events may follow
 }
 
 const (
-	// If a partition has more than pageSize new events, all groups are woken, since each can then skip many in one step.
+	// If a partition has more than pageSize new events, the reader just wakes all groups, since each can skip many
+	// events in one fetch.
 	pageSize = 200
-	// readPause lets the events of a busy stream share a read. The first event after a quiet time does not wait for it.
+	// readPause lets a busy stream's events share one read. It doesn't delay the first event after a quiet period.
 	readPause = 20 * time.Millisecond
-	// checkInterval is how often the reader checks that the log has not become shorter, as after a failover.
+	// checkInterval is how often the reader checks whether the log has shrunk, as it can after a failover.
 	checkInterval = time.Second
 )
 
-// reader follows the end of one stream.
+// reader tails one stream.
 type reader struct {
 	log       Log
 	wake      func(Matcher)
-	after     []int64 // the last sequence that was read, by partition; nil until the ends are known
+	after     []int64 // last sequence read, by partition; nil until the ends are known
 	checkedAt time.Time
 	calls     timing.CallTime
 }
 
 // startReader reads the new events after each notification, until stop is called.
 func startReader(ctx context.Context, log Log, wake func(Matcher)) (stop func()) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it may outlast the consumer that starts it
+	// The reader may outlive the consumer that starts it.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	r := &reader{log: log, wake: wake}
 	var running sync.WaitGroup
 	running.Go(func() { r.run(store.AllowPending(ctx)) })
@@ -63,7 +65,7 @@ func (r *reader) run(ctx context.Context) {
 	notifications, stop := r.log.WatchStream()
 	defer stop()
 	for {
-		if err := r.readNew(ctx); err != nil { // the groups' own fetches report a store that fails
+		if err := r.readNew(ctx); err != nil { // the groups' own fetches will report the error
 			r.skipTo(nil)
 		}
 		timing.WaitUnlessEnded(readPause, ctx.Done())
@@ -79,7 +81,8 @@ func (r *reader) run(ctx context.Context) {
 func (r *reader) readNew(ctx context.Context) error {
 	ctx, end := r.calls.WithTimeout(ctx, timing.MaxCallTime)
 	defer end()
-	if len(r.after) == 1 && time.Since(r.checkedAt) < checkInterval { // there is no need to ask which partition has grown
+	// With a single partition, there is no need to ask which one has grown.
+	if len(r.after) == 1 && time.Since(r.checkedAt) < checkInterval {
 		return r.readPartition(ctx, 0)
 	}
 
@@ -104,7 +107,7 @@ func (r *reader) readNew(ctx context.Context) error {
 	return nil
 }
 
-// isJustBehind reports whether one page of each partition takes the reader to these ends.
+// isJustBehind reports whether the reader is at most one page behind in every partition.
 func (r *reader) isJustBehind(ends []int64) bool {
 	if len(ends) != len(r.after) {
 		return false
@@ -126,13 +129,13 @@ func (r *reader) readPartition(ctx context.Context, partition int) error {
 	r.after[partition] = page.Last
 	if page.IsFull {
 		page.Matches = matchAll
-		r.checkedAt = time.Time{} // the next read finds out how far behind it is
+		r.checkedAt = time.Time{} // make the next read check how far behind we are
 	}
 	r.wake(page.Matches)
 	return nil
 }
 
-// skipTo leaves events unread, and so wakes all groups.
+// skipTo jumps to ends. It wakes all groups, because any of them may want the unread events.
 func (r *reader) skipTo(ends []int64) {
 	r.after = ends
 	r.wake(matchAll)

@@ -1,9 +1,9 @@
 // Package selective wakes a group only for the events that its filter selects.
 //
-// On most stores, a notification says only that a stream has changed. If twenty groups each want another event type, every
-// event would cause twenty fetches, of which nineteen only skip it. So a client reads the new events once for all of them
-// (reader.go), and a group that skips most events ignores notifications until that read has found one for it. Its polls
-// continue, and skip the other events in one step.
+// On most stores, a notification says only that a stream has changed. If twenty groups each want a different event
+// type, every event would cause twenty fetches, nineteen of them useless. Instead, a client reads new events once for
+// all groups (reader.go), and a group that skips most events ignores notifications until the reader finds a match. The
+// group still polls, which skips the other events in bulk.
 //
 // This affects only latency and cost, because the store decides what a fetch returns. When in doubt, a group is woken.
 package selective
@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	// A group is selective if it has recently skipped more than skippedPerLeased events for each one that it has leased.
-	// Other groups would gain too little to make up for the latency of the shared read.
+	// A group uses the shared reader if it has recently skipped more than skippedPerLeased events per leased event.
+	// Other groups would gain too little to justify the extra latency.
 	skippedPerLeased = 3
 	// recentEvents is about how many events count as recent.
 	recentEvents = 64
 )
 
-// Streams has the subscriptions of one client. The zero value is ready, and safe for concurrent use.
+// Streams holds one client's subscriptions. The zero value is ready to use, and safe for concurrent use.
 type Streams struct {
 	mu     sync.Mutex // also guards the fields of each stream
 	byName map[string]*stream
@@ -34,7 +34,7 @@ type Streams struct {
 
 type stream struct {
 	subscriptions int
-	filters       map[*Subscription][]store.Predicate // of those that rely on the reader
+	filters       map[*Subscription][]store.Predicate // of the subscriptions that use the reader
 	stopReader    func()                              // nil while there are no filters
 }
 
@@ -49,10 +49,10 @@ type Subscription struct {
 
 	skipped, leased int64 // by recent fetches
 	usesReader      bool
-	hasMatch        atomic.Bool // the reader has found an event for the group since its last fetch began
+	hasMatch        atomic.Bool // the reader found a match since the last fetch started
 }
 
-// Subscribe adds a consumer of a stream. Wake receives a value when WantsNotifications becomes true. Call Close afterwards.
+// Subscribe adds a consumer of a stream, and signals wake when WantsNotifications becomes true. Call Close when done.
 func (all *Streams) Subscribe(name string, log Log, wake chan<- struct{}) *Subscription {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *Subscription) WantsNotifications() bool {
 	return s == nil || !s.usesReader || s.hasMatch.Load()
 }
 
-// BeginFetch takes the group's filter before each fetch. That fetch finds the events up to now, and the reader the later ones.
+// BeginFetch must be called before each fetch. The fetch finds existing events, and the reader finds later ones.
 func (s *Subscription) BeginFetch(ctx context.Context, filter []store.Predicate) {
 	if s == nil {
 		return
@@ -99,7 +99,7 @@ func (s *Subscription) BeginFetch(ctx context.Context, filter []store.Predicate)
 	}
 }
 
-// EndFetch takes the result of a fetch.
+// EndFetch records the result of a fetch.
 func (s *Subscription) EndFetch(leased int, report *store.FetchReport) {
 	if s == nil {
 		return
@@ -110,7 +110,7 @@ func (s *Subscription) EndFetch(leased int, report *store.FetchReport) {
 		s.leased /= 2
 		s.skipped /= 2
 	}
-	if report.KeyWaits { // the fetch has left an event, which the reader will not report again
+	if report.KeyWaits { // the fetch left an event that the reader won't report again
 		s.hasMatch.Store(true)
 	}
 }
@@ -121,7 +121,7 @@ func (s *Subscription) hasOtherGroups() bool {
 	return s.stream.subscriptions > 1
 }
 
-// joinReader starts the stream's reader, unless another subscription has done so.
+// joinReader registers the filter, and starts the stream's reader if necessary.
 func (s *Subscription) joinReader(ctx context.Context, filter []store.Predicate) {
 	s.usesReader = true
 	s.streams.mu.Lock()
@@ -132,7 +132,7 @@ func (s *Subscription) joinReader(ctx context.Context, filter []store.Predicate)
 	}
 }
 
-// leaveReader stops the reader, and waits for it, if no other subscription uses it.
+// leaveReader unregisters the filter. The last subscription to leave stops the reader and waits for it.
 func (s *Subscription) leaveReader() {
 	if !s.usesReader {
 		return
@@ -149,7 +149,7 @@ func (s *Subscription) leaveReader() {
 	stop()
 }
 
-// wakeMatching wakes all subscriptions of the stream whose filter matches. The reader calls it.
+// wakeMatching is the reader's callback. It wakes every subscription of the stream whose filter matches.
 func (s *Subscription) wakeMatching(matches Matcher) {
 	s.streams.mu.Lock()
 	filters := maps.Clone(s.stream.filters)
