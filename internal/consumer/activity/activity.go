@@ -1,8 +1,7 @@
-// Package activity measures what the handlers of one consumer or receiver do, for its heartbeat. The counts of a store
-// cannot tell a long job from a call that hangs, or a handled event from one that a filter has excluded.
+// Package activity measures what the handlers of one consumer or receiver are doing, for its heartbeat. A store's
+// counts can't tell a long job from a hanging call, or a handled event from a filtered one.
 //
-// Progress is a success, or a step of rheo.Continue. A wait is the delay that a handler asks for with rheo.Release or
-// a throttle.
+// Progress means a success or a rheo.Continue step. A wait is a delay requested with rheo.Release or a throttle.
 package activity
 
 import (
@@ -11,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// Report is a rheo.Activity, which explains the fields. A new field also needs its place in Add and listFields.
+// Report mirrors rheo.Activity, which documents the fields. Add any new field to Add and listFields, too.
 type Report struct {
 	Span                                   time.Duration
 	Succeeded, Continued, Failed, Released int64
@@ -26,13 +25,13 @@ type Report struct {
 	LastRejection, LastRetry               time.Time
 }
 
-// CountResults returns for how many events a handler has returned during Span.
+// CountResults returns the number of handler results during Span.
 func (r *Report) CountResults() int64 { return r.Succeeded + r.Continued + r.Failed + r.Released }
 
-// IsAtWork reports whether a call runs, or has ended during Span.
+// IsAtWork reports whether a call is running or ended during Span.
 func (r *Report) IsAtWork() bool { return r.CountResults()+r.Running > 0 }
 
-// LastCall returns when the last call has ended.
+// LastCall returns when the last call ended.
 func (r *Report) LastCall() time.Time {
 	return timing.Later(r.LastProgress, timing.Later(r.LastFailure, r.LastRelease))
 }
@@ -70,8 +69,8 @@ func (r *Report) Add(other *Report) {
 	r.StoreLatency = max(r.StoreLatency, other.StoreLatency)
 }
 
-// Stored is a report in a heartbeat. It has lists in place of names, so that a heartbeat has room for many groups. A
-// later release may append to each list.
+// Stored is a report as encoded in a heartbeat. It uses lists rather than named fields so that many groups fit. A later
+// release may append to each list.
 type Stored struct {
 	Counts    []int64 `json:"n"`
 	Durations []int64 `json:"d"` // in microseconds
@@ -89,7 +88,7 @@ func (r *Report) listFields() (counts []*int64, durations []*time.Duration, time
 	return counts, durations, times
 }
 
-// Encode returns the report with times that count from now, so that the clock of the process does not matter.
+// Encode stores times relative to now, so that the process's clock doesn't matter.
 func (r *Report) Encode(now time.Time) (s Stored) {
 	counts, durations, times := r.listFields()
 	for _, n := range counts {
@@ -108,7 +107,7 @@ func (r *Report) Encode(now time.Time) (s Stored) {
 	return s
 }
 
-// Decode returns the report with times by the clock that savedAt comes from.
+// Decode returns the report, with its times relative to savedAt.
 func (s Stored) Decode(savedAt time.Time) *Report {
 	r := new(Report)
 	counts, durations, times := r.listFields()

@@ -8,14 +8,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The meter counts each result of a handler, and judges the calls that still run. A running call is progress, because
-// a job may take minutes. But if each call times out after 30 seconds, some young call is always running. So once
-// calls keep failing, only a call that has clearly outlasted the failures counts.
+// The meter counts handler results and classifies running calls. A running call normally counts as progress, because a
+// job may take minutes. But if every call times out after 30 seconds, some recent call is always running. Once calls
+// keep failing, a call therefore counts only if it has clearly outlasted the failures.
 
 const (
 	// DefaultCallLimit is how long a call may run before it counts as hanging, unless HandlerTimeout is set and longer.
 	DefaultCallLimit = 10 * time.Minute
-	// SeveralFailures is how many failures in a row are more than chance.
+	// SeveralFailures is how many consecutive failures are unlikely to be a coincidence.
 	SeveralFailures = 3
 	// minutes is how many minutes a report covers, including the current minute.
 	minutes = 3
@@ -23,13 +23,13 @@ const (
 
 // Meter measures one consumer or receiver. It is safe for concurrent use.
 type Meter struct {
-	// These are set before the first call.
+	// Set these before the first call.
 	StartedAt time.Time
 	CallLimit time.Duration
 
 	mu             sync.Mutex
-	recent         [minutes]minute // a ring
-	latest         Report          // has only the fields that do not depend on Span or on running calls
+	recent         [minutes]minute // ring buffer
+	latest         Report          // only the fields that don't depend on Span or running calls
 	longestFailure time.Duration   // since the last progress
 	done, failed   int64           // since the start
 	load           load
@@ -42,10 +42,10 @@ type minute struct {
 	worked time.Duration
 }
 
-// NewMeter returns a meter that begins now.
+// NewMeter returns a meter that starts now.
 func NewMeter() *Meter { return &Meter{StartedAt: time.Now(), CallLimit: DefaultCallLimit} }
 
-// NoteResults counts what handlers have decided. It must see the decisions before the circuit breaker changes them.
+// NoteResults counts handler results. It must see them before the circuit breaker changes them.
 func (m *Meter) NoteResults(batch []lease.Settlement) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,10 +74,10 @@ func (m *Meter) countResult(counts *Report, d *lease.Decision, took time.Duratio
 	case d.Outcome == store.Acknowledge:
 		counts.Succeeded++
 		m.noteProgress(now)
-	case d.Continues && !d.IsThrottle: // isSuccess of package breaker repeats these two cases
+	case d.Continues && !d.IsThrottle: // keep these two cases in sync with breaker.isSuccess
 		counts.Continued++
 		m.noteProgress(now)
-	case d.Outcome == store.Release && d.Reason != "": // without a reason, a shutdown has cut the call off
+	case d.Outcome == store.Release && d.Reason != "": // a release without a reason was interrupted by shutdown
 		counts.Released++
 		counts.LongestWait = max(counts.LongestWait, d.Delay)
 		m.latest.LastRelease = now
@@ -103,14 +103,14 @@ func (m *Meter) noteProgress(now time.Time) {
 	m.longestFailure = 0
 }
 
-// Totals returns how many results since the start were progress, and how many were failures.
+// Totals returns how many results since the start were progress or failures.
 func (m *Meter) Totals() (done, failed int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.done, m.failed
 }
 
-// Report describes the last two to three minutes, and the calls that run for some of the leases.
+// Report describes the last two to three minutes, and the calls that are running for leases.
 func (m *Meter) Report(leases []*lease.Lease) *Report {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -130,7 +130,7 @@ func (m *Meter) Report(leases []*lease.Lease) *Report {
 }
 
 func (m *Meter) addRunning(r *Report, leases []*lease.Lease) {
-	var leastAge time.Duration // of a call that is progress
+	var leastAge time.Duration // younger calls don't count as progress
 	if r.FailedInRow >= SeveralFailures || m.longestFailure >= m.CallLimit {
 		leastAge = 2*m.longestFailure + time.Second
 	}
@@ -155,7 +155,7 @@ func (m *Meter) addRunning(r *Report, leases []*lease.Lease) {
 		}
 	}
 	r.BusyPerSecond = withRunning.perSecond(m.StartedAt, now)
-	if r.Hanging > 0 && time.Since(r.LastProgress) >= m.CallLimit { // the younger calls probably hang, too
+	if r.Hanging > 0 && time.Since(r.LastProgress) >= m.CallLimit { // the younger calls will probably hang, too
 		r.Progressing = 0
 	}
 }
