@@ -7,28 +7,28 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The context of a handler has two jobs. It carries the leases of the events that are being handled, so that Wait can detect a handler that waits for its own group.
-// And it is cancelled when the lease is lost, taken away, given up or settled, with a cause that says why. The first cause stays,
-// and also cancels contexts that are made later.
+// A handler's context has two jobs. It carries the leases being handled, so that Wait can detect a handler that waits
+// for its own group. It is also cancelled when the lease ends, with a cause that says why. The first cause wins, and
+// also applies to contexts created later.
 //
-// A consumer makes such a context for each event, and TestNoObserverAllocatesNothing in package consumer fails if that begins to allocate.
+// A consumer creates such a context for every event, so this must not allocate (TestNoObserverAllocatesNothing).
 
-// handlingKey finds in a context the *Lease or the []*Lease of the events that its user is handling.
+// handlingKey is the context key for the *Lease or []*Lease being handled.
 type handlingKey struct{}
 
-// NewContext returns a context from which [FromContext] gets the leases. Unlike [Lease.NewContext], it is not cancelled when they end.
+// NewContext returns a context that carries the leases. Unlike [Lease.NewContext], it isn't cancelled when they end.
 func NewContext(ctx context.Context, leases ...*Lease) context.Context {
 	return context.WithValue(ctx, handlingKey{}, leases)
 }
 
-// MarkContext is like NewContext, but allocates nothing, because it is called for every event. The context lives inside the Lease, so call it at
-// most once for a lease. To have it cancelled when the lease ends, wrap it with context.WithCancelCause, and pass cancel to [Lease.BeginWork].
+// MarkContext is like NewContext, but doesn't allocate. The context lives inside the Lease, so call it at most once per
+// lease. To have it cancelled when the lease ends, wrap it with context.WithCancelCause and pass cancel to
+// [Lease.BeginWork].
 func (l *Lease) MarkContext(ctx context.Context) context.Context {
 	l.marked = leaseContext{Context: ctx, lease: l}
 	return &l.marked
 }
 
-// leaseContext is a context with the value of [handlingKey].
 type leaseContext struct {
 	context.Context //nolint:containedctx // it is a context itself
 	lease           *Lease
@@ -41,7 +41,7 @@ func (c *leaseContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// FromContext returns the leases of the events that the user of the context is handling, if there are any.
+// FromContext returns the leases that the context carries, if any.
 func FromContext(ctx context.Context) []*Lease {
 	switch value := ctx.Value(handlingKey{}).(type) {
 	case *Lease:
@@ -54,11 +54,11 @@ func FromContext(ctx context.Context) []*Lease {
 
 // contexts cancels the contexts of one lease. Lease.mu guards it.
 type contexts struct {
-	cause  error                   // why they were cancelled; nil until then
-	cancel context.CancelCauseFunc // cancels all; nil if there are none
+	cause  error                   // nil until cancelled
+	cancel context.CancelCauseFunc // cancels all contexts; nil if there are none
 }
 
-// begin takes what cancels the first context, when a handler or caller gets the event. Cancel may be nil.
+// begin registers the handler's cancel function, which may be nil.
 func (c *contexts) begin(cancel context.CancelCauseFunc) { c.cancel = cancel }
 
 func (c *contexts) end(cause error) {
@@ -71,11 +71,11 @@ func (c *contexts) end(cause error) {
 	}
 }
 
-// errSettled cancels the contexts of a lease that was settled.
+// errSettled is the cancellation cause for a settled lease.
 var errSettled = context.Canceled
 
-// NewContext returns a context that carries the lease, and is cancelled when the lease ends. A caller of rheo.Receiver.Receive may ask for
-// any number of them, so cancel becomes a chain that cancels all.
+// NewContext returns a context that carries the lease and is cancelled when the lease ends. It may be called any number
+// of times.
 func (l *Lease) NewContext(parent context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(NewContext(parent, l))
 	l.mu.Lock()
@@ -96,15 +96,15 @@ func (l *Lease) NewContext(parent context.Context) context.Context {
 	return ctx
 }
 
-// endContexts cancels the contexts of the event, also those that somebody asks for later.
+// endContexts cancels the lease's contexts, including any created later.
 func (l *Lease) endContexts(cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.contexts.end(cause)
 }
 
-// GivenUpError returns nil unless this process has learned that an operator has given up the event while it was in flight
-// ([store.GiveUpInFlight]). The event becomes a dead letter once its handler has stopped.
+// GivenUpError returns an error if an operator is known to have given up the event in flight ([store.GiveUpInFlight]).
+// The event becomes a dead letter once its handler has stopped.
 func (l *Lease) GivenUpError() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

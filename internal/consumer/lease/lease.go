@@ -11,80 +11,78 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A Lease is one event in this process, from its fetch to its settlement, in which the store gets its outcome. This file has its fields, and the
-// calls by which workers, timers and the goroutine that renews leases compete for it: BeginWork, DecideOutcome, GiveBack and TakeAway. Each takes one
-// step of the state machine in state.go, and returns false if another goroutine was first. Only the goroutine that gets true from one of the last
-// three may submit a settlement, so each lease is settled once. A second settlement needs a Duplicate.
-//
-// Each of the four holds the lock while it takes its step, and TestLeaseStates lists the states in which it succeeds.
+// Workers, timers and the renewer compete for a lease by calling BeginWork, DecideOutcome, GiveBack and TakeAway. Each
+// call takes one step of the state machine in state.go under the lease's lock, and returns false if another goroutine
+// got there first (TestLeaseStates). Only a goroutine that gets true from one of the last three may submit a
+// settlement, so each lease is settled once. To settle it again, use Duplicate.
 
-// Lease is a lease that this process owns. Its methods are safe for concurrent use, and state.go has its life cycle.
+// Lease is one event in this process, from fetch to settlement. Its methods are safe for concurrent use.
 type Lease struct {
-	// The fetch sets these fields, and they never change.
-	Token      store.Lease   // what the store knows the lease by
-	Event      observe.Event // what logs and observers say of the event
+	// These fields are set by the fetch and never change.
+	Token      store.Lease   // identifies the lease to the store
+	Event      observe.Event // describes the event in logs and to observers
 	Key        string
 	Size       int    // of the event, in bytes
-	StoredText string // the last error and the handler's saved progress, as the store has returned them; see storedText
-	// Delivery is the *rheo.Delivery for the handler, which may change it. This package cannot name the type, because package rheo imports it.
+	StoredText string // last error and saved progress; see storedText
+	// Delivery is the handler's *rheo.Delivery, which the handler may modify. Naming the type would be an import cycle.
 	Delivery any
 
-	// Permit is nil unless the limiter has checked the event against the group's shared limits. It is set before a handler can get the lease.
+	// Permit is set when the limiter admits the event, before any handler can get it. It is nil without limits.
 	Permit *Permit
 
-	// These are set before other goroutines get the lease, too.
+	// These are also set before the lease is shared with other goroutines.
 	owner   Owner
 	fetched time.Time
 	batchLink
 
-	marked leaseContext // only for the worker that calls MarkContext
+	marked leaseContext // used only by the worker that calls MarkContext
 
 	isProbe         atomic.Bool // see SetProbe
 	isIsolationOver atomic.Bool // see EndIsolation
 	isDuplicate     bool        // see Duplicate; never changes
 
 	state atomicEnum[state]
-	tx    atomicEnum[txProgress]  // how far AckTx, which acknowledges inside a transaction, has come
-	inbox atomicEnum[inboxResult] // what AckTx has found in an inbox, a table that detects repeated events
+	tx    atomicEnum[txProgress]  // progress of rheo.AckTx
+	inbox atomicEnum[inboxResult] // what rheo.AckTx found in the deduplication inbox
 
 	openTx  atomic.Pointer[dbpool.OpenTx]
 	mistake atomic.Pointer[error]
 
-	mu       sync.Mutex // guards the next fields, and each change of state, tx and inbox
-	begun    time.Time  // when a handler or caller got the event
+	mu       sync.Mutex // guards the following fields, and writes to state, tx and inbox
+	begun    time.Time  // when a handler or a caller of Receive got the event
 	queueing queueing
 	contexts contexts
 
-	isRenewalBehind atomic.Bool // its last renewal has failed
+	isRenewalBehind atomic.Bool // the last renewal failed
 }
 
-// Permit lets a handler begin with an event while the group has limits.
+// Permit lets an event's handler start while the group has limits.
 type Permit struct {
-	Ends time.Time // the handler must begin by then
-	// BatchEnds is when the event stops waiting for a batch handler's batch to fill up, so that it begins before the permit ends.
+	Ends time.Time // the handler must start by then
+	// BatchEnds is when the event stops waiting for a batch to fill up, so that it can still start before Ends.
 	BatchEnds time.Time
 }
 
-// SetProbe notes whether events like this one are slow or keep failing, so that the circuit breaker says when it begins.
+// SetProbe marks the event as slow or failing, which leaves it to the circuit breaker to decide when it starts.
 func (l *Lease) SetProbe(isProbe bool) { l.isProbe.Store(isProbe) }
 
-// IsProbe returns what SetProbe has noted.
+// IsProbe returns the value set by SetProbe.
 func (l *Lease) IsProbe() bool { return l.isProbe.Load() }
 
-// EndIsolation notes that the process handles other events beside this suspect. The next renewal tells the store.
+// EndIsolation records that this suspect is no longer running alone. The next renewal tells the store.
 func (l *Lease) EndIsolation() { l.isIsolationOver.Store(true) }
 
-// currentToken returns the lease as the store should know it.
+// currentToken returns Token, with Alone cleared if the isolation has ended.
 func (l *Lease) currentToken() store.Lease {
 	token := l.Token
 	token.Alone = token.Alone && !l.isIsolationOver.Load()
 	return token
 }
 
-// Owner returns the consumer or receiver that has fetched the lease.
+// Owner returns the consumer or receiver that fetched the lease.
 func (l *Lease) Owner() Owner { return l.owner }
 
-// Place returns the partition and the sequence of the event.
+// Place returns the event's partition and sequence.
 func (l *Lease) Place() store.Place {
 	return store.Place{Partition: l.Event.Partition, Sequence: l.Event.Sequence}
 }
@@ -92,8 +90,8 @@ func (l *Lease) Place() store.Place {
 // TimeSinceFetch returns how long the process has owned the lease.
 func (l *Lease) TimeSinceFetch() time.Duration { return time.Since(l.fetched) }
 
-// BeginWork notes that a handler or caller gets the event. Cancel cancels its context; it may be nil. If BeginWork returns false,
-// there is nothing left to handle.
+// BeginWork records that a handler or caller is getting the event. Cancel, which may be nil, cancels the handler's
+// context. If BeginWork returns false, the event must not be handled.
 func (l *Lease) BeginWork(cancel context.CancelCauseFunc) (ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,14 +103,14 @@ func (l *Lease) BeginWork(cancel context.CancelCauseFunc) (ok bool) {
 	return true
 }
 
-// HasBegun reports whether a handler or caller has got the event.
+// HasBegun reports whether the event was passed to a handler or caller.
 func (l *Lease) HasBegun() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.begun.IsZero()
 }
 
-// TimeSinceBegin returns how long ago a handler or caller got the event, or 0 if none did.
+// TimeSinceBegin returns the time since BeginWork, or 0 if work hasn't started.
 func (l *Lease) TimeSinceBegin() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,29 +120,30 @@ func (l *Lease) TimeSinceBegin() time.Duration {
 	return time.Since(l.begun)
 }
 
-// DecideOutcome notes that a handler or caller has decided how to settle the lease. It returns false if the lease was lost or
-// given back before.
+// DecideOutcome claims the right to settle the lease with a handler's or caller's result. It returns false if the lease
+// was already lost or given back.
 func (l *Lease) DecideOutcome() (ok bool) {
-	if l.IsAckedTx() { // the transaction has finished the event, so wake the code that waits for it now, before the settlement
+	if l.IsAckedTx() { // the event is already finished, so wake its waiters without waiting for the settler
 		l.owner.Committed(l)
 	}
 	return l.take(decide)
 }
 
-// GiveBack prepares the lease to be released, and makes sure that no handler begins, neither with this event nor with those that must follow it.
-// It returns false if a handler has begun.
+// GiveBack claims the right to release an unstarted lease, and prevents this event and those ordered after it from
+// starting. It returns false if the lease is no longer queued.
 func (l *Lease) GiveBack() (ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.IsQueued() {
 		return false
 	}
-	l.BlockLater() // first, so that a goroutine that sees the new state also sees that later events are blocked
+	// Block first, so that a goroutine that sees the new state also sees that later events are blocked.
+	l.BlockLater()
 	return l.advance(giveBack)
 }
 
-// TakeAway cancels the contexts of the event, and makes sure that what its handler returns does not count. It returns false if that
-// was decided before.
+// TakeAway cancels the event's contexts and ensures that its handler's result is ignored. It returns false if the
+// outcome was already decided.
 func (l *Lease) TakeAway(cause error) (ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -155,12 +154,13 @@ func (l *Lease) TakeAway(cause error) (ok bool) {
 	return true
 }
 
-// Duplicate returns a lease for a caller that settles an event whose lease was settled or lost before. The store decides whether that counts.
+// Duplicate returns a copy with which a caller can settle an event whose lease was already settled or lost. The store
+// decides whether the settlement counts.
 func (l *Lease) Duplicate() *Lease {
 	second := &Lease{owner: l.owner, Token: l.Token, Event: l.Event, StoredText: l.StoredText, isDuplicate: true}
 	second.state.store(decided)
 	return second
 }
 
-// IsDuplicate reports whether the lease comes from [Lease.Duplicate]. It then has no key.
+// IsDuplicate reports whether the lease came from [Lease.Duplicate], in which case it has no key.
 func (l *Lease) IsDuplicate() bool { return l.isDuplicate }

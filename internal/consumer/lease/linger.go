@@ -7,21 +7,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The settler (settle.go) normally makes its next call as soon as it has an outcome. If twenty processes do that on one
-// partition, their calls only queue up in the database. So it may linger between two calls, and settle more events in
-// each.
-//
-// The consumer (Owner) says for how long, and timing.Pace has the numbers. A settlement that other work
-// depends on ends the wait. Lingering trades latency for throughput, and changes no outcome.
+// The settler normally calls the store as soon as it has an outcome. If twenty processes do that on one partition,
+// their calls just queue up in the database, so the settler may linger between calls to collect larger batches. This
+// trades latency for throughput. The Owner chooses the delay, and a settlement that other work depends on ends it
+// early.
 
-// SettledBatch describes the last call of the settler.
+// SettledBatch describes the settler's last call.
 type SettledBatch struct {
 	Events  int
-	WasInTx bool // handlers have acknowledged them in their own transactions
+	WasInTx bool // the handlers acknowledged them in their own transactions
 }
 
-// linger waits after a call, so that the next batch can grow. It asks for the delay again after each wake-up, because the consumer may now need the
-// settlements.
+// linger waits so that the next batch can grow. It recomputes the delay after each wake-up, because the consumer may
+// now need the settlements.
 func (s *settler) linger(last SettledBatch) {
 	began := time.Now()
 	for {
@@ -32,15 +30,16 @@ func (s *settler) linger(last SettledBatch) {
 		timer := time.NewTimer(left)
 		select {
 		case <-timer.C:
-		case <-s.wake: // there is another settlement, or a fetch has changed the pace
+		case <-s.wake: // a new settlement, or a fetch changed the pace
 		case <-s.Stopping: // SettleDelay is 0 from now on
 		}
 		timer.Stop()
 	}
 }
 
-// isAwaited reports whether somebody may wait for a settlement: its caller, other processes for a released event
-// (TestReleaseEndsLingering), the next event of a key for a rejection, or the whole process for a suspect.
+// isAwaited reports whether a queued settlement may be holding up other work. A caller waits for its result, other
+// processes for a release (TestReleaseEndsLingering), a key's next event for a rejection, and the whole process for a
+// suspect.
 func (s *settler) isAwaited() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

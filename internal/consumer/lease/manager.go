@@ -1,14 +1,15 @@
-// Package lease keeps the leases of one consumer or receiver from their fetch to their settlement. A lease is the right to handle one event for a
-// limited time. To settle it is to tell the store the outcome: acknowledge, retry, release or reject.
+// Package lease tracks the leases of one consumer or receiver from fetch to settlement. A lease is the right to handle
+// one event for a limited time. Settling it tells the store the outcome: acknowledge, retry, release or reject.
 //
-// A [Manager] has two parts: the renewer extends the leases (renew.go), and the settler settles them in batches (settle.go). It does not fetch,
-// and calls no handler. Its [Owner] does that: it calls Add after a fetch, and Submit when it has an outcome. manager.go connects these parts.
+// A [Manager] has two parts: the renewer extends leases (renew.go), and the settler settles them in batches
+// (settle.go). Its [Owner] fetches and runs the handlers, calling Add after a fetch and Submit with each outcome.
 //
-// A caller is code that has got an event from Receive, in place of a handler. A suspect is a possible poison message,
-// which its process handles alone (Token.Alone). An event is deferred if the circuit breaker has chosen its delay; the
-// store calls that held. It is given up if an operator has asked to make it a dead letter while it is in flight.
+// A caller is code that got an event from Receive, and takes the role of a handler. A suspect is a possible poison
+// message, which its process handles alone (Token.Alone). An event is deferred ("held" in the store) if the circuit
+// breaker chose its delay, and given up if an operator asked to dead-letter it while in flight.
 //
-// Every lease that Add gets must reach removeLeases in the end. Otherwise it is renewed forever, and counts against MaxInFlight.
+// Every lease passed to Add must eventually reach removeLeases, or it is renewed forever and counts against
+// MaxInFlight.
 package lease
 
 import (
@@ -29,50 +30,51 @@ type Store interface {
 	Settle(ctx context.Context, r store.SettleRequest) ([]error, error)
 }
 
-// Monitor chooses the timeouts of one operation of the store, such as Renew, and tracks its failures.
+// Monitor chooses the timeouts for one store operation, such as Renew, and tracks its failures.
 type Monitor interface {
 	// WithTimeout returns the context for one call. Call end when the store has answered.
 	WithTimeout(ctx context.Context, most time.Duration) (timed context.Context, end func())
-	// Record notes the result of a call, and returns how many have failed in a row.
+	// Record notes the result of a call, and returns the number of consecutive failures.
 	Record(ctx context.Context, err error) (failures int)
 }
 
-// Owner is the consumer or receiver that has fetched the leases. Any goroutine may call it.
+// Owner is the consumer or receiver that fetched the leases. Any goroutine may call it.
 type Owner interface {
 	// SettleDelay returns how long the settler waits after a call, to collect a larger batch.
 	SettleDelay(last SettledBatch) time.Duration
-	// BeforeSettle may change the decisions that the store is about to get.
+	// BeforeSettle may change the decisions before they are sent.
 	BeforeSettle(ctx context.Context, batch []Settlement)
-	// Settled reports a settlement that the store has accepted. It leaves out those that settle_tx.go takes.
+	// Settled reports a settlement that the store accepted, unless a transaction acknowledged it (settle_tx.go).
 	Settled(ctx context.Context, s *Settlement)
 	// Committed reports an event that a transaction has acknowledged.
 	Committed(l *Lease)
-	// Lost reports leases that the store no longer knows.
+	// Lost reports leases that the store no longer recognizes.
 	Lost(ctx context.Context, leases []*Lease)
-	// Removed reports leases that are gone for any reason. EndsBatch is true if one was the last of an ordered batch: the events of one fetch
-	// that must be handled in order.
+	// Removed reports leases that have ended for any reason. EndsBatch is true if one was the last of an ordered
+	// [Batch].
 	Removed(leases []*Lease, endsBatch bool)
-	// HasBreaker reports whether the owner has a circuit breaker. Without one, it handles deferred events like any others.
+	// HasBreaker reports whether the owner has a circuit breaker. Without one, deferred events get no special
+	// treatment.
 	HasBreaker() bool
 }
 
 // Config configures a [Manager].
 type Config struct {
 	Store     Store
-	Finisher  store.TxFinisher // nil unless the store needs a call to finish events that transactions have acknowledged
+	Finisher  store.TxFinisher // nil unless the store needs a call after AckTx
 	Group     store.GroupName
 	MaxLeases int
 	Duration  time.Duration // of a lease; see [Manager.LeaseTime]
 
 	Owner             Owner
 	Settles, Renewals Monitor
-	Pace              *timing.Pace     // knows whether other processes compete for the store
-	CallTime          *timing.CallTime // knows how slow the store is
-	Room              chan<- struct{}  // receives a value when the owner may fetch more
-	Stopping          <-chan struct{}  // closed when the owner fetches no more
+	Pace              *timing.Pace     // tracks contention with other processes
+	CallTime          *timing.CallTime // tracks the store's latency
+	Room              chan<- struct{}  // signalled when the owner may fetch more
+	Stopping          <-chan struct{}  // closed when the owner stops fetching
 }
 
-// Manager has a set of leases, and the goroutines that renew and settle them. It is safe for concurrent use.
+// Manager owns a set of leases and the goroutines that renew and settle them. It is safe for concurrent use.
 type Manager struct {
 	*set
 	config  Config
@@ -91,7 +93,7 @@ func NewManager(c *Config) *Manager {
 	return m
 }
 
-// Start starts the goroutines. The function end waits until everything is settled, or for the grace period. It returns how many leases
+// Start starts the goroutines. The returned function waits up to grace for all settlements, and returns how many leases
 // were left to expire.
 func (m *Manager) Start(ctx context.Context) (end func(grace time.Duration) int64) {
 	settling, stopSettling := context.WithCancel(ctx)
@@ -104,18 +106,17 @@ func (m *Manager) Start(ctx context.Context) (end func(grace time.Duration) int6
 		defer deadline.Stop()
 		close(m.settler.stop)
 		settler.Wait()
-		stopRenewing() // only now, or a lease could expire while it waits to be settled
+		stopRenewing() // any earlier, and a lease could expire while waiting to be settled
 		renewer.Wait()
 		stopSettling()
 		return m.settler.unsettled.Load()
 	}
 }
 
-// errTaken is why a lease ends if the store has delivered its event again.
 var errTaken = fmt.Errorf("%w: the store has delivered the event again", errkind.ErrStaleLease)
 
-// Add adds fetched leases. An older lease of the same event is lost. So are those in ended: the rest of an ordered partition's previous batch, because
-// the store leases only one such batch at a time.
+// Add adds fetched leases, and drops any older lease on the same event as lost. It also drops ended, the remains of an
+// ordered partition's previous batch, because the store leases only one such batch at a time.
 func (m *Manager) Add(ctx context.Context, leases, ended []*Lease) {
 	now := time.Now()
 	for _, l := range leases {
@@ -129,10 +130,10 @@ func (m *Manager) Add(ctx context.Context, leases, ended []*Lease) {
 	}
 }
 
-// Submit queues settlements in their order. They may reach the store in several calls.
+// Submit queues settlements in order. They may be split across several store calls.
 func (m *Manager) Submit(batch ...Settlement) { m.settler.submitBatch(batch...) }
 
-// ReleaseUnstarted gives back those of the leases that no handler has begun to work on.
+// ReleaseUnstarted releases the given leases, except those whose handlers have started.
 func (m *Manager) ReleaseUnstarted(leases []*Lease) {
 	var batch []Settlement
 	for _, l := range leases {
@@ -143,17 +144,17 @@ func (m *Manager) ReleaseUnstarted(leases []*Lease) {
 	m.Submit(batch...)
 }
 
-// chooseRelease returns how to give back an event that no handler has got. If the circuit breaker has deferred it, it keeps its mark
-// in the store. Otherwise another process would take its next failure for a single one, and the end of the outage would not cut short its backoff
-// (TestStopKeepsEventsDeferred).
+// chooseRelease returns how to release an unstarted event. An event that the circuit breaker deferred stays marked as
+// deferred. Otherwise another process would treat its next failure as an isolated one, and the end of the outage
+// wouldn't cut its backoff short (TestStopKeepsEventsDeferred).
 func (m *Manager) chooseRelease(l *Lease) Decision {
 	if l.Token.WasHeld && m.config.Owner.HasBreaker() {
-		return Decision{Outcome: store.Release, Delay: time.Second, IsDeferred: true} // only a delay can have the mark
+		return Decision{Outcome: store.Release, Delay: time.Second, IsDeferred: true} // the mark requires a delay
 	}
 	return Decision{Outcome: store.Release}
 }
 
-// ReleaseLater gives back an event that no handler has begun to work on. It comes again after the delay.
+// ReleaseLater releases an unstarted event, to be redelivered after delay.
 func (m *Manager) ReleaseLater(l *Lease, delay time.Duration) {
 	if l.GiveBack() {
 		m.Submit(Settlement{Lease: l, Decision: Decision{Outcome: store.Release, Delay: delay}})
@@ -163,7 +164,7 @@ func (m *Manager) ReleaseLater(l *Lease, delay time.Duration) {
 // CheckDelay makes the settler ask for [Owner.SettleDelay] again.
 func (m *Manager) CheckDelay() { timing.TrySend(m.settler.wake) }
 
-// Renew renews one lease at once.
+// Renew renews one lease immediately.
 func (m *Manager) Renew(ctx context.Context, l *Lease) error {
 	return m.renewer.renewLeases(ctx, []*Lease{l})
 }
@@ -176,7 +177,7 @@ func (m *Manager) RenewalError() error {
 	return nil
 }
 
-// FindUnrenewed returns the partitions with a lease whose last renewal has failed.
+// FindUnrenewed returns the partitions with a lease whose last renewal failed.
 func (m *Manager) FindUnrenewed() map[int]bool {
 	partitions := make(map[int]bool)
 	for _, l := range m.List() {
@@ -192,7 +193,7 @@ func (m *Manager) removeLeases(leases []*Lease) {
 	m.remove(leases)
 	endsBatch := false
 	for _, l := range leases {
-		if !l.take(remove) { // false if it was removed before: a lease that is lost and then settled comes twice, and must count once
+		if !l.take(remove) { // a lease that is lost and then settled gets here twice, but must count once
 			continue
 		}
 		if wasLast := l.batch.removeOne(); wasLast {
@@ -202,12 +203,12 @@ func (m *Manager) removeLeases(leases []*Lease) {
 	m.config.Owner.Removed(leases, endsBatch)
 }
 
-// dropLost removes leases that this process no longer owns, for the reasons in errs. It cancels the contexts of their handlers and
-// returns how many of the leases had no outcome yet.
+// dropLost removes leases that this process no longer owns, and cancels their handlers' contexts with the causes in
+// errs. It returns how many had no outcome yet.
 func (m *Manager) dropLost(ctx context.Context, lost []*Lease, errs []error) int {
 	var undecided []*Lease
 	for i, l := range lost {
-		l.BlockLater() // the later events of its ordered batch must not overtake it
+		l.BlockLater()
 		if l.TakeAway(errs[i]) {
 			undecided = append(undecided, l)
 		}

@@ -10,38 +10,39 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// In a group with an ordering, one fetch may lease several events of a key, and the consumer must keep their order. Say
-// that it has the events 1, 2 and 3 of alice, and 2 fails. Then 1 is acknowledged, 2 is retried, and 3 is given back
-// without a call of the handler. The store delivers it again after 2.
+// In an ordered group, one fetch may lease several events with the same key, and the consumer must keep them in order.
+// Suppose that it has events 1, 2 and 3, and 2 fails. Then 1 is acknowledged, 2 is retried, and 3 is released
+// unhandled, to be redelivered after 2.
 //
-// The store must keep that order, too, even if it loses the settlement of 1. So a settlement can name the event that
-// must be finished before it: see settlesAfter.
+// The order must survive even if the settlement of 1 is lost, so a settlement can name the event that must be finished
+// before it; see settlesAfter.
 //
-// Code that learns that an event comes again must call BlockLater before it submits a settlement, unless it gives back all leases.
-// TestOrderUnderFailures checks the order.
+// Code that learns that an event will be redelivered must call BlockLater before submitting a settlement, unless it
+// releases all leases (TestOrderUnderFailures).
 
-// ErrBlocked is why events behind a failed one are given back.
+// ErrBlocked is the reason for releasing the events behind a failed one.
 var ErrBlocked = fmt.Errorf("%w: an earlier event of its partition or key has failed; both will be delivered again", errkind.ErrStaleLease)
 
-// Batch has the leases of one partition or key that came with one fetch, if these events must be handled and settled in order.
-// If an event fails, it blocks those behind it: they are given back. Leases without order have no batch, and a nil batch blocks nothing.
+// Batch links leases from one fetch that must be handled and settled in order, because they share a partition or key.
+// When an event fails, the events behind it are blocked and released. Unordered leases have a nil Batch, which blocks
+// nothing.
 type Batch struct {
-	mu          sync.Mutex // a goroutine may take it while it holds the lock of a lease, but not the other way round
-	leases      []*Lease   // nil when all of them are gone
-	left        int        // how many are not gone (settled, lost or left to expire)
-	firstFailed int64      // the lowest sequence that has failed, or noFailure
+	mu          sync.Mutex // lock order: Lease.mu before Batch.mu
+	leases      []*Lease   // nil once all have been removed
+	left        int        // not yet removed
+	firstFailed int64      // lowest failed sequence, or noFailure
 }
 
-// batchLink is the part of a Lease that NewBatch sets, before other goroutines get the lease.
+// batchLink is set by NewBatch, before the lease is shared with other goroutines.
 type batchLink struct {
-	batch *Batch // nil if order does not matter
-	index int    // of the lease in its batch
+	batch *Batch // nil if unordered
+	index int    // position in batch
 }
 
-// noFailure is above every sequence, so it blocks none.
+// noFailure is higher than any sequence, so it blocks nothing.
 const noFailure = math.MaxInt64
 
-// NewBatch links the leases, which are in the order of their sequences.
+// NewBatch links the leases, which must be sorted by sequence.
 func NewBatch(leases []*Lease) *Batch {
 	b := &Batch{leases: leases, left: len(leases), firstFailed: noFailure}
 	for i, l := range leases {
@@ -60,7 +61,6 @@ func (b *Batch) failAt(sequence int64) {
 	b.firstFailed = min(b.firstFailed, sequence)
 }
 
-// isBlocked reports whether an event before the sequence has failed.
 func (b *Batch) isBlocked(sequence int64) bool {
 	if b == nil {
 		return false
@@ -70,8 +70,8 @@ func (b *Batch) isBlocked(sequence int64) bool {
 	return b.firstFailed < sequence
 }
 
-// RemainingLeases returns all leases of the batch, even removed ones, so Lease.index stays valid. It returns
-// nothing once all are gone.
+// RemainingLeases returns the batch's leases, including removed ones so that Lease.index stays valid. It returns nil
+// once all have been removed.
 func (b *Batch) RemainingLeases() []*Lease {
 	if b == nil {
 		return nil
@@ -81,7 +81,6 @@ func (b *Batch) RemainingLeases() []*Lease {
 	return b.leases
 }
 
-// removeOne counts a lease that is gone, and reports whether it was the last.
 func (b *Batch) removeOne() (last bool) {
 	if b == nil {
 		return false
@@ -96,16 +95,15 @@ func (b *Batch) removeOne() (last bool) {
 	return last
 }
 
-// BlockLater blocks the events behind this one, if order matters.
+// BlockLater blocks the events behind this one in its ordered batch.
 func (l *Lease) BlockLater() { l.batch.failAt(l.Event.Sequence) }
 
-// IsBlocked reports whether order matters and an event before this one has failed.
+// IsBlocked reports whether an earlier event in the ordered batch has failed.
 func (l *Lease) IsBlocked() bool { return l.batch.isBlocked(l.Event.Sequence) }
 
-// earlierLeases returns the leases before this one in its ordered batch.
 func (l *Lease) earlierLeases() []*Lease {
 	leases := l.batch.RemainingLeases()
-	return leases[:min(l.index, len(leases))] // leases is nil without a batch, and when all are gone
+	return leases[:min(l.index, len(leases))] // leases may be nil
 }
 
 // ListLater returns the leases behind this one in its ordered batch.
@@ -114,8 +112,8 @@ func (l *Lease) ListLater() []*Lease {
 	return leases[min(l.index+1, len(leases)):]
 }
 
-// settlesAfter returns the field After of a [store.Settlement]: the event before this one, if the settler has got its acknowledgement or
-// rejection, stored or not (wasToFinish). Otherwise it returns 0, which names no event: a user who pulls events with Receive may settle them in any order.
+// settlesAfter returns [store.Settlement].After: the previous event's sequence, if its acknowledgement or rejection has
+// been submitted. Otherwise it returns 0, because callers of Receive may settle events in any order.
 func (l *Lease) settlesAfter() int64 {
 	earlier := l.earlierLeases()
 	if n := len(earlier); n > 0 && earlier[n-1].wasToFinish() {
@@ -124,14 +122,14 @@ func (l *Lease) settlesAfter() int64 {
 	return 0
 }
 
-// CommitsAfter is like settlesAfter, for an acknowledgement in the user's transaction. A transaction does not wait for the settler, so
-// CommitsAfter passes over the events that the settler has yet to store.
+// CommitsAfter is like settlesAfter, but for an acknowledgement in the user's transaction. A transaction doesn't wait
+// for the settler, so CommitsAfter skips events whose settlements aren't stored yet.
 func (l *Lease) CommitsAfter() int64 {
 	for _, earlier := range slices.Backward(l.earlierLeases()) {
 		switch {
-		case earlier.IsAckedTx(), earlier.IsFinished(): // acknowledged in a transaction, or confirmed by the store
+		case earlier.IsAckedTx(), earlier.IsFinished():
 			return earlier.Event.Sequence
-		case earlier.wasToFinish(): // it is on its way to the store, so look at the one before
+		case earlier.wasToFinish(): // not stored yet, so try the event before it
 		default:
 			return 0
 		}
@@ -139,8 +137,8 @@ func (l *Lease) CommitsAfter() int64 {
 	return 0
 }
 
-// ReleaseBehind returns releases for the events behind one that comes again, if order matters. A caller of Receive has the whole batch already, so
-// they are taken away from it.
+// ReleaseBehind returns releases for the events ordered behind l, which will be redelivered. It takes them away even if
+// they have started, because a caller of Receive already has the whole batch.
 func ReleaseBehind(l *Lease) (batch []Settlement) {
 	l.BlockLater()
 	for _, behind := range l.ListLater() {

@@ -7,9 +7,9 @@ import "time"
 
 // queueing adds up the waits of a lease's handler. Lease.mu guards it.
 type queueing struct {
-	depth int // a wait for the write lock can include one for a connection
+	depth int // waits can nest: waiting for the write lock may include waiting for a connection
 	since time.Time
-	ended time.Duration // the length of the earlier waits
+	ended time.Duration // total before since
 }
 
 // BeginQueueing notes that the handler is queueing for the database until it calls end.

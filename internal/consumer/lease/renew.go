@@ -13,58 +13,55 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A lease is short, so that others soon get the events of a process that was killed. A handler may take much longer. So the renewer, a goroutine of
-// each consumer or receiver, extends all its leases together: with leases of 15 seconds, every 5 seconds. If one renewal fails, there is time for
-// another.
+// Leases are short, so that a killed process's events are soon redelivered, but a handler may take much longer. The
+// renewer is a goroutine that extends all of a consumer's leases together, every third of the lease duration. A failed
+// renewal must leave time for a retry before the leases expire (TestHangingRenewal).
 //
-// The store's answer can also cancel the context of a handler, for two reasons:
+// The store's reply can cancel a handler's context for two reasons:
 //
-//   - The lease is lost, for example to another consumer. The renewer drops it, unless this process may have ended the lease itself.
-//   - An operator has given up the event (store.GiveUpInFlight). The event keeps
-//     its lease until its handler returns, and becomes a dead letter when it is released.
-//
-// The times below may be tuned, as long as a failed renewal can be repeated before the lease expires (TestHangingRenewal).
+//   - The lease was lost. The renewer drops it, unless this process may have ended the lease itself.
+//   - An operator gave up the event (store.GiveUpInFlight). It stays leased until its handler returns, and becomes a
+//     dead letter when it is released.
 
-// A process learns only from a renewal that an event was given up. So the renewer also checks every slowRenewInterval for a handler that has worked
-// for slowHandlerTime, and then renews early. TestGiveUpEndsContextWithinFiveSeconds needs their sum to stay below 5 seconds.
+// Only a renewal tells a process that an operator has given up an event. The renewer therefore renews every
+// slowRenewInterval while any handler has been running for slowHandlerTime. Their sum must stay below 5 seconds
+// (TestGiveUpEndsContextWithinFiveSeconds).
 const (
 	slowRenewInterval = 4 * time.Second
 	slowHandlerTime   = 500 * time.Millisecond
 )
 
-// On a shared ledger, renewals are slowRenewalSpacing times their latency apart, as far as the leases allow. Under
-// overload, they would otherwise leave no time for other calls (TestSlowRenewalsLeaveTimeForOtherCalls).
+// When processes share a ledger, the gap between renewals is slowRenewalSpacing times their latency, as far as the
+// lease duration allows. Otherwise they would crowd out other calls under overload
+// (TestSlowRenewalsLeaveTimeForOtherCalls).
 const slowRenewalSpacing = 8
 
-// renewer renews all leases when a third of their time is over. While a handler is slow, it renews at least every slowRenewInterval.
 type renewer struct {
 	*Config
 	leases  *Manager
-	now     chan struct{}         // makes it renew at once, because one lost lease is often not the only one
-	failure atomic.Pointer[error] // of the last renewal
+	now     chan struct{}         // triggers a renewal, because one lost lease often means more
+	failure atomic.Pointer[error] // error of the last renewal
 }
 
-// LeaseTime returns how long a new or renewed lease lasts. That is longer than the options say while calls are so slow that a renewal could
-// come too late. Lost leases would cause more calls, which makes the store slower still, and healthy events would be blamed for crashes
-// (TestLeasesOutlastTheQueue).
+// LeaseTime returns how long a new or renewed lease lasts. It exceeds the configured duration while the store is so
+// slow that a renewal could come too late. Lost leases would add to the load, and healthy events would be blamed for
+// crashes (TestLeasesOutlastTheQueue).
 //
-// limiter.Semaphore leases the places of MaxConcurrent for the same time. From it follow the limits of its poll delay
-// and call timeout, and when it cancels the handlers if it cannot renew.
+// limiter.Semaphore leases its concurrency slots for the same time, and derives its timeouts from it.
 func (m *Manager) LeaseTime() time.Duration {
 	const (
-		callsInLease = 6           // a lease must outlast the fetch, a renewal and its retry, even if they become slower
-		longest      = time.Minute // if the process is killed, its events wait until their leases expire
+		callsInLease = 6           // must cover the fetch, a renewal and its retry, even if they slow down
+		longest      = time.Minute // bounds how long a killed process's events have to wait
 	)
 	return max(m.config.Duration, min(callsInLease*m.config.CallTime.SlowestCall(), longest))
 }
 
-// usualInterval returns the time between two renewals.
 func (r *renewer) usualInterval() time.Duration { return r.Duration / 3 }
 
-// renewRegularly renews until ctx is cancelled.
 func (r *renewer) renewRegularly(ctx context.Context) {
 	due := time.Now().Add(r.usualInterval())
-	timer := time.NewTimer(min(r.usualInterval(), slowRenewInterval)) // fires when a renewal is due, or to check for slow handlers
+	// The timer fires when a renewal is due, and in between to check for slow handlers.
+	timer := time.NewTimer(min(r.usualInterval(), slowRenewInterval))
 	defer timer.Stop()
 	for {
 		var leases []*Lease
@@ -83,7 +80,7 @@ func (r *renewer) renewRegularly(ctx context.Context) {
 		began := time.Now()
 		leaseTime := r.leases.LeaseTime()
 		failures := r.renewAll(ctx, leases)
-		due = began.Add(r.usualInterval()) // from began, so that a slow store does not delay it
+		due = began.Add(r.usualInterval()) // count from the start, so that a slow store doesn't delay it
 		earliest := began
 		if failures > 0 {
 			due = timing.Earlier(due, time.Now().Add(timing.StoreBackoff.Delay(failures)))
@@ -94,10 +91,10 @@ func (r *renewer) renewRegularly(ctx context.Context) {
 	}
 }
 
-// listUnlessFresh returns all leases, or none if all were fetched so recently that the next renewal is soon enough. So quick handlers cause no
-// renewals, which would delay the fetches (TestQuickHandlersCauseNoRenewals).
+// listUnlessFresh returns all leases, or nil if they are all new enough to wait for the next renewal. Quick handlers
+// thus cause no renewals, which would delay fetches (TestQuickHandlersCauseNoRenewals).
 func (r *renewer) listUnlessFresh() []*Lease {
-	fresh := min(r.usualInterval()/10, slowHandlerTime) // so a skipped renewal costs little of the lease
+	fresh := min(r.usualInterval()/10, slowHandlerTime) // short, so that skipping a renewal is safe
 	all := r.leases.List()
 	if slices.ContainsFunc(all, func(l *Lease) bool { return l.TimeSinceFetch() >= fresh }) {
 		return all
@@ -105,7 +102,7 @@ func (r *renewer) listUnlessFresh() []*Lease {
 	return nil
 }
 
-// renewAll returns how many times in a row it has failed.
+// renewAll returns the number of consecutive failures.
 func (r *renewer) renewAll(ctx context.Context, all []*Lease) (failures int) {
 	var failure error
 	for leases := range slices.Chunk(all, store.MaxBatch) {
@@ -113,16 +110,16 @@ func (r *renewer) renewAll(ctx context.Context, all []*Lease) (failures int) {
 			failure = err
 		}
 	}
-	if ctx.Err() != nil { // everything is settled, so the result does not matter
+	if ctx.Err() != nil { // shutting down, and the settler has finished
 		return 0
 	}
 	r.failure.Store(&failure)
 	failures = r.Renewals.Record(ctx, failure)
-	timing.TrySend(r.Room) // wakes the fetch loop, which leaves out the partitions whose renewals fail
+	timing.TrySend(r.Room) // the fetch loop skips partitions whose renewals are failing
 	return failures
 }
 
-// renewLeases renews leases in one call, and drops the lost ones. It returns the first other error, such as a timeout.
+// renewLeases renews leases in one call and drops those that were lost. It returns the first error of any other kind.
 func (r *renewer) renewLeases(ctx context.Context, leases []*Lease) (failure error) {
 	var lost []*Lease
 	var reasons []error
@@ -131,13 +128,13 @@ func (r *renewer) renewLeases(ctx context.Context, leases []*Lease) (failure err
 		switch {
 		case err == nil:
 			l.isRenewalBehind.Store(false)
-		case errors.Is(err, store.ErrGivenUp): // release it now if no handler has begun, and otherwise cancel the handler
+		case errors.Is(err, store.ErrGivenUp): // release the event if unstarted; otherwise cancel its handler
 			r.leases.ReleaseUnstarted(leases[i : i+1])
 			l.endContexts(err)
 		case !errkind.IsLost(err):
 			l.isRenewalBehind.Store(true)
 			failure = cmp.Or(failure, err)
-		case l.hasBegunTx(), l.IsDecided(): // this process's own transaction or outcome may have ended the lease; settling it will tell
+		case l.hasBegunTx(), l.IsDecided(): // we may have ended the lease ourselves; settling it will tell
 		default:
 			lost = append(lost, l)
 			reasons = append(reasons, err)
@@ -147,7 +144,7 @@ func (r *renewer) renewLeases(ctx context.Context, leases []*Lease) (failure err
 	return failure
 }
 
-// callStore returns nil or an error for each lease.
+// callStore returns one result per lease.
 func (r *renewer) callStore(ctx context.Context, leases []*Lease) []error {
 	request := store.RenewRequest{
 		Stream: r.Group.Stream, Group: r.Group.Group,
@@ -156,7 +153,8 @@ func (r *renewer) callStore(ctx context.Context, leases []*Lease) []error {
 	for i, l := range leases {
 		request.Leases[i] = l.currentToken()
 	}
-	timeout := min(timing.MaxCallTime, request.LeaseDuration/2) // if the call hangs, there is time for another before the leases expire
+	// If the call hangs, leave time for a retry before the leases expire.
+	timeout := min(timing.MaxCallTime, request.LeaseDuration/2)
 	ctx, end := r.Renewals.WithTimeout(ctx, timeout)
 	defer end()
 	errs, err := r.Store.Renew(ctx, request)

@@ -10,20 +10,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The set has the leases in flight: those of fetched events whose outcome the store does not have yet. Exactly these
-// are renewed, and the fetch loop counts them against the option MaxInFlight and the prefetch.
-//
-// A lease must leave only through Manager.removeLeases, which also updates its state. [Manager] embeds the set, so others can call its exported
-// methods.
-
-// set has the leases that a consumer or receiver owns. It is safe for concurrent use.
+// set holds the leases in flight, which are renewed and count against MaxInFlight and the prefetch. It is safe for
+// concurrent use. Remove leases only through Manager.removeLeases, which also updates their state.
 type set struct {
 	capacity int             // MaxInFlight
-	freed    chan<- struct{} // receives a value after leases were removed
+	freed    chan<- struct{} // signalled after leases are removed
 
 	mu     sync.Mutex
 	leases map[store.Place]*Lease
-	bytes  int // of their events
+	bytes  int // total event size
 }
 
 func newSet(capacity int, freed chan<- struct{}) *set {
@@ -47,7 +42,7 @@ func (s *set) Find(p store.Place) *Lease {
 // Has reports whether the lease is in the set.
 func (s *set) Has(l *Lease) bool { return s.Find(l.Place()) == l }
 
-// CountBytes returns the size of all events.
+// CountBytes returns the total size of the leased events.
 func (s *set) CountBytes() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +52,8 @@ func (s *set) CountBytes() int {
 // CountFree returns how many more leases MaxInFlight allows.
 func (s *set) CountFree() int { return s.capacity - s.Len() }
 
-// add returns the leases that the new ones replace. The store delivers an event twice only if the first lease has ended.
+// add returns any older leases on the same events. Those must have ended, or the store wouldn't have redelivered the
+// events.
 func (s *set) add(leases []*Lease) (replaced []*Lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,14 +93,13 @@ func (s *set) List() []*Lease {
 	return all
 }
 
-// ListUndecided returns the leases whose events no handler has begun to work on, and the number of those that handlers work on. A consumer that has
-// prefetched too much gives the first ones back to the store. The newest come first: it gives back 9, then 8, then 7. Otherwise a handler could
-// get event 8 of an ordered partition after 7 was given back.
+// ListUndecided returns the unstarted leases, and the number being handled. The newest come first, which is the order
+// in which to release a surplus. Otherwise a handler could get event 8 of an ordered partition after 7 was released.
 func (s *set) ListUndecided() (waiting []*Lease, handled int) {
 	for _, l := range s.List() {
 		switch l.state.load() {
 		case queued:
-			if !l.IsProbe() { // it waits on purpose, until the circuit breaker lets it begin
+			if !l.IsProbe() { // probes wait on purpose, until the circuit breaker starts them
 				waiting = append(waiting, l)
 			}
 		case working:
@@ -121,7 +116,6 @@ func (s *set) ListUndecided() (waiting []*Lease, handled int) {
 	return waiting, handled
 }
 
-// hasSlowHandler reports whether a handler has worked on its event for slowHandlerTime, which makes the renewer renew early.
 func (s *set) hasSlowHandler() bool {
 	return slices.ContainsFunc(s.List(), func(l *Lease) bool {
 		l.mu.Lock()

@@ -10,18 +10,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A call for each handled event would limit a consumer to one event for each round trip. So handlers only pass their
-// decision to the settler, a goroutine, and go on. If a call takes 2 ms and 100 handlers return meanwhile, the next
-// call settles these 100.
+// One store call per event would limit a consumer to one event per round trip. Handlers therefore pass their outcomes
+// to a goroutine, the settler, which sends everything that arrived during one call as the next batch.
 //
-// This file has the settler's queue and loop. settle_batch.go makes the call, and settle_retry.go repeats calls that failed. A change must keep two
-// things: the settlements of a partition reach the store in the order of their submission (TestFailedSettleKeepsOrder), and the settler ends only
-// when its queue is empty (TestStopWaitsForSettle).
+// This file has the settler's queue and loop; settle_batch.go makes the call, and settle_retry.go retries it. A
+// partition's settlements must reach the store in the order of submission (TestFailedSettleKeepsOrder), and the settler
+// must not exit until its queue is empty (TestStopWaitsForSettle).
 
-// settler settles leases in batches. All leases that are decided during one call to the store make up the next batch.
-//
-// A second goroutine retries what could not be stored, so two calls can be under way. They never share a partition: while a partition has failed
-// settlements, its new ones wait behind these.
+// settler settles leases in batches. A second goroutine retries failed settlements, so two calls can be in progress,
+// but never for the same partition.
 type settler struct {
 	*Config
 	leases *Manager
@@ -30,12 +27,12 @@ type settler struct {
 	waiting []Settlement
 	retrier retrier
 
-	unsettled atomic.Int64 // how many leases were left to expire at shutdown
+	unsettled atomic.Int64 // leases left to expire at shutdown
 	wake      chan struct{}
 	stop      chan struct{} // closed when no more leases will be submitted
 }
 
-// settleBuffers has the emptied slices of earlier batches. To grow a new one for each batch would be a quarter of all that a consumer allocates.
+// settleBuffers recycles batch slices, which would otherwise account for a quarter of a consumer's allocations.
 var settleBuffers = sync.Pool{New: func() any { return new([]Settlement) }}
 
 func reuseBuffer(batch []Settlement) {
@@ -44,7 +41,7 @@ func reuseBuffer(batch []Settlement) {
 	settleBuffers.Put(&batch)
 }
 
-// submitBatch adds settlements to the queue, with no others between them. Any goroutine may call it.
+// submitBatch queues the settlements contiguously. Any goroutine may call it.
 func (s *settler) submitBatch(batch ...Settlement) {
 	if len(batch) == 0 {
 		return
@@ -61,7 +58,7 @@ func (s *settler) submitBatch(batch ...Settlement) {
 	timing.TrySend(s.wake)
 }
 
-// settleWaiting settles until stop is closed and no lease waits. Once ctx is cancelled, it retries nothing.
+// settleWaiting runs until stop is closed and the queue is empty. Once ctx is cancelled, it stops retrying.
 func (s *settler) settleWaiting(ctx context.Context) {
 	defer s.retrier.running.Wait()
 	for {
@@ -69,24 +66,23 @@ func (s *settler) settleWaiting(ctx context.Context) {
 		select {
 		case <-s.wake:
 		case <-s.stop:
-			s.emptyQueue(ctx) // of what was submitted just before
+			s.emptyQueue(ctx)
 			return
 		}
 	}
 }
 
-// emptyQueue settles one batch after the other, until none waits.
 func (s *settler) emptyQueue(ctx context.Context) {
 	for batch := s.takeWaiting(); len(batch) > 0; batch = s.takeWaiting() {
-		// AckTx acknowledges in the handler's own transaction. A handler uses it for all events or for none, and a wrong guess only changes the wait below.
+		// Assume that a handler uses AckTx for all events or none. A wrong guess only affects how long we linger.
 		settled := SettledBatch{Events: len(batch), WasInTx: batch[0].Lease.IsAckedTx()}
 		s.settleBatch(ctx, batch)
 		reuseBuffer(batch)
-		s.linger(settled) // may wait, so that the next batch can grow
+		s.linger(settled)
 	}
 }
 
-// takeWaiting removes the next batch from the queue. Settlements whose partition has failed ones move behind those.
+// takeWaiting dequeues the next batch. Settlements for a partition that is being retried go to the retrier instead.
 func (s *settler) takeWaiting() []Settlement {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,5 +95,5 @@ func (s *settler) takeWaiting() []Settlement {
 		return batch
 	}
 	s.waiting = batch[store.MaxBatch:]
-	return slices.Clip(batch[:store.MaxBatch]) // reuseBuffer must not return the part that still waits
+	return slices.Clip(batch[:store.MaxBatch]) // keep reuseBuffer from recycling the part that is still queued
 }

@@ -9,35 +9,35 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file sends one batch of outcomes, such as acknowledge or retry, to the store, and acts on the answer for each:
+// This file sends one batch of outcomes to the store, and acts on the result of each:
 //
-//	stored                                     the lease ends
-//	the lease was lost                         it ends, too: another consumer has the event
-//	the store is unreachable, or nobody knows  the call is repeated (settle_retry.go)
-//	refused, and nothing has changed           the event is released, without counting the attempt (the "fallback")
+//	stored                  the lease ends
+//	lease lost              the lease ends, because another consumer has the event
+//	unreachable or unknown  the call is retried (settle_retry.go)
+//	refused                 the event is released without counting an attempt (the "fallback")
 //
-// No failure may lose an event. At worst its lease expires, and it is delivered again (TestSettlePolicy). The settler's loop (settle.go) and its
-// retrier both call settleBatch, perhaps at the same time, but never for the same partition.
+// No failure may lose an event; at worst, its lease expires and it is redelivered (TestSettlePolicy). The settler and
+// its retrier may call settleBatch concurrently, but never for the same partition.
 
-// settleBatch settles leases. It overwrites the batch, and keeps no reference to it.
+// settleBatch overwrites batch, but doesn't retain it.
 func (s *settler) settleBatch(ctx context.Context, batch []Settlement) {
-	batch = s.finishAckedTx(ctx, batch) // takes out events that a handler's transaction has acknowledged (settle_tx.go)
+	batch = s.finishAckedTx(ctx, batch)
 	if len(batch) == 0 {
 		return
 	}
-	s.Owner.BeforeSettle(ctx, batch) // may change the outcomes, and sees a settlement again with each retry or fallback
+	s.Owner.BeforeSettle(ctx, batch) // called again for each retry or fallback
 	releaseBlocked(batch)
 	s.callStore(ctx, batch)
 	var toRetry, fallbacks []Settlement
 	done := batch[:0]
 	for i := range batch {
 		item := &batch[i]
-		isRefused := errkind.IsRefusal(item.storeErr) || mustRelease(item.storeErr) // mustRelease: an earlier event is unfinished, or this one was given up
+		isRefused := errkind.IsRefusal(item.storeErr) || mustRelease(item.storeErr)
 		switch {
 		case mayRetry(ctx, item.storeErr):
 			toRetry = append(toRetry, *item)
-		case isRefused && !item.isFallback: // if the fallback is refused, too, the lease expires
-			item.Lease.BlockLater() // if order matters, later events of its batch must come again, too
+		case isRefused && !item.isFallback: // if the fallback is refused too, the lease expires
+			item.Lease.BlockLater()
 			fallbacks = append(fallbacks, item.releaseInstead())
 		default:
 			done = append(done, *item)
@@ -50,12 +50,12 @@ func (s *settler) settleBatch(ctx context.Context, batch []Settlement) {
 	}
 }
 
-// mayRetry reports whether a call is worth repeating. Ctx is cancelled when a shutdown can wait no longer.
+// mayRetry reports whether a call is worth retrying. The context is cancelled when the shutdown's grace period ends.
 func mayRetry(ctx context.Context, err error) bool {
 	return errkind.IsTemporary(err) && ctx.Err() == nil
 }
 
-// callStore sets storeErr of each settlement. [store.Settlement] explains the fields of the request.
+// callStore sends the batch, and sets each settlement's storeErr.
 func (s *settler) callStore(ctx context.Context, batch []Settlement) {
 	request := store.SettleRequest{
 		Stream: s.Group.Stream, Group: s.Group.Group, Settlements: make([]store.Settlement, len(batch)),
@@ -73,34 +73,36 @@ func (s *settler) callStore(ctx context.Context, batch []Settlement) {
 	if err != nil {
 		errs = slices.Repeat([]error{err}, len(batch))
 	}
-	s.recordCall(ctx, errs, batch[0].isFallback) // only the retrier mixes fallbacks with others, and its calls record no success
+	// Checking batch[0] is enough: only the retrier sends mixed batches, and its calls never record a success.
+	s.recordCall(ctx, errs, batch[0].isFallback)
 	for i, err := range errs {
 		batch[i].takeAnswer(err)
 	}
 }
 
-// recordCall notes the result of a call for Health and for the log of outages. A release that follows a refused
-// settlement does not count as a success, because the store has just failed.
+// recordCall reports a call's result for Health and the outage log. A fallback release doesn't count as a success,
+// because the store has just refused the original settlement.
 func (s *settler) recordCall(ctx context.Context, errs []error, isFallback bool) {
 	failed := slices.IndexFunc(errs, func(err error) bool { return err != nil && !errkind.IsLost(err) })
 	if failed >= 0 {
 		s.Settles.Record(ctx, errs[failed])
 		return
 	}
-	if !isFallback && !s.hasFailed() { // hasFailed: some settlements still wait for the retrier
+	if !isFallback && !s.hasFailed() {
 		s.Settles.Record(ctx, nil)
 	}
 }
 
-// finishLeases removes leases whose result is final, and returns the results to the callers that wait for them.
+// finishLeases removes leases whose result is final, and replies to any waiting callers.
 func (s *settler) finishLeases(ctx context.Context, done []Settlement) {
 	var lost []*Lease
 	for i := range done {
 		item := &done[i]
 		if item.storeErr == nil {
-			isInDoubt := item.isAssumed && item.Decision.Outcome == store.Reject // later events need proof of a rejection
+			// An assumed rejection isn't enough for the events ordered behind it.
+			isInDoubt := item.isAssumed && item.Decision.Outcome == store.Reject
 			if !item.Decision.ComesAgain() && !isInDoubt {
-				item.Lease.take(confirm) // records in the lease's state that the store has finished the event
+				item.Lease.take(confirm)
 			}
 			s.Owner.Settled(ctx, item)
 			continue
@@ -108,10 +110,10 @@ func (s *settler) finishLeases(ctx context.Context, done []Settlement) {
 		switch {
 		case errkind.IsLost(item.storeErr):
 			lost = append(lost, item.Lease)
-		case errkind.IsTemporary(item.storeErr): // only at shutdown; otherwise settleBatch has kept it for a retry
+		case errkind.IsTemporary(item.storeErr): // only at shutdown; otherwise it would have been retried
 			s.unsettled.Add(1)
 		}
-		item.Lease.BlockLater() // the event comes again, so later ones of its key or partition must not be finished
+		item.Lease.BlockLater() // the event will be redelivered, so later ones must not overtake it
 	}
 	s.removeAndReply(done)
 	if len(lost) > 0 {
@@ -120,7 +122,7 @@ func (s *settler) finishLeases(ctx context.Context, done []Settlement) {
 	}
 }
 
-// removeAndReply removes the leases first, so that a caller that has its result no longer finds them in flight.
+// removeAndReply removes the leases before replying, so that a caller with a result never sees them in flight.
 func (s *settler) removeAndReply(done []Settlement) {
 	leases := make([]*Lease, len(done))
 	for i := range done {

@@ -10,19 +10,21 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// If the store cannot take the outcomes of handled events, a second goroutine of the settler (settle.go), the retrier, sends them again. It goes on
-// until the store has them, the lease is lost, or the shutdown can wait no longer. The leases are renewed meanwhile, so an outage repeats no
-// handler (TestHandledOnceDespiteOutage).
+// When the store can't accept settlements, a second goroutine, the retrier, resends them until they are stored, the
+// lease is lost, or the shutdown's grace period ends. The leases are renewed in the meantime, so that an outage doesn't
+// make handlers run twice (TestHandledOnceDespiteOutage).
 //
-// Each partition is retried on its own, because the store may fail for one alone, for example if it is locked (TestLockedPartition). A change must
-// keep these rules of the map retrier.failed:
-//   - While a partition is in the map, only the retrier settles for it. New settlements queue behind the failed ones, so their order stays.
-//   - So a partition stays in the map during its call, even with an empty list.
-//   - The retrier runs exactly while the map is not empty.
+// Partitions are retried separately, because one may fail alone, for example if it is locked (TestLockedPartition). The
+// map retrier.failed has these invariants:
+//
+//   - While a partition is in the map, only the retrier settles its events. New settlements queue behind the failed
+//     ones, which preserves their order.
+//   - A partition stays in the map during its call, even if its list is empty.
+//   - The retrier runs if and only if the map is not empty.
 
-// retrier has the state of that goroutine. The settler's lock guards the map.
+// retrier is the state of the retry goroutine. The map is guarded by settler.mu.
 type retrier struct {
-	failed  map[int][]Settlement // by partition: settlements to try again, and those that wait behind them
+	failed  map[int][]Settlement // by partition: settlements to retry, and those queued behind them
 	running sync.WaitGroup
 }
 
@@ -41,11 +43,12 @@ func (s *settler) retryLater(ctx context.Context, failed []Settlement) {
 		s.retrier.running.Go(func() { s.settleFailed(ctx) })
 	}
 	for partition, older := range byPartition {
-		s.retrier.failed[partition] = append(older, s.retrier.failed[partition]...) // before the ones that have queued up during the call
+		// The failed settlements go ahead of any that were queued during the call.
+		s.retrier.failed[partition] = append(older, s.retrier.failed[partition]...)
 	}
 }
 
-// settleFailed is the retrier. It tries with exponential backoff, until no partition is left.
+// settleFailed is the retrier goroutine. It retries with exponential backoff until no partition is left.
 func (s *settler) settleFailed(ctx context.Context) {
 	for round := 1; ; round++ {
 		timing.WaitUnlessEnded(timing.StoreBackoff.Delay(round), ctx.Done())
@@ -53,15 +56,15 @@ func (s *settler) settleFailed(ctx context.Context) {
 			break
 		}
 	}
-	if ctx.Err() == nil { // tells Health that the outage is over; recordCall reports no success while a partition has failed settlements
+	if ctx.Err() == nil { // recordCall reports no success during retries, so tell Health that the outage is over
 		s.Settles.Record(ctx, nil)
 	}
 }
 
-// retryEachPartition makes one call for each partition, and reports whether the map has become empty.
+// retryEachPartition makes one call per partition, and reports whether the map is now empty.
 func (s *settler) retryEachPartition(ctx context.Context) (isEmpty bool) {
 	for _, partition := range s.listFailed() {
-		s.settleBatch(ctx, s.takeFailed(partition)) // calls retryLater with what fails again
+		s.settleBatch(ctx, s.takeFailed(partition)) // requeues whatever fails again
 		if s.forgetSettled(partition) {
 			return true
 		}
@@ -69,7 +72,7 @@ func (s *settler) retryEachPartition(ctx context.Context) (isEmpty bool) {
 	return false
 }
 
-// moveBehindFailed adds a settlement to the failed ones of its partition, if it has any. The caller holds the lock.
+// moveBehindFailed queues item behind its partition's failed settlements, if there are any. It requires settler.mu.
 func (r *retrier) moveBehindFailed(item Settlement) (isMoved bool) {
 	partition := item.Lease.Event.Partition
 	failed, hasFailed := r.failed[partition]
@@ -85,14 +88,13 @@ func (s *settler) hasFailed() bool {
 	return len(s.retrier.failed) > 0
 }
 
-// listFailed returns the partitions with failed settlements.
 func (s *settler) listFailed() []int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.retrier.failed))
 }
 
-// takeFailed returns settlements of a partition. The partition stays in the map until forgetSettled.
+// takeFailed dequeues a partition's next batch. The partition stays in the map until forgetSettled.
 func (s *settler) takeFailed(partition int) []Settlement {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +104,7 @@ func (s *settler) takeFailed(partition int) []Settlement {
 	return all[:n:n]
 }
 
-// forgetSettled removes the partition if none of its settlements is left, and reports whether it was the last.
+// forgetSettled removes the partition if it has no settlements left, and reports whether the map is now empty.
 func (s *settler) forgetSettled(partition int) (wasLast bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,14 +8,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// If a handler has called rheo.AckTx, its own transaction acknowledges the event. The settler, which sends outcomes to the store (settle.go), must
-// then send none: the transaction may have rolled back, and an acknowledgement would finish an event whose effects are missing (TestAckTx).
-// It only stops renewing the lease. A store that is a [store.TxFinisher] also gets a call, to tidy up after the transaction.
+// If a handler called rheo.AckTx, its own transaction acknowledges the event. The settler must not send another
+// acknowledgement, because the transaction may have rolled back, and the event would be finished without its effects
+// (TestAckTx). It only stops renewing the lease, and lets a [store.TxFinisher] clean up.
 
-// finishAckedTx removes leases that were acknowledged in a transaction, and returns the others. If the transaction was rolled back and
-// the handler ignored that, the lease expires.
+// finishAckedTx removes leases that were acknowledged in a transaction, and returns the rest. If a handler ignored a
+// rollback, its lease expires.
 func (s *settler) finishAckedTx(ctx context.Context, batch []Settlement) (others []Settlement) {
-	if !slices.ContainsFunc(batch, isAckedInTx) { // the usual case allocates nothing
+	if !slices.ContainsFunc(batch, isAckedInTx) { // avoid allocating in the common case
 		return batch
 	}
 	var acked []Settlement
@@ -35,12 +35,14 @@ func (s *settler) finishAckedTx(ctx context.Context, batch []Settlement) (others
 	return others
 }
 
-// isAckedInTx is false if the handler has returned an error after AckTx. Its transaction has probably rolled back, so the store needs the outcome.
+// isAckedInTx is false if the handler returned an error after AckTx, because its transaction has probably rolled back
+// and the store needs the outcome.
 func isAckedInTx(item Settlement) bool {
 	return item.Decision.Outcome == store.Acknowledge && item.Lease.IsAckedTx()
 }
 
-// callFinishTx tells the store that the handlers have returned. Most stores need not know, because the transaction has ended the leases.
+// callFinishTx tells the store that the handlers have returned. Most stores don't need this, because the transaction
+// itself ends the leases.
 func (s *settler) callFinishTx(ctx context.Context, acked []Settlement) error {
 	if s.Finisher == nil {
 		return nil

@@ -10,45 +10,46 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A Settlement carries the outcome of one event, such as acknowledge or retry, to the store, and the store's answer back. The settler, the goroutine
-// that makes these calls (settle.go), passes each through these steps:
+// A Settlement carries one event's outcome to the store, and the store's reply back. The settler takes it through these
+// steps:
 //
-//	markSubmitted   once, when it enters the queue
-//	releaseBlocked  before each call to the store
-//	takeAnswer      after each call to the store; the call may be repeated
-//	releaseInstead  at most once, if the store has refused the outcome
+//	markSubmitted   once, when it is queued
+//	releaseBlocked  before each store call
+//	takeAnswer      after each store call
+//	releaseInstead  at most once, if the store refuses the outcome
 //	returnResult    exactly once, at the end
 //
-// A caller of a Receiver waits for the result with a SettleCall, and would hang if returnResult were left out. A
-// worker waits only for a rejection that later events of its key must follow.
+// Skipping returnResult would hang anyone who is waiting on the SettleCall: a caller of a Receiver, or a worker that
+// must store a rejection before it handles the key's next event.
 
-// Settlement is a lease that waits to be settled.
+// Settlement is a lease that is waiting to be settled.
 type Settlement struct {
 	Lease    *Lease
 	Decision Decision
-	Caller   *SettleCall // waits for the result; nil if nobody does
-	Index    int         // of the result in Caller
+	Caller   *SettleCall // nil if nobody is waiting for the result
+	Index    int         // index of the result in Caller
 
-	// Only the settler uses the other fields.
-	after       int64 // if order matters, the sequence of an earlier event of the same fetch that must be finished first; 0 if none
-	isFallback  bool  // it is the release that follows a refused outcome
-	isAmbiguous bool  // an earlier call may have been stored, and then the store no longer knows the lease
-	isAssumed   bool  // that has happened, but another consumer may also have got the event
-	storeErr    error // the store's last answer
-	callerErr   error // why the settler has replaced the decision by a release; the caller gets it in place of storeErr
+	// The remaining fields belong to the settler.
+	after       int64 // sequence of the event that must be finished first, or 0
+	isFallback  bool  // this release replaces a refused outcome
+	isAmbiguous bool  // an earlier call failed, but may have been stored
+	isAssumed   bool  // the lease is gone, so we assume that it was; another consumer may have the event instead
+	storeErr    error // the store's last reply
+	callerErr   error // why the decision was replaced by a release; returned instead of storeErr
 }
 
-// markSubmitted notes in the state of the lease (state.go) what the store is about to get. If order matters, it also sets item.after: the earlier event
-// that the store must have finished first. The caller holds the settler's lock, so that event is always ahead of this one in the queue.
+// markSubmitted sets item.after and advances the lease's state. It requires settler.mu, which guarantees that the event
+// named by item.after is ahead of this one in the queue.
 func markSubmitted(item *Settlement) {
 	item.after = item.Lease.settlesAfter()
 	if !item.Decision.ComesAgain() {
-		item.Lease.take(submitFinish) // an acknowledgement or rejection, so the next event may name this one in its after
+		item.Lease.take(submitFinish) // lets the next event settle after this one
 	}
 }
 
-// releaseBlocked releases events that a handler has finished, if an event before them in their ordered batch has failed. All of them
-// are handled again, in order. The exception is IsRepeated: an inbox (which deduplicates events) shows that an earlier delivery has handled it.
+// releaseBlocked turns acknowledgements and rejections into releases if an earlier event in their ordered batch has
+// failed, so that the events are handled again in order. It exempts events that the deduplication inbox shows were
+// handled by an earlier delivery.
 func releaseBlocked(batch []Settlement) {
 	for i := range batch {
 		item := &batch[i]
@@ -59,11 +60,11 @@ func releaseBlocked(batch []Settlement) {
 	}
 }
 
-// takeAnswer sets storeErr from the store's answer. A lost lease counts as success if this process has already finished with the event.
+// takeAnswer sets storeErr from the store's reply. A lost lease counts as success if this process probably ended it.
 func (s *Settlement) takeAnswer(err error) {
 	isLost := errkind.IsLost(err) && !mustRelease(err)
 	switch {
-	case isLost && s.Lease.IsAckedTx(): // the handler's own transaction (AckTx) has committed the acknowledgement, even if the handler then failed
+	case isLost && s.Lease.IsAckedTx(): // the handler's transaction committed, even if the handler then failed
 		s.storeErr = nil
 		s.Decision = Decision{Outcome: store.Acknowledge}
 	case isLost && s.isAmbiguous: // the earlier call was stored after all
@@ -75,14 +76,14 @@ func (s *Settlement) takeAnswer(err error) {
 	}
 }
 
-// mustRelease reports whether the store has refused a settlement but keeps the lease, until this process releases the event.
-// The earlier event (Settlement.after) is not finished, this event was given up, or its transaction is still open.
+// mustRelease reports whether the store refused a settlement but left the event leased to us. That happens if the
+// preceding event is unfinished, the event was given up, or its transaction is still open.
 func mustRelease(err error) bool {
 	return errors.Is(err, store.ErrEarlierOpen) || errors.Is(err, store.ErrGivenUp) || errors.Is(err, errkind.ErrLocked)
 }
 
-// releaseInstead returns what takes the place of a settlement that the store has refused. The release spares the event the wait for its lease to
-// expire. The caller still gets the first error. The release keeps the decision's delay, and IsDeferred (the circuit breaker has chosen it).
+// releaseInstead returns a release to replace a refused settlement, so that the event doesn't have to wait for its
+// lease to expire. The caller still gets the original error.
 func (s *Settlement) releaseInstead() Settlement {
 	fallback := *s
 	fallback.isFallback = true
@@ -91,8 +92,8 @@ func (s *Settlement) releaseInstead() Settlement {
 	return fallback
 }
 
-// returnResult gives the caller callerErr, or else storeErr, and then cancels the contexts under which the event is handled. The order matters,
-// because the caller may have passed one of them to Wait.
+// returnResult replies to the caller and then cancels the event's contexts. The order matters, because the caller may
+// have passed one of those contexts to Wait.
 func (s *Settlement) returnResult() {
 	if s.Caller != nil {
 		s.Caller.setResult(s.Index, cmp.Or(s.callerErr, s.storeErr))
@@ -108,10 +109,10 @@ func (s *Settlement) returnResult() {
 type SettleCall struct {
 	results []error
 	missing atomic.Int64
-	done    chan struct{} // closed when no result is missing
+	done    chan struct{} // closed when all results are in
 }
 
-// NewSettleCall returns a call that waits for so many results.
+// NewSettleCall returns a call that expects the given number of results.
 func NewSettleCall(leases int) *SettleCall {
 	c := &SettleCall{results: make([]error, leases), done: make(chan struct{})}
 	c.missing.Store(int64(leases))
@@ -125,8 +126,8 @@ func (c *SettleCall) setResult(index int, err error) {
 	}
 }
 
-// Wait returns the results, or the error of ctx if it is cancelled before. If both are there, it returns the results: ctx may be the
-// context of a lease, which is cancelled when the lease is settled.
+// Wait returns the results, or ctx's error if it is cancelled first. The results take precedence, because ctx may be a
+// lease's context, which is cancelled when the lease is settled.
 func (c *SettleCall) Wait(ctx context.Context) ([]error, error) {
 	select {
 	case <-c.done:

@@ -2,31 +2,31 @@ package lease
 
 import "sync/atomic"
 
-// From its fetch until its settlement (the store gets its outcome), several goroutines can decide the fate of an event: its handler returns, the
-// renewer learns that the lease is lost, a timer fires, or the consumer stops. Exactly one of them may win. So each lease is a state machine, and
-// a step that the table below lacks fails.
+// Several goroutines can race to decide an event's outcome: its handler returns, the renewer finds the lease lost, a
+// timer fires, or the consumer stops. Exactly one must win, so each lease is a state machine, and any step that isn't
+// in the table below fails.
 //
-// For example, a handler hangs, and TakeAway retries its event: working becomes decided. When the handler returns at last, there is no step
-// "decide" from there. So DecideOutcome returns false, and the handler's result is ignored.
+// For example, if a handler hangs, TakeAway moves its lease from working to decided. When the handler finally returns,
+// there is no "decide" step from that state, so DecideOutcome returns false and the result is ignored.
 
-// state says where a lease is on its way.
 type state int32
 
 const (
-	queued  state = iota // no handler has the event yet, and no caller of Receive
-	working              // a handler has it, or a caller of Receive
-	decided              // it is known how to settle the lease, or the lease was lost
+	queued  state = iota // not yet passed to a handler or a caller of Receive
+	working              // a handler or caller has the event
+	decided              // the outcome is known, or the lease was lost
 
-	// The settler sends outcomes to the store. A retry or release stays decided meanwhile.
-	finishing // the settler has an outcome that finishes the event: an acknowledgement, or a rejection (a dead letter)
-	confirmed // the store has accepted that
+	// Only acknowledgements and rejections pass through these two states. A retry or release stays decided.
+	finishing // submitted to the settler
+	confirmed // accepted by the store
 
-	// In these three states, the lease is no longer renewed. They differ for the later events of an ordered batch: see order.go.
-	finished    // the store has finished the event
-	unconfirmed // it was to be finished, and the settler has no answer that says so
-	returned    // the event comes again: it was retried, released, lost or left to expire
+	// In these three states, the lease has been removed. The difference matters to later events in an ordered batch
+	// (order.go).
+	finished    // the store finished the event
+	unconfirmed // acknowledged or rejected, but the store never confirmed it
+	returned    // retried, released, lost or left to expire
 
-	states // their number
+	states // number of states
 )
 
 // step is something that happens to a lease.
@@ -34,38 +34,37 @@ type step int
 
 const (
 	begin        step = iota // a handler or caller gets the event
-	giveBack                 // it is released before that
-	decide                   // its handler returns, or TakeAway cancels the handler
+	giveBack                 // the event is released before it starts
+	decide                   // the handler returns, or TakeAway cancels it
 	submitFinish             // the settler gets an acknowledgement or a rejection
-	confirm                  // the store has finished the event
+	confirm                  // the store finishes the event
 	remove                   // the manager forgets the lease
 
-	steps // their number
+	steps // number of steps
 )
 
-// transition is an entry of the table. Its zero value is a step that is not possible.
+// transition is a table entry. The zero value is an invalid step.
 type transition struct {
 	next       state
 	isPossible bool
 }
 
-// to keeps the rows of the table short.
 func to(next state) transition { return transition{next: next, isPossible: true} }
 
-// transitions has the next state for each state and step. No step may undo a decision or a removal (TestTransitionsMoveForward).
+// transitions gives the next state for each state and step. No step may undo a decision or a removal
+// (TestTransitionsMoveForward).
 //
-// Confirm can also follow a retry or a release. That happens if the handler has acknowledged in its own transaction (AckTx), committed,
-// and then returned an error.
+// A retry or release can be confirmed, too, if the handler committed an AckTx and then returned an error.
 var transitions = [states][steps]transition{
 	queued:    {begin: to(working), giveBack: to(decided), decide: to(decided), remove: to(returned)},
 	working:   {decide: to(decided), remove: to(returned)},
 	decided:   {submitFinish: to(finishing), confirm: to(confirmed), remove: to(returned)},
 	finishing: {confirm: to(confirmed), remove: to(unconfirmed)},
 	confirmed: {remove: to(finished)},
-	returned:  {submitFinish: to(unconfirmed)}, // the lease was lost just after its handler had returned
+	returned:  {submitFinish: to(unconfirmed)}, // the lease was lost just after its handler returned
 }
 
-// advance takes a step, and reports whether it was possible. The caller holds the lock.
+// advance takes a step, and reports whether it was valid. It requires l.mu.
 func (l *Lease) advance(s step) (ok bool) {
 	t := transitions[l.state.load()][s]
 	if t.isPossible {
@@ -74,14 +73,14 @@ func (l *Lease) advance(s step) (ok bool) {
 	return t.isPossible
 }
 
-// take is like advance, and takes the lock.
+// take is like advance, but acquires the lock.
 func (l *Lease) take(s step) (ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.advance(s)
 }
 
-// IsQueued reports whether the event still waits for a handler.
+// IsQueued reports whether the event is still waiting for a handler.
 func (l *Lease) IsQueued() bool { return l.state.load() == queued }
 
 // IsDecided reports whether it is too late for a handler's result to count.
@@ -90,19 +89,18 @@ func (l *Lease) IsDecided() bool {
 	return s != queued && s != working
 }
 
-// wasToFinish reports whether the settler has got an acknowledgement or a rejection, even if the store has not accepted it.
+// wasToFinish reports whether an acknowledgement or rejection was submitted, even if the store hasn't accepted it.
 func (l *Lease) wasToFinish() bool {
 	s := l.state.load()
 	return s == finishing || s == confirmed || s == finished || s == unconfirmed
 }
 
-// IsFinished reports whether the store has told the settler that the event is finished.
+// IsFinished reports whether the store has confirmed that the event is finished.
 func (l *Lease) IsFinished() bool {
 	s := l.state.load()
 	return s == confirmed || s == finished
 }
 
-// atomicEnum is an enumerated value that goroutines share without a lock.
 type atomicEnum[T ~int32] struct{ value atomic.Int32 }
 
 func (a *atomicEnum[T]) load() T       { return T(a.value.Load()) }
