@@ -2,16 +2,13 @@ package timing
 
 import "time"
 
-// The limiter and the circuit breaker each have several things to do at different times, or nothing. They tell the fetch loop the earliest as a
-// Deadline, so that a zero time.Time need not mean "never".
-
-// Deadline is a time at which something is due, or none. The zero value is none.
+// Deadline is an optional time at which something is due. The zero value is never due.
 type Deadline struct {
 	at    time.Time
 	isSet bool
 }
 
-// At returns the deadline at a time.
+// At returns a deadline at t.
 func At(t time.Time) Deadline { return Deadline{at: t, isSet: true} }
 
 // After returns the deadline that is d from now.
@@ -20,10 +17,10 @@ func After(d time.Duration) Deadline { return At(time.Now().Add(d)) }
 // IsSet reports whether there is a deadline.
 func (d Deadline) IsSet() bool { return d.isSet }
 
-// IsDue reports whether there is a deadline, and it has come.
+// IsDue reports whether the deadline is set and has been reached.
 func (d Deadline) IsDue() bool { return d.isSet && !time.Now().Before(d.at) }
 
-// Time returns the zero time if there is no deadline.
+// Time returns the deadline, or the zero time if it isn't set.
 func (d Deadline) Time() time.Time { return d.at }
 
 // Tighten keeps the earlier of two deadlines.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ShareDeadline calls read for each index below n, a few at a time, and waits for all calls. While others are still
-// queued, a call gets half of the time that ctx has left, so that slow ones cannot use it all up.
+// ShareDeadline calls read for each index below n, a few at a time, and waits for all calls. While other calls are
+// still queued, each gets only half of ctx's remaining time, so that slow calls can't use it all up.
 func ShareDeadline(ctx context.Context, n int, read func(ctx context.Context, i int)) {
 	const atOnce = 3 // leaves a connection free in pgx's smallest default pool
 	slots := make(chan struct{}, atOnce)

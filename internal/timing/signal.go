@@ -2,10 +2,11 @@ package timing
 
 import "time"
 
-// The goroutines of the runtime wake each other with signals that carry no data. A signal only says "check again", so one too many is harmless,
-// and one too few leaves a goroutine asleep. Change the state first, and send the signal afterwards.
+// Goroutines wake each other with signals that mean only "check again". An extra signal is harmless, but a missing one
+// leaves a goroutine asleep, so always change the state before sending the signal.
 
-// TrySend signals a goroutine without blocking. The channel must have a buffer of one, so that signals coalesce and none is lost.
+// TrySend signals a goroutine without blocking. The channel must have a buffer of one, so that signals coalesce and
+// none is lost.
 func TrySend(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
