@@ -6,9 +6,9 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/activity"
 )
 
-// This file describes a run for the heartbeat of its process. Any goroutine may call these methods.
+// These methods describe a run for its process's heartbeat. Any goroutine may call them.
 
-// ReportActivity returns what the handlers have done lately, and do now.
+// ReportActivity describes the handlers' recent and running calls.
 func (r *Run) ReportActivity() *activity.Report {
 	report := r.Activity.Report(r.leases.List())
 	report.StoreLatency = r.calls.callTime.AverageCall()
@@ -18,7 +18,7 @@ func (r *Run) ReportActivity() *activity.Report {
 // IsDrain reports whether the run ends by itself.
 func (r *Run) IsDrain() bool { return r.drain != nil }
 
-// CallInterval returns the time between two events under ConsumerOptions.RateLimit, or 0 without that limit.
+// CallInterval returns the time between events under ConsumerOptions.RateLimit, or 0 if that isn't set.
 func (r *Run) CallInterval() time.Duration {
 	if r.rateLimit <= 0 {
 		return 0
@@ -26,5 +26,5 @@ func (r *Run) CallInterval() time.Duration {
 	return time.Duration(float64(time.Second) / r.rateLimit)
 }
 
-// HasWorked reports whether a fetch has succeeded.
+// HasWorked reports whether any fetch has succeeded.
 func (r *Run) HasWorked() bool { return r.hasWorked.Load() }

@@ -12,8 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file connects a consumer with its circuit breaker. Package breaker makes the decisions, and knows the run only
-// through its configuration and breakerOwner. Each method only translates one question or call. Keep rules out of here.
+// This file only connects a consumer to its circuit breaker. All the rules belong in package breaker.
 
 func (r *Consumer) newBreaker(o *Options) *breaker.Breaker {
 	return breaker.New(&breaker.Config{
@@ -34,7 +33,7 @@ func (r *Consumer) countCapacity() (handlers, mostSlow int) {
 	return handlers, mostSlow
 }
 
-// ListHolds returns the holds of the run; see [circuits.Circuits.ListHolds].
+// ListHolds returns the run's holds; see [circuits.Circuits.ListHolds].
 func (r *Run) ListHolds() []circuits.Hold { return r.breaker.ListHolds() }
 
 // breakerOwner implements [breaker.Owner].
@@ -54,7 +53,7 @@ func (o breakerOwner) DescribeGroup() circuits.Group {
 
 func (o breakerOwner) ReadProgress(ctx context.Context) (breaker.Progress, error) {
 	info, err := o.run.describeGroup(ctx)
-	failedOrDeferred := info.Retrying - info.Behind // Retrying includes Behind: events that only wait for their key or for a consumer
+	failedOrDeferred := info.Retrying - info.Behind // Behind events are only waiting for their turn
 	fetchedNotAcked := info.Retrying + info.InFlight + info.DeadLetters
 	return breaker.Progress{Waiting: failedOrDeferred, Behind: info.Behind, InFlight: info.InFlight, Open: fetchedNotAcked}, err
 }

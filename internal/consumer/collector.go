@@ -7,23 +7,22 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
-// A BatchHandler gets many events in one call, for example to write 100 rows with one INSERT. One goroutine, the collector, stands between the fetch
-// loop and the workers. It passes on a batch when that is full, or when its first event has waited for BatchWait. While all handlers are busy, the
-// batch grows further.
+// For a BatchHandler, a collector goroutine sits between the fetch loop and the workers. It passes on a batch when it
+// is full, or when its first event has waited for BatchWait. While all handlers are busy, the batch keeps growing.
 //
-// The queue is the channel from the fetch loop. Each element has events that must be handled in order, so a change must never split one
-// (TestOrderedBatchesAreNotSplit). When the queue is closed, the collector must pass on all that it has, or those leases would never be settled
-// (TestStopWithBatches).
+// Each element of the incoming queue is a series of events that must be handled in order, so it must never be split
+// (TestOrderedBatchesAreNotSplit). When the queue is closed, the collector must flush what it has, or those leases
+// would never be settled (TestStopWithBatches).
 
-// collector collects events into batches for a BatchHandler.
 type collector struct {
 	size     int                 // BatchSize
-	maxBytes int                 // with so many, a batch is full, too; math.MaxInt if only size counts
-	wait     time.Duration       // BatchWait; MakeDrain shortens it
-	ready    chan []*lease.Lease // workers receive from it
+	maxBytes int                 // math.MaxInt if unlimited
+	wait     time.Duration       // BatchWait, or less in a drain
+	ready    chan []*lease.Lease // read by the workers
 }
 
-// newCollector limits the bytes of a batch, so that those of all handlers fit into maxPrefetchBytes. A BatchSize that the user has chosen wins.
+// newCollector limits a batch's bytes so that all handlers' batches fit into maxPrefetchBytes, unless the user set
+// BatchSize.
 func newCollector(o *Options, hasBatchSize bool) *collector {
 	c := &collector{size: o.BatchSize, maxBytes: math.MaxInt, wait: o.BatchWait, ready: make(chan []*lease.Lease)}
 	if !hasBatchSize {
@@ -45,14 +44,14 @@ type openBatch struct {
 	leases   []*lease.Lease
 	bytes    int
 	isDue    bool           // it has waited long enough
-	overflow []*lease.Lease // an element that did not fit, and begins the next batch
+	overflow []*lease.Lease // didn't fit, so it starts the next batch
 }
 
 func (c *collector) isFull(b *openBatch) bool {
 	return len(b.leases) >= c.size || b.bytes >= c.maxBytes || b.overflow != nil
 }
 
-// collectBatches returns when the queue is closed and all its events are passed on.
+// collectBatches returns once the queue is closed and all its events have been passed on.
 func (c *collector) collectBatches(queue <-chan []*lease.Lease) {
 	defer close(c.ready)
 	timer := time.NewTimer(c.wait)
@@ -60,7 +59,7 @@ func (c *collector) collectBatches(queue <-chan []*lease.Lease) {
 	var batch openBatch
 	isQueueOpen := true
 	for isQueueOpen || len(batch.leases) > 0 {
-		// A nil channel turns its case of the select off.
+		// A nil channel disables its select case.
 		var in <-chan []*lease.Lease
 		var out chan<- []*lease.Lease
 		mayGrow := isQueueOpen && !c.isFull(&batch)
@@ -75,8 +74,8 @@ func (c *collector) collectBatches(queue <-chan []*lease.Lease) {
 			switch {
 			case !ok:
 				isQueueOpen = false
-			case len(leases) == 1 && mustComeAlone(leases[0]): // a retry, a possible poison message, or a circuit breaker's probe
-				c.ready <- leases // if that must wait, all handlers are busy, and so the batch would wait, too
+			case len(leases) == 1 && mustComeAlone(leases[0]):
+				c.ready <- leases // blocking is fine: if all handlers are busy, the batch would wait too
 			case len(batch.leases) == 0:
 				batch = c.startBatch(leases, timer)
 			case len(batch.leases)+len(leases) > c.size:
@@ -93,15 +92,14 @@ func (c *collector) collectBatches(queue <-chan []*lease.Lease) {
 	}
 }
 
-// startBatch returns a batch with its first events, if there are any, and restarts the timer.
+// startBatch starts a new batch, which may be empty, and resets the timer.
 func (c *collector) startBatch(first []*lease.Lease, timer *time.Timer) openBatch {
 	timer.Reset(c.chooseWait(first))
 	return openBatch{leases: first, bytes: countBytes(first)}
 }
 
-// chooseWait returns how long a new batch may wait for more events. The permit of its first event
-// shortens the wait. Events that were spread over five seconds to keep the rate must not reach the handler in one call
-// (TestBatchesKeepRates).
+// chooseWait returns how long a new batch may wait to fill up. The first event's permit shortens the wait, because
+// events that a rate limit spread over five seconds must not reach the handler in one call (TestBatchesKeepRates).
 func (c *collector) chooseWait(batch []*lease.Lease) time.Duration {
 	if len(batch) == 0 || batch[0].Permit == nil {
 		return c.wait

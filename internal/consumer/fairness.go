@@ -3,24 +3,25 @@ package consumer
 import "time"
 
 // A store skips ahead in the log when a key is at its limit. But if fifty tenants import at once and their events
-// alternate, no key ever reaches its limit, and a small tenant would have to wait for all the imports. A single fetch
-// cannot see that, so the fetch loop watches for it. While it is behind and the same keys keep coming back, it asks the
-// store to serve the keys round-robin, just as under a rate limit.
+// alternate, no key ever reaches its limit, and a small tenant has to wait for all the imports. A single fetch can't
+// see that, so the fetch loop watches for it. While it is behind and the same keys keep coming back, it asks the store
+// to serve the keys round-robin.
 //
 // Round-robin moves the whole backlog through per-key queues, which costs the store several times as much per event.
-// So the loop switches only if the store has time to spare. Otherwise, the group might never catch up.
+// The loop switches only if the store has time to spare, because the group might otherwise never catch up.
 //
 // This affects only fairness and cost. The "fairness" topic of package storetest checks it on every store.
 
 const (
-	// Keys have backlogs once the loop has fetched minBacklogEvents without catching up, with an average of minEventsPerKey.
+	// Keys count as having backlogs once the loop has fetched minBacklogEvents without catching up, with an average of
+	// at least minEventsPerKey.
 	minBacklogEvents = 128
 	minEventsPerKey  = 4
-	// maxBacklogKeys bounds the memory that it takes to find that out.
+	// maxBacklogKeys bounds the memory used to detect backlogs.
 	maxBacklogKeys = 10_000
-	// The store has time to spare if the group gets through at most maxEventsPerFetchTime in the time of one fetch.
+	// The store has time to spare if the group handles at most maxEventsPerFetchTime events in the time of one fetch.
 	maxEventsPerFetchTime = 4
-	// Processes that share a ledger need more room, because a slow fetch keeps losing the race to update it.
+	// Processes that share a ledger need a larger margin, because a slow fetch keeps losing the race to update it.
 	maxSharedEventsPerFetchTime = 1
 )
 
@@ -28,15 +29,15 @@ const (
 type keyBacklogs struct {
 	since     time.Time
 	fetches   int
-	fetchTime time.Duration // of all these fetches
-	others    int           // the most other processes that a fetch has met on its ledger
+	fetchTime time.Duration // total
+	others    int           // the most other processes that any fetch saw
 	events    int
-	keys      map[string]int64 // the highest sequence of each, so that a redelivered event counts only once
+	keys      map[string]int64 // highest sequence per key, so that a redelivered event counts once
 
 	needRoundRobin bool // stays true until the loop catches up
 }
 
-// noteFetch takes the result of a fetch that has just ended, and for which the handlers wanted so many events.
+// noteFetch records a fetch that has just ended. Wanted is the number of events that the handlers asked for.
 func (b *keyBacklogs) noteFetch(began time.Time, wanted int, fetched *fetchResult) {
 	if !fetched.isBehind(wanted) || len(b.keys) > maxBacklogKeys {
 		*b = keyBacklogs{}
@@ -74,8 +75,8 @@ func (b *keyBacklogs) hasStoreTimeToSpare() bool {
 	return perFetch <= maxEventsPerFetchTime*perEvent
 }
 
-// isBehind reports whether more events are probably waiting. A fetch that has skipped events, such as those of a slow
-// key, can return fewer than were wanted in the middle of a backlog.
+// isBehind reports whether more events are probably waiting. A fetch that skips events, such as those of a slow key,
+// can return fewer than wanted in the middle of a backlog.
 func (f *fetchResult) isBehind(wanted int) bool {
 	events := 0
 	for _, batch := range f.batches {

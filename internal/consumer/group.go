@@ -14,47 +14,47 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A run follows the configuration of its consumer group, which is in the store, and which an operator may change at any
-// time. The fetch loop calls these functions to keep its copy current:
+// An operator can change a group's configuration at any time. The fetch loop keeps its copy current with these
+// functions:
 //
 //	awaitConfig     before the first fetch
 //	refreshGroup    once a minute
 //	refreshFilter   if a fetched event shows that the filter has changed (unwanted.go)
-//	followOrdering  after each fetch with events, because a stale ordering would break the order (TestConsumersFollowSetOrdering)
+//	followOrdering  after each nonempty fetch, to preserve the order (TestConsumersFollowSetOrdering)
 //
-// Other goroutines read the copy without a lock. So replace it as a whole, and never change it in place.
+// Other goroutines read the copy without a lock, so always replace it instead of modifying it.
 
-// groupState describes the group of a run. Any goroutine may read the atomic fields.
+// groupState describes a run's group. Any goroutine may read the atomic fields.
 type groupState struct {
-	config atomic.Pointer[GroupConfig] // nil until the store has returned it
-	// failedEvents is how many events of the group waited for a retry at the last refreshGroup. The circuit breaker
-	// needs it, because each process sees only its share of the failures.
+	config atomic.Pointer[GroupConfig] // nil until first read from the store
+	// failedEvents is how many of the group's events were waiting for a retry at the last refreshGroup. The circuit
+	// breaker needs it, because each process sees only its share of the failures.
 	failedEvents atomic.Int64
-	isPaused     atomic.Bool // as of the last description of the group, or the last fetch with events
+	isPaused     atomic.Bool // as of the last describeGroup or nonempty fetch
 
 	// awaitConfig sets these before the first fetch.
 	groupID        string
-	partitionCount int // from how many partitions it fetches
+	partitionCount int // number of partitions that the run fetches from
 
-	partitions []int        // it fetches only from these; all if empty. Only a drain changes them after the start.
-	blocked    map[int]bool // the partitions that gave no new events when the run last read the group
+	partitions []int        // empty means all; only a drain changes this after the start
+	blocked    map[int]bool // partitions that were blocked when the group was last read
 }
 
-// awaitConfig reads the configuration of the group. If the store is unreachable, it waits. If the run stops first, it returns nil without one, so the
-// caller must check isStopping.
+// awaitConfig reads the group's configuration, retrying while the store is unreachable. It also returns nil if the run
+// stops first, so the caller must check isStopping.
 func (r *Run) awaitConfig(ctx context.Context) error {
 	for !r.isStopping() {
-		if !r.slots.take(ctx) { // waits for a semaphore that limits how many idle runs call the store at once; false if the run stops
+		if !r.slots.take(ctx) { // false if the run stops while waiting
 			return nil
 		}
 		info, err := r.describeGroup(ctx)
 		r.slots.free()
 		if r.isStopping() {
-			return nil // err may be the error of ctx
+			return nil // err may just be the cancellation
 		}
 		r.Health.set(fetchCall, err)
 		if err == nil {
-			r.descriptions.recordSuccess(ctx) // ends the backoff of the calls to Describe
+			r.descriptions.recordSuccess(ctx)
 			return r.adoptGroup(ctx, &info)
 		}
 		if r.endsRun(err) {
@@ -67,7 +67,8 @@ func (r *Run) awaitConfig(ctx context.Context) error {
 	return nil
 }
 
-// adoptGroup makes the run consume this group, and no later one with the same name. It fails if the options name partitions that the stream lacks.
+// adoptGroup binds the run to this group's ID, so that it won't consume a later group with the same name. It fails if
+// the options name partitions that don't exist.
 func (r *Run) adoptGroup(ctx context.Context, info *GroupInfo) error {
 	r.groupID = info.ID
 	r.config.Store(&info.Config)
@@ -93,8 +94,8 @@ func checkPartitions(field string, partitions []int, count int) error {
 	return nil
 }
 
-// describeGroup may miss events that have just been committed (AllowPending), so that it need not wait until the store has numbered them.
-// Each call also passes MaxConcurrent on to the semaphore. Any goroutine may call it.
+// describeGroup reads the group, and passes its MaxConcurrent to the semaphore. It doesn't wait for just-committed
+// events to get sequence numbers, so it may miss them. Any goroutine may call it.
 func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	ctx, end := r.descriptions.WithTimeout(ctx, timing.MaxCallTime)
 	defer end()
@@ -107,14 +108,14 @@ func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	return info, err
 }
 
-// repairGroup changes events of the run's group without a lease, for example to end their delay.
+// repairGroup modifies the group's events without leasing them, for example to end their delay.
 func (r *Run) repairGroup(ctx context.Context, request store.RepairRequest) (int64, error) {
 	request.Stream = r.Name.Stream
 	request.Group = r.Name.Group
 	return r.Client.store.Repair(ctx, request)
 }
 
-// refreshGroup reads the group again. It ignores an error, and a group that was deleted and created again, because the next fetch reports both.
+// refreshGroup rereads the group. It ignores errors and a recreated group, because the next fetch reports both.
 func (r *Run) refreshGroup(ctx context.Context) {
 	info, err := r.describeGroup(ctx)
 	if err != nil || info.ID != r.groupID {
@@ -125,7 +126,7 @@ func (r *Run) refreshGroup(ctx context.Context) {
 	r.recordBlocked(ctx, info.Partitions)
 }
 
-// refreshFilter keeps the rest of the configuration, because the fetch has divided its events by that ordering.
+// refreshFilter updates only the filter, because the current fetch's events are already batched by the old ordering.
 func (r *Run) refreshFilter(ctx context.Context) error {
 	info, err := r.describeGroup(ctx)
 	err = errors.Join(err, info.Config.Filter.Err)
@@ -138,8 +139,9 @@ func (r *Run) refreshFilter(ctx context.Context) error {
 	return nil
 }
 
-// recordBlocked logs the partitions that have become blocked or free since the run has last read the group. A store blocks a partition if too many of
-// its events are unfinished. A fetch cannot tell that from an empty partition. While one is blocked, an idle loop wakes for refreshGroup.
+// recordBlocked logs the partitions that became blocked or unblocked since the group was last read. A store blocks a
+// partition that has too many unfinished events. To a fetch, that looks like an empty partition, so an idle loop keeps
+// calling refreshGroup while any is blocked.
 func (r *Run) recordBlocked(ctx context.Context, partitions []PartitionInfo) {
 	var began, ended []int
 	reason := ""
@@ -163,8 +165,8 @@ func (r *Run) recordBlocked(ctx context.Context, partitions []PartitionInfo) {
 	r.report.partitionsUnblocked(ctx, ended)
 }
 
-// findObstacle returns what the run knows to keep the store from delivering events, or "". An empty fetch does not show
-// these obstacles, so the answer is only as recent as the last description of the group.
+// findObstacle returns the known reason why the store isn't delivering events, or "". An empty fetch doesn't reveal the
+// reason, so the answer may be as old as the last describeGroup.
 func (r *Run) findObstacle() reasons.Reason {
 	switch {
 	case r.isPaused.Load():
@@ -175,10 +177,10 @@ func (r *Run) findObstacle() reasons.Reason {
 	return ""
 }
 
-// followOrdering makes the run use the ordering by which the store has leased events, and reports whether that is a change.
+// followOrdering adopts the ordering that the store used for a fetch, and reports whether it changed.
 func (r *Run) followOrdering(ordering string) bool {
 	config := *r.config.Load()
-	if ordering == "" || ordering == config.Ordering { // a store need not report it
+	if ordering == "" || ordering == config.Ordering { // stores don't have to report it
 		return false
 	}
 	config.Ordering = ordering
@@ -186,7 +188,6 @@ func (r *Run) followOrdering(ordering string) bool {
 	return true
 }
 
-// isPartitionOrdered reports whether the events of a partition are handled one after the other, and isKeyOrdered whether those of a key are.
 func (r *Run) isPartitionOrdered() bool { return r.config.Load().Ordering == byPartition }
 func (r *Run) isKeyOrdered() bool       { return r.config.Load().Ordering == byKey }
 

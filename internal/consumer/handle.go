@@ -11,18 +11,20 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A worker (workers.go) calls handleInOrder with events that it has taken from the queue. For each, this file calls the user's handler, turns the
-// result into a decision, such as acknowledge or retry, and submits that for the store. batch.go does the same for a BatchHandler.
+// This file calls the user's handler for single events, and submits the result as a decision, such as acknowledge or
+// retry. batch.go does the same for a BatchHandler.
 //
-// Other goroutines may take an event away at any time, for example if its lease is lost. So the order of the steps matters:
+// Other goroutines may take an event away at any time, for example if its lease is lost, so the order of the steps
+// matters:
 //
-//  1. Lease.BeginWork must succeed before the handler is called.
-//  2. Lease.DecideOutcome must succeed before the decision is submitted. It claims the right to settle; Consumer.chooseDecision chooses how.
-//  3. Lease.BlockLater comes before the submission of a failure, so that no later event of its key or partition is finished first.
+//   - Lease.BeginWork must succeed before the handler is called.
+//   - Lease.DecideOutcome, which claims the right to settle, must succeed before the decision is submitted.
+//   - Lease.BlockLater must be called before a failure is submitted, so that no later event can overtake it.
 //
-// handleEvent has two paths, so that without an observer, it allocates only a context (TestNoObserverAllocatesNothing).
+// handleEvent has a separate path without an observer, which allocates only a context (TestNoObserverAllocatesNothing).
 
-// handleInOrder calls the handler for one event after the other. If the consumer stops or an event may not begin, it releases the rest.
+// handleInOrder handles the events one at a time. If the consumer stops or an event may not start, it releases the
+// rest.
 func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 	for i, l := range leases {
 		if !w.acquirePlace(l) || r.isStopping() || !r.mayBegin(w.own, l) {
@@ -30,7 +32,7 @@ func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 			return
 		}
 		decided, ok := r.handleEvent(w, l)
-		r.demand.noteHandled(1) // for the size of the next fetch
+		r.demand.noteHandled(1)
 		if !ok {
 			continue
 		}
@@ -41,20 +43,20 @@ func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 	}
 }
 
-// mayBegin is the last check before a handler. While the event waited in the queue, an earlier one of its key or partition may have failed, a circuit
-// breaker may have opened, or its permit of the rate limiter may have expired.
+// mayBegin is the last check before a handler starts. While the event was queued, an event ordered before it may have
+// failed, a circuit may have opened, or its permit may have expired.
 func (r *Consumer) mayBegin(ctx context.Context, l *lease.Lease) bool {
 	return !l.IsBlocked() && !r.breaker.MustWait(l) && r.limits.MayBegin(ctx, l)
 }
 
-// handleEvent calls the handler. It returns false if the lease was lost or given back before the handler has returned.
+// handleEvent calls the handler. It returns false if the lease was lost or released before the handler returned.
 func (r *Consumer) handleEvent(w *worker, l *lease.Lease) (decided lease.Decision, ok bool) {
-	ctx, cancel := context.WithCancelCause(l.MarkContext(w.own)) // own is the worker's context
+	ctx, cancel := context.WithCancelCause(l.MarkContext(w.own))
 	defer cancel(nil)
 	if !l.BeginWork(cancel) {
 		return lease.Decision{}, false
 	}
-	w.beginCall(cancel, l) // starts the timer of HandlerTimeout
+	w.beginCall(cancel, l) // starts the HandlerTimeout timer
 	if r.report.observer == nil {
 		decided, _ = r.callHandler(ctx, l)
 		w.endCall()
@@ -73,7 +75,7 @@ func (r *Consumer) handleEvent(w *worker, l *lease.Lease) (decided lease.Decisio
 	return decided, ok
 }
 
-// callHandler returns how to settle the event, and the error of the handler. A panic is an error, too.
+// callHandler returns the decision and the handler's error. It turns a panic into an error.
 func (r *Consumer) callHandler(ctx context.Context, l *lease.Lease) (decided lease.Decision, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -85,8 +87,8 @@ func (r *Consumer) callHandler(ctx context.Context, l *lease.Lease) (decided lea
 	return r.chooseDecision(ctx, err, l), err
 }
 
-// chooseDecision returns how to settle an event whose handler has returned err. Ctx is the context of the handler. If that was cancelled for a reason
-// that is not the event's fault, the event is released, and the attempt does not count.
+// chooseDecision returns how to settle an event whose handler returned err. If the handler's context was cancelled
+// through no fault of the event, the event is released without using up an attempt.
 func (r *Consumer) chooseDecision(ctx context.Context, err error, l *lease.Lease) lease.Decision {
 	d := decisionFor(err, l, r.config.Load())
 	if d.Outcome == store.Acknowledge || d.Outcome == store.Release { // neither uses up an attempt
@@ -99,20 +101,22 @@ func (r *Consumer) chooseDecision(ctx context.Context, err error, l *lease.Lease
 	if errors.Is(cause, errInterrupted) {
 		return r.decideInterrupted(l, 0)
 	}
-	isProgramStopping := r.isStopping() && errors.Is(err, context.Canceled)              // it has cancelled something that the handler uses
-	isOtherEventGivenUp := errors.Is(cause, store.ErrGivenUp) && l.GivenUpError() == nil // an operator has made another event with this ctx fail
+	// A program that is shutting down may have cancelled something that the handler uses.
+	isProgramStopping := r.isStopping() && errors.Is(err, context.Canceled)
+	// Giving up one event of a batch cancels the context for all of them.
+	isOtherEventGivenUp := errors.Is(cause, store.ErrGivenUp) && l.GivenUpError() == nil
 	if isProgramStopping || isOtherEventGivenUp {
 		return lease.Decision{Outcome: store.Release}
 	}
 	hasTimedOut := d.Outcome == store.Retry && errors.Is(cause, r.timeout)
-	if hasTimedOut && !strings.Contains(d.Reason, cause.Error()) { // err may only say that a context was cancelled
+	if hasTimedOut && !strings.Contains(d.Reason, cause.Error()) { // err may say only "context canceled"
 		d.Reason = StoredReason(cause.Error() + ": " + d.Reason)
 	}
 	return d
 }
 
-// observeHandler makes a call between Start and End of the observer. The call sets the outcome of each event whose lease it still
-// owns in the end.
+// observeHandler runs call between the observer's Start and End. Call must set the outcome of each event whose lease it
+// still owns.
 func (r *Consumer) observeHandler(
 	ctx context.Context, leases []*lease.Lease, call func(ctx context.Context, outcomes []string) error,
 ) {
@@ -126,7 +130,7 @@ func (r *Consumer) observeHandler(
 	observer := r.report.observer
 	ctx = observer.Start(ctx, operation)
 	start := time.Now()
-	result := observe.Result{Outcomes: make([]string, len(leases)), Err: errExited} // unless the call returns
+	result := observe.Result{Outcomes: make([]string, len(leases)), Err: errExited} // replaced if call returns
 	defer func() {
 		result.Duration = time.Since(start)
 		result.Reason = handlerReason(result.Err)
@@ -135,7 +139,6 @@ func (r *Consumer) observeHandler(
 	result.Err = call(ctx, result.Outcomes)
 }
 
-// handlerReason returns "panic", "error" or "", for the observer.
 func handlerReason(err error) string {
 	var panicked *panicError
 	switch {

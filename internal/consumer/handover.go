@@ -11,27 +11,27 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A handler can fail because of its process, for example one that has lost its network or runs an old version. Such a
-// process is the first to know when a retry is due, so it would use up all attempts of a good event. Two rules give the
-// group's other processes, its peers, their chance:
+// A handler can fail because of its process, for example one that has lost its network or runs an old version. That
+// process is the first to know when a retry is due, so it could use up all attempts of a good event. Two rules give the
+// group's other processes, its peers, a chance:
 //
-//   - When a run fetches an event that has failed here and has reason to doubt itself (see mayBeAtFault), it hands the
-//     event over: it releases the event, which the peers find when they next poll. Other retries stay where they are,
-//     because a handover takes up to a poll interval, during which an ordered key is blocked.
-//   - While all its calls fail, a run gets only the rate and the concurrency slots that its peers leave unused. Package
-//     limiter applies that.
+//   - When a run fetches an event that has failed here and has reason to doubt itself (mayBeAtFault), it hands the
+//     event over by releasing it for the peers' next poll. It keeps other retries, because a handover takes up to a
+//     poll interval, during which an ordered key is blocked.
+//   - While all its calls fail, a run gets only the rate and the concurrency slots that its peers leave unused (package
+//     limiter).
 //
-// Both rules expire by themselves, so that retries continue if the peers are busy, broken or gone, and so that a run
-// that gets no more events still finds out that it has recovered.
+// Both rules expire, so that retries continue if the peers are busy, broken or gone, and so that a run can find out
+// that it has recovered.
 
 const (
-	// minHeadStart is how long a run keeps handing over the same attempt if peers poll once per second, or more often.
+	// minHeadStart is the minimum time for which a run keeps handing over the same attempt.
 	minHeadStart = 3 * time.Second
 
-	// A run counts as failing when all its calls have failed for failingTime. A number of failures in a row would often
-	// be reached by chance in a busy group.
+	// A run counts as failing when all its calls have failed for failingTime. A threshold of consecutive failures would
+	// often be reached by chance in a busy group.
 	failingTime = 5 * time.Second
-	// After failingMemory without a call, a failing run competes with its peers again, because it may have recovered.
+	// After failingMemory without a failure, a run competes with its peers again, because it may have recovered.
 	failingMemory = 30 * time.Second
 )
 
@@ -41,10 +41,10 @@ type failures struct {
 	events      map[store.Place]failedEvent // at most maxRetries
 	succeededAt time.Time
 
-	visibleAt     time.Time // when the latest released events can be fetched again
-	pollsResumeAt time.Time // when each peer has had time to poll for those events
+	visibleAt     time.Time // when the most recently released events can be fetched again
+	pollsResumeAt time.Time // when every peer will have polled for those events
 
-	firstAt, lastAt time.Time // of the failures since the last success; firstAt is zero if there are none
+	firstAt, lastAt time.Time // first and last failure since the last success; firstAt is zero if none
 }
 
 type failedEvent struct {
@@ -55,7 +55,7 @@ type failedEvent struct {
 	offeredAt      time.Time
 }
 
-// noteResults takes the decisions of handlers, before the circuit breaker changes them.
+// noteResults must see the handlers' decisions before the circuit breaker changes them.
 func (f *failures) noteResults(batch []lease.Settlement) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -76,7 +76,7 @@ func (f *failures) addFailure(l *lease.Lease) {
 	f.lastAt = time.Now()
 	f.firstAt = cmp.Or(f.firstAt, f.lastAt)
 
-	// A run does not learn which events its peers have finished, so it forgets all events when it has too many.
+	// We never learn which events our peers finished, so start over when the map is full.
 	if f.events == nil || len(f.events) >= maxRetries {
 		f.events = make(map[store.Place]failedEvent)
 	}
@@ -84,7 +84,6 @@ func (f *failures) addFailure(l *lease.Lease) {
 	f.events[l.Place()] = failedEvent{firstFailedAt: firstFailedAt, failedAttempt: l.Event.Attempt}
 }
 
-// isFailing reports whether all recent calls of the run have failed.
 func (f *failures) isFailing() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -93,9 +92,9 @@ func (f *failures) isFailing() bool {
 
 // mayBeAtFault reports whether an earlier attempt at the event failed in this run, and a peer should try it next.
 //
-// A run without a recent success may be broken altogether. A run that succeeds otherwise may still be unable to handle
-// this kind of event, so it also hands over an event that keeps failing, for which the delay no longer matters much,
-// and an event that is about to become a dead letter.
+// A run without a recent success may be broken altogether. Any other run may still be unable to handle this kind of
+// event, so it hands over an event that keeps failing, for which the delay no longer matters much, and an event on its
+// last attempt.
 func (f *failures) mayBeAtFault(l *lease.Lease, maxAttempts int) bool {
 	if l.Event.Attempt <= 1 {
 		return false
@@ -127,9 +126,9 @@ func (f *failures) offer(l *lease.Lease, peers int, headStart time.Duration) boo
 	return time.Since(event.offeredAt) < headStart
 }
 
-// planRelease returns the delay for an event that is handed over. Each release makes this process fetch again, which
-// must not take back an offered event. The delay therefore outlasts those fetches, and events that are released close
-// together become visible together (TestRetriesGoToOtherProcessesOnSlowStore).
+// planRelease returns the delay for a handover. Every release makes this process fetch again, so the delay must outlast
+// those fetches, or they would take the event back. Events released close together become visible together
+// (TestRetriesGoToOtherProcessesOnSlowStore).
 func (f *failures) planRelease(fetchTime, peerPoll time.Duration) time.Duration {
 	const (
 		shortest = 50 * time.Millisecond
@@ -147,8 +146,7 @@ func (f *failures) planRelease(fetchTime, peerPoll time.Duration) time.Duration 
 	return f.visibleAt.Sub(now)
 }
 
-// delayPoll returns the earliest time from the given one at which the run may poll. The run lets its peers poll first
-// after a handover, because its own poll would take the event back.
+// delayPoll postpones a poll until the peers have had theirs, because it would take back an event that was handed over.
 func (f *failures) delayPoll(at time.Time) time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -160,12 +158,12 @@ func (r *Run) peerPoll() time.Duration { return min(PollInterval(r.Client.store)
 
 // headStart returns how long the peers have to take a retry.
 func (r *Run) headStart() time.Duration {
-	const margin = 2 * time.Second // for the delay of the release, and a peer's calls to the store
+	const margin = 2 * time.Second // covers the release delay and a peer's store calls
 	return max(r.peerPoll()+margin, minHeadStart)
 }
 
-// countPeers returns how many other processes could take the events of this run. It returns 0 for a run with its own
-// partitions, and for a drain, which has to attempt each event itself.
+// countPeers returns how many other processes could take this run's events. It returns 0 for a run with its own
+// partitions, and for a drain, which has to attempt every event itself.
 func (r *Run) countPeers(ctx context.Context) int {
 	if r.drain != nil || len(r.partitions) > 0 {
 		return 0
@@ -173,7 +171,7 @@ func (r *Run) countPeers(ctx context.Context) int {
 	return r.Group.CountPeers(ctx)
 }
 
-// handOverRetries releases the batches that begin with a retry for a peer, and returns the others.
+// handOverRetries releases the batches whose first event a peer should retry, and returns the rest.
 func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][]*lease.Lease {
 	maxAttempts := r.config.Load().MaxAttempts
 	kept := batches[:0]
@@ -194,7 +192,7 @@ func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][
 	return kept
 }
 
-// HandOver returns the result that releases an event for the run's peers, which get it no sooner than after the delay.
+// HandOver returns a result that releases an event to the run's peers after at least delay.
 func (r *Run) HandOver(reason error, delay time.Duration) error {
 	delay += r.failures.planRelease(r.pace.FetchTime(), r.peerPoll())
 	return &OutcomeError{Kind: store.Release, Cause: reason, Delay: delay, IsHandover: true}

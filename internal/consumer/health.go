@@ -13,46 +13,47 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 )
 
-// Health tells a health endpoint whether a consumer or a receiver (a pull consumer) works. It has an error while the last store call of some
-// kind has failed, or while the consumer does not run. One Health serves all runs, each from a start to a stop, and any goroutine may use it.
+// Health reports an error while the last store call of any kind has failed, or while the consumer or receiver isn't
+// running. One Health is reused across runs, and any goroutine may use it.
 //
-// Only a later call of the same kind clears an error. So a new kind of call needs a way to be cleared in a consumer
-// that has become idle, as in recordPoll (TestHealthOfIdleConsumer). A drain does not end while Health has an error.
+// Only a later call of the same kind clears an error, so a new kind of call needs some way to be cleared in an idle
+// consumer, as in recordPoll (TestHealthOfIdleConsumer). A drain doesn't end while Health has an error.
 
 var (
 	errNotRunning = fmt.Errorf("%w: it is not running", errkind.ErrClosed)
 	errStarting   = fmt.Errorf("%w: it has just started and is waiting for the store", errkind.ErrUnavailable)
 )
 
-// callKind says why a run calls the store. A store can fail for one kind only: a read-only database answers a fetch that finds nothing.
+// callKind distinguishes store calls that can fail independently. A read-only database, for example, still answers an
+// empty fetch.
 type callKind int
 
 const (
 	fetchCall  callKind = iota // leases events, or describes the group
-	settleCall                 // stores the outcomes of events, such as acknowledgements
+	settleCall                 // stores outcomes
 	renewCall                  // extends leases
-	pollCall                   // only asks whether events are due
+	pollCall                   // asks whether events are due
 	limitCall                  // reads the group's limits
-	placeCall                  // leases places under MaxConcurrent
-	callKinds                  // their number
+	placeCall                  // leases concurrency slots
+	callKinds                  // number of kinds
 )
 
 // Health remembers whether the last call of each kind succeeded.
 type Health struct {
-	demand atomic.Pointer[demand] // sizes the fetches of a consumer's last run; here it only supplies HandlerTime
+	demand atomic.Pointer[demand] // of the latest run, for Status.HandlerTime
 
 	mu    sync.Mutex
 	errs  [callKinds]error
-	since time.Time // when it has last changed between healthy and failing
+	since time.Time // last change between healthy and failing
 }
 
-// NewHealth returns the health of a consumer or receiver that does not run.
+// NewHealth returns the health of a consumer or receiver that isn't running.
 func NewHealth() *Health {
 	return &Health{errs: [callKinds]error{fetchCall: errNotRunning}, since: time.Now()}
 }
 
 func (h *Health) set(kind callKind, err error) {
-	if errors.Is(err, errkind.ErrBusy) { // the store works
+	if errors.Is(err, errkind.ErrBusy) { // contention doesn't make the store unhealthy
 		err = nil
 	}
 	h.mu.Lock()
@@ -69,7 +70,7 @@ func (h *Health) reset(err error) {
 	h.replaceErrors([callKinds]error{fetchCall: err})
 }
 
-// replaceErrors sets all errors. The caller holds the lock.
+// replaceErrors requires h.mu.
 func (h *Health) replaceErrors(errs [callKinds]error) {
 	wasHealthy := cmp.Or(h.errs[:]...) == nil
 	isHealthy := cmp.Or(errs[:]...) == nil
@@ -79,7 +80,7 @@ func (h *Health) replaceErrors(errs [callKinds]error) {
 	h.errs = errs
 }
 
-// setStopped notes that the consumer or receiver does not run any more. Failure is why, or nil if it was asked to stop.
+// setStopped records that the run has ended. Failure is nil if it was asked to stop.
 func (h *Health) setStopped(failure error) {
 	if failure != nil {
 		h.reset(fmt.Errorf("%w: %w", errNotRunning, failure))
@@ -93,10 +94,10 @@ type Status struct {
 	Err         error
 	Since       time.Time
 	InFlight    int
-	HandlerTime time.Duration // how long the handlers have recently worked on one event
+	HandlerTime time.Duration // recent handler time per event
 }
 
-// Status describes a consumer or receiver. Pass its current run, or nil if it does not run.
+// Status describes a consumer or receiver. Pass its current run, or nil if it isn't running.
 func (h *Health) Status(r *Run) (s Status) {
 	if r != nil {
 		s.InFlight = r.leases.Len()
@@ -108,7 +109,7 @@ func (h *Health) Status(r *Run) (s Status) {
 	defer h.mu.Unlock()
 	s.Err = cmp.Or(h.errs[:]...)
 	for _, err := range h.errs {
-		if errors.Is(err, dbpool.ErrFull) { // a full connection pool is the cause of the other errors
+		if errors.Is(err, dbpool.ErrFull) { // a full connection pool explains the other errors
 			s.Err = err
 		}
 	}
@@ -116,20 +117,20 @@ func (h *Health) Status(r *Run) (s Status) {
 	return s
 }
 
-// HasFoundGroup reports whether the run has ever read the settings of its group.
+// HasFoundGroup reports whether the run has ever read its group's settings.
 func (r *Run) HasFoundGroup() bool { return r.config.Load() != nil }
 
-// recordPoll notes whether the store has answered a poll for events. A fetch with events counts as such an answer.
+// recordPoll records the result of a poll. A fetch that returns events counts as a successful poll.
 func (r *Run) recordPoll(ctx context.Context, err error) {
 	switch {
-	case r.isStopping(): // its health is final
+	case r.isStopping(): // don't overwrite the final status
 	case err != nil:
 		r.Health.set(pollCall, err)
 		r.polls.recordFailure(ctx, err)
 	default:
 		r.Health.set(pollCall, nil)
 		r.polls.recordSuccess(ctx)
-		if r.leases.Len() == 0 { // no settlement is left that could succeed
+		if r.leases.Len() == 0 { // no settlement is left that could clear the error
 			r.Health.set(settleCall, nil)
 		}
 	}

@@ -7,13 +7,14 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
-// The fetch loop divides the events of each fetch into batches, and one worker handles a batch from its beginning to its end. That is how a consumer
-// keeps the order of its group. With OrderingKey, the events alice-1, bob-1 and alice-2 become two batches: alice-1 with alice-2, and bob-1.
+// A consumer preserves order by dividing each fetch into batches, each of which one worker handles from start to end.
+// With OrderingKey, the events alice-1, bob-1 and alice-2 become two batches: [alice-1, alice-2] and [bob-1].
 //
-// The store does the rest: it leases only one batch of a key or an ordered partition at a time. So a change must keep all events that share an order
-// in one batch, in the order of the fetch, and link them with lease.NewBatch, so that a failure stops the later ones (TestKeysStayInOrder).
+// The store does the rest, by leasing only one batch per key or ordered partition at a time. Events that share an order
+// must therefore stay in one batch, in fetch order, and be linked with lease.NewBatch so that a failure blocks the
+// later ones (TestKeysStayInOrder).
 
-// divideLeases returns the batches of a fetch, and older leases that the fetch has shown to be lost.
+// divideLeases returns a fetch's batches, and any older leases that the fetch proves were lost.
 func (r *Run) divideLeases(leases []*lease.Lease) (batches [][]*lease.Lease, lost []*lease.Lease) {
 	switch r.config.Load().Ordering {
 	case byKey:
@@ -22,10 +23,9 @@ func (r *Run) divideLeases(leases []*lease.Lease) (batches [][]*lease.Lease, los
 		batches = divideByPartition(leases)
 		return batches, r.lastBatches.replace(batches)
 	}
-	return slices.Collect(slices.Chunk(leases, 1)), nil // a batch for each event
+	return slices.Collect(slices.Chunk(leases, 1)), nil // one batch per event
 }
 
-// divideByPartition returns a batch for each partition.
 func divideByPartition(leases []*lease.Lease) (batches [][]*lease.Lease) {
 	leases = slices.Clone(leases)
 	slices.SortStableFunc(leases, func(a, b *lease.Lease) int { return cmp.Compare(a.Event.Partition, b.Event.Partition) })
@@ -40,11 +40,11 @@ func divideByPartition(leases []*lease.Lease) (batches [][]*lease.Lease) {
 	return batches
 }
 
-// lastBatches has the newest batch of each ordered partition.
+// lastBatches holds the newest batch of each ordered partition.
 type lastBatches map[int]*lease.Batch
 
-// replace links and remembers the new batch of each partition. It returns the leases of the batches before them, which
-// may be settled already. The others are lost, or the store would not have leased a new batch.
+// replace links and stores each partition's new batch, and returns the leases of the previous batches. Any of those
+// that aren't settled yet must be lost, or the store wouldn't have leased a new batch.
 func (b lastBatches) replace(batches [][]*lease.Lease) (lost []*lease.Lease) {
 	for _, batch := range batches {
 		partition := batch[0].Event.Partition
@@ -60,7 +60,7 @@ func divideByKey(leases []*lease.Lease) (batches [][]*lease.Lease) {
 		partition int
 		key       string
 	}
-	batchOf := make(map[partitionKey]int, len(leases)) // the index in batches
+	batchOf := make(map[partitionKey]int, len(leases)) // index in batches
 	for i, l := range leases {
 		key := partitionKey{l.Event.Partition, l.Key}
 		if n, found := batchOf[key]; found && l.Key != "" {
@@ -68,7 +68,7 @@ func divideByKey(leases []*lease.Lease) (batches [][]*lease.Lease) {
 			continue
 		}
 		batchOf[key] = len(batches)
-		batches = append(batches, slices.Clip(leases[i:i+1])) // clipped, so that an append does not overwrite the next lease
+		batches = append(batches, slices.Clip(leases[i:i+1])) // clipped, so that append can't overwrite the next lease
 	}
 	for _, batch := range batches {
 		if len(batch) > 1 {

@@ -14,25 +14,27 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// If the database is down for a minute, fifty consumers of one client write two log lines: one when it fails, and one when it works again
-// (TestOutageIsLoggedOnce). That takes two levels:
+// If the database is down for a minute, a client with fifty consumers logs only two lines: one when it fails, and one
+// when it recovers (TestOutageIsLoggedOnce). This takes two levels:
 //
-//	callMonitor  one for each run (a running consumer or receiver)  decides when its outage begins and ends, and tells the observer
-//	outageLog    one for each client                                logs when the first run's outage begins, and the last one's ends
+//	callMonitor  per run     decides when the run's outage starts and ends, and tells the observer
+//	outageLog    per client  logs when the first run's outage starts, and when the last one's ends
 //
-// While [Client.HasOutage] is true, the client leaves out other warnings, and may skip the last writes of a run that
-// ends: its heartbeat, and the record of a drain. So the times below also decide that.
+// While [Client.HasOutage] is true, the client suppresses other warnings, and may skip a stopping run's last writes
+// (its heartbeat and the record of a drain), so the times below affect that too.
 //
-// A monitor calls the log with its own lock held, so the log must never call a monitor.
+// A monitor calls the log while holding its own lock, so the log must never call a monitor.
 
 const (
-	// An outage ends when all operations work again, and none has failed for recoveryTime. Otherwise the log would fill up if one call of ten fails.
+	// An outage ends when all operations work again and none has failed for recoveryTime. Otherwise, intermittent
+	// failures would flood the log.
 	recoveryTime = 5 * time.Second
-	// An operation that was not tried again for staleFailureTime no longer counts as failing. There may be nothing left to settle, for example.
+	// An operation that hasn't been retried for staleFailureTime no longer counts as failing. There may be nothing left
+	// to settle, for example.
 	staleFailureTime = time.Minute
 )
 
-// callMonitor has what all calls of one run share: their timeout, and which operations fail.
+// callMonitor is the state shared by a run's store calls: their timeout, and which operations are failing.
 type callMonitor struct {
 	health   *Health
 	report   *reporter
@@ -43,7 +45,7 @@ type callMonitor struct {
 	mu          sync.Mutex
 	hasOutage   bool
 	lastFailure time.Time
-	failing     map[string]time.Time // the last failure of each operation that has not worked since
+	failing     map[string]time.Time // last failure of each operation that hasn't succeeded since
 }
 
 func (m *callMonitor) newStoreCalls(operation string, kind callKind) *storeCalls {
@@ -78,12 +80,11 @@ func (m *callMonitor) recordSuccess(ctx context.Context, operation string) {
 	}
 }
 
-// outageLog logs an outage once for all consumers and receivers of a client.
 type outageLog struct {
 	logger  *slog.Logger
 	mu      sync.Mutex
 	began   time.Time
-	failing map[*callMonitor]bool // the runs for which the store fails
+	failing map[*callMonitor]bool // runs that currently have an outage
 }
 
 func (l *outageLog) beginOutage(ctx context.Context, run *callMonitor, operation string, err error) {
@@ -111,14 +112,14 @@ func (l *outageLog) endOutage(ctx context.Context, run *callMonitor) {
 	}
 }
 
-// forgetRun removes a run that ends while the store fails.
+// forgetRun removes a run that has ended, possibly during an outage.
 func (l *outageLog) forgetRun(run *callMonitor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.failing, run)
 }
 
-// HasOutage reports whether the store fails for some run.
+// HasOutage reports whether the store is failing for any run.
 func (c *Client) HasOutage() bool {
 	c.outages.mu.Lock()
 	defer c.outages.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Under the group's MaxConcurrent, each call of a handler needs a place (package semaphore), and so does each event of a
-// receiver. This file connects a run with the semaphore that has its places. The run fetches only for those, so a
-// process without a place leaves all events to the others. workers.go and receiver_places.go use the places.
+// Under MaxConcurrent, every handler call and every event held by a receiver needs a concurrency slot. This file
+// connects a run to the semaphore that holds its slots. A run fetches only for the slots that it has, so a process
+// without any leaves all events to its peers.
 
 func (r *Run) newSemaphore() *limiter.Semaphore {
 	return limiter.NewSemaphore(&limiter.SemaphoreConfig{
@@ -26,11 +26,11 @@ func (r *Run) countSlow() (running int, hasIncident bool) {
 	return r.breaker.CountSlow(), r.breaker.HasIncident()
 }
 
-// errPlaceLost is why the contexts of handlers are cancelled if the run cannot renew its places.
+// errPlaceLost cancels the handlers' contexts if the run can't renew its slots.
 var errPlaceLost = fmt.Errorf("%w: the process could not renew its share of the group's MaxConcurrent", errkind.ErrStaleLease)
 
-// cancelHandlers gives back all events that have no outcome yet. That costs them no attempt. It bypasses submit, so
-// the circuit breaker and a drain see no result.
+// cancelHandlers releases all undecided events, without using up an attempt. It bypasses submit, so that neither the
+// circuit breaker nor a drain sees a result.
 func (r *Run) cancelHandlers(ctx context.Context) {
 	leases := r.leases.List()
 	r.leases.ReleaseUnstarted(leases)

@@ -8,13 +8,13 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// The client polls for all its idle runs together, to find the events that no notification announces. A run with a
-// filter also relies on those polls to skip the events that it does not want.
+// The client polls for all its idle runs together, to find events that no notification announced. A run with a filter
+// also relies on these polls to skip the events that it doesn't want.
 
-// longestPoll is the longest poll interval at which a run still counts on polls to find work promptly.
+// longestPoll is the longest poll interval at which a run still relies on polls to find work promptly.
 const longestPoll = 3 * time.Second
 
-// subscribe lets the run ignore notifications about events that its filter excludes. It then relies on its polls to
+// subscribe lets the run ignore notifications about events that its filter excludes. The run then depends on polls to
 // skip those events and to find replayed ones, so subscribe returns nil if polls are rare.
 func (r *Run) subscribe() *selective.Subscription {
 	s := r.Client.store
@@ -24,17 +24,17 @@ func (r *Run) subscribe() *selective.Subscription {
 	return r.Client.streams.Subscribe(r.Name.Stream, r.Group, r.wakeups.plans)
 }
 
-// NeedsPoll reports whether the client's poll should look for events of this run.
+// NeedsPoll reports whether the client's poll should include this run.
 func (r *Run) NeedsPoll() bool { return r.wakeups.isIdle.Load() }
 
-// Polled takes the result of the client's poll, and wakes the fetch loop if events are due.
+// Polled receives the result of the client's poll, and wakes the fetch loop if events are due.
 func (r *Run) Polled(ctx context.Context, isDue bool, err error) {
 	r.recordPoll(ctx, err)
 	now := time.Now()
 	if r.failures.delayPoll(now).After(now) {
 		return
 	}
-	if err != nil || isDue { // after an error, a fetch may still work, or show that the run must end
+	if err != nil || isDue { // after an error, a fetch may still work, or reveal that the error is fatal
 		timing.TrySend(r.wakeups.events)
 	}
 }

@@ -12,21 +12,21 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A suspect is handled alone, with nothing else in flight in the whole process (suspects.go). So this file keeps a list
-// of all runs in the process, across all Rheo clients, and counts their fetches.
+// A suspect must run with nothing else in flight in the whole process, so this file tracks the runs of all clients and
+// counts their fetches.
 //
-// The process must never look empty while a run has a lease, or is about to get one. Otherwise a crash would be blamed on the wrong event
-// (TestGuiltyEventOfAnotherGroup). So each fetch stands between beginFetch and endFetch, and the latter comes after its leases are added.
+// The process must never look empty while a run has a lease or is about to get one, or a crash would be blamed on the
+// wrong event (TestGuiltyEventOfAnotherGroup). Every fetch is therefore wrapped in beginFetch and endFetch, and adds
+// its leases before calling endFetch.
 
-// processRuns links all runs of a process, each by its isolation: the part of a run that handles suspects. Package suspects decides which run may
-// fetch. Its shared state is in processRuns.rules, and its state for one run in isolation.rules.
-// processRuns must have no channels: those of testing/synctest belong to one test, and all tests of a process share it.
+// processRuns links the isolations of all runs in a process. It must not contain channels, because it is shared by all
+// tests, and a channel created under testing/synctest belongs to one test.
 type processRuns struct {
-	mu    sync.Mutex // also guards the rules of each run's isolation
+	mu    sync.Mutex // also guards each isolation's rules
 	runs  []*isolation
 	rules suspects.Process
 
-	// These differ while a fetch is under way, whose leases no run has counted yet. readProgress needs both totals, not only the difference.
+	// These differ while a fetch is in progress. readProgress needs both totals, not just the difference.
 	begunFetches, endedFetches atomic.Int64
 }
 
@@ -54,17 +54,18 @@ func (p *processRuns) listRuns() []*isolation {
 	return slices.Clone(p.runs)
 }
 
-// isEmpty reports whether no run owns leases or is about to. The caller holds the lock.
+// isEmpty reports whether no run holds leases or is about to. It requires p.mu.
 func (p *processRuns) isEmpty() bool {
-	// The fetches come first: the lock lets none begin, but one can add its leases and end at any time.
+	// Check the fetches first. The lock keeps new ones from starting, but a running one can add its leases and end at
+	// any time.
 	if p.endedFetches.Load() != p.begunFetches.Load() {
 		return false
 	}
 	return !slices.ContainsFunc(p.runs, func(s *isolation) bool { return s.leases.Len() > 0 })
 }
 
-// beginFetch returns false if another run has stopped the process's fetches to handle suspects.
-// Otherwise call endFetch when the run has added the new leases to its own.
+// beginFetch returns false if another run is isolating suspects. Otherwise, call endFetch once the new leases have been
+// added.
 func (s *isolation) beginFetch() (ok bool) {
 	s.process.mu.Lock()
 	defer s.process.mu.Unlock()
@@ -77,28 +78,29 @@ func (s *isolation) beginFetch() (ok bool) {
 
 func (s *isolation) endFetch() { s.process.endedFetches.Add(1) }
 
-// pollTimeout bounds pollGroups, during which the run does not fetch.
+// pollTimeout bounds pollGroups, which blocks the fetch loop.
 const pollTimeout = time.Second
 
-// pollGroups reads how far each group of the process has fetched. A process stops its ordinary fetches while it handles suspects. If all processes
-// do so at once, nobody handles new events. Package suspects detects that from two polls, and lets this process fetch again (standstill.go there).
+// pollGroups reads the progress of each group in the process. Package suspects compares two such polls to detect that
+// all processes have stopped fetching to isolate suspects.
 func (s *isolation) pollGroups(ctx context.Context) map[string]suspects.Progress {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	all := make(map[string]suspects.Progress)
 	for i, run := range s.process.listRuns() {
 		if progress, ok := s.process.readProgress(ctx, run); ok {
-			name := strconv.Itoa(i) + " " + run.name.Stream + " " + run.name.Group // two clients may have groups with the same names
+			// The index is needed because two clients may have groups with the same name.
+			name := strconv.Itoa(i) + " " + run.name.Stream + " " + run.name.Group
 			all[name] = progress
 		}
 	}
 	return all
 }
 
-// readProgress describes the group of one run. It returns false if the store fails, or if the group stands still because it is paused.
+// readProgress describes one run's group. It returns false if the store fails or the group is paused.
 func (p *processRuns) readProgress(ctx context.Context, run *isolation) (progress suspects.Progress, ok bool) {
-	// HasOthers means that other processes have leases, so the run's own must not count. Count them before the call, and add one for each fetch that
-	// overlaps it, which may have leased a suspect.
+	// HasOthers must not count our own leases. Count them before the call, and add one for each overlapping fetch,
+	// which may have leased a suspect.
 	endedBefore := p.endedFetches.Load()
 	ownLeases := int64(run.leases.Len())
 	info, err := run.group.Describe(store.AllowPending(ctx))

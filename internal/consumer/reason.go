@@ -9,9 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A reason is the text that the store keeps of a failure. Package lease stores the progress of Continue behind it.
-
-// describeFailure returns the text that the store keeps of a handler's error.
+// describeFailure returns the text to store for a handler's error.
 func describeFailure(err error) string {
 	reason := StoredReason(err.Error())
 	var panicked *panicError
@@ -21,8 +19,8 @@ func describeFailure(err error) string {
 	return reason
 }
 
-// StoredReason returns s as a store can keep it: valid UTF-8 without NUL characters, cut to the limit. An error text of a
-// handler must never make a settle fail.
+// StoredReason makes s safe to store: valid UTF-8, without NUL characters, and within the size limit. A handler's error
+// text must never make a settlement fail.
 func StoredReason(s string) string {
 	if s == "" {
 		return s
@@ -34,12 +32,12 @@ func StoredReason(s string) string {
 	return strings.ToValidUTF8(s[:store.MaxReasonBytes], "")
 }
 
-// reasonGivenUp is the reason of a dead letter that a person has made. The stores have copies of the text:
-// ledger.ReasonGivenUp, GIVEN_UP in strikes.lua, and literals in the SQL functions of pgstore.
+// reasonGivenUp marks an event that an operator dead-lettered. Keep it in sync with ledger.ReasonGivenUp, GIVEN_UP in
+// strikes.lua, and the literals in pgstore's SQL functions.
 const reasonGivenUp = "given up by hand"
 
-// ReasonOfDeadLetter returns the last error from the text that a store has kept, which may also contain the progress. If there is progress but no
-// error, the event has never failed, so an operator must have made it a dead letter.
+// ReasonOfDeadLetter extracts the last error from an event's stored text. If there is progress but no error, the event
+// never failed, so an operator must have given it up.
 func ReasonOfDeadLetter(stored string) string {
 	reason, progress := lease.SplitProgress(stored)
 	if progress == "" {

@@ -6,10 +6,10 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
-// A receiver has no workers that could hold its places (places.go). So each event takes one when a caller gets it, and
-// gives it back in Run.Removed. The order of the locks is Receiver.mu, receivedEvents.mu, and that of the semaphore.
+// A receiver has no workers to hold its concurrency slots, so each event takes a slot when a caller gets it, and frees
+// it in Run.Removed. The lock order is Receiver.mu, receivedEvents.mu, then the semaphore's.
 
-// receivedEvents has the events that callers of Receive have got. Each has a place until its lease ends.
+// receivedEvents is the set of leases that hold a slot.
 type receivedEvents struct {
 	mu     sync.Mutex
 	leases map[*lease.Lease]bool
@@ -21,12 +21,12 @@ func (r *Run) countReceived() int {
 	return len(r.received.leases)
 }
 
-// acquirePlaces returns how many of the first events have got a place.
+// acquirePlaces takes slots for the leases in order, and returns how many it got through.
 func (r *Run) acquirePlaces(leases []*lease.Lease) int {
 	r.received.mu.Lock()
 	defer r.received.mu.Unlock()
 	for i, l := range leases {
-		if l.IsDecided() { // no caller will get it, and releasePlaces may have been called for it already
+		if l.IsDecided() { // no caller will get it, and releasePlaces may already have run for it
 			continue
 		}
 		if !r.places.TryAcquire() {
@@ -37,9 +37,9 @@ func (r *Run) acquirePlaces(leases []*lease.Lease) int {
 	return len(leases)
 }
 
-// releasePlaces takes leases that have ended.
+// releasePlaces frees the slots of leases that have ended.
 func (r *Run) releasePlaces(leases []*lease.Lease) {
-	if r.IsConsumer { // a handler keeps its place until it returns
+	if r.IsConsumer { // a handler keeps its slot until it returns
 		return
 	}
 	r.received.mu.Lock()

@@ -9,23 +9,22 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// If order matters, the next event of a key begins only when the store has the rejection of the one before. Say that
-// event 1 is rejected, event 2 commits, and the process is killed before the rejection is stored. Event 1 would come
-// again, and might succeed after event 2.
+// In an ordered group, a key's next event starts only once the previous event's rejection is stored. Otherwise, event 1
+// could be rejected, event 2 could commit, and the process could be killed before storing the rejection. Event 1 would
+// then be redelivered, and might succeed after event 2.
 //
-// A failed last attempt needs no rule here. It is a retry until the store has counted it, so the later events go back.
+// A failed last attempt needs no such rule. It is submitted as a retry, which releases the later events anyway.
 
-// maxRejectionWait is how long a worker waits for the store. Then it gives back the later events, and is free for
-// other keys.
+// maxRejectionWait is how long a worker waits for a rejection to be stored. After that, it releases the later events
+// and moves on to other keys.
 const maxRejectionWait = time.Second
 
-// isRejectionBeforeOthers reports whether the settlement rejects an event, and later ones of its ordered batch wait
-// for a handler.
+// isRejectionBeforeOthers reports whether s rejects an event that has unstarted events ordered behind it.
 func isRejectionBeforeOthers(s lease.Settlement) bool {
 	return s.Decision.Outcome == store.Reject && slices.ContainsFunc(s.Lease.ListLater(), (*lease.Lease).IsQueued)
 }
 
-// submitInOrder submits the results of one call of the handler, and returns when the worker may go on.
+// submitInOrder submits the results of one handler call, and returns when the worker may continue.
 func (r *Consumer) submitInOrder(ctx context.Context, batch ...lease.Settlement) {
 	if !slices.ContainsFunc(batch, isRejectionBeforeOthers) {
 		r.submit(batch...)
@@ -39,7 +38,7 @@ func (r *Consumer) submitInOrder(ctx context.Context, batch ...lease.Settlement)
 	r.submit(batch...)
 	ctx, cancel := context.WithTimeout(ctx, maxRejectionWait)
 	defer cancel()
-	_, _ = call.Wait(ctx) // the leases say what the store has confirmed
+	_, _ = call.Wait(ctx) // the leases record what the store confirmed
 	for _, s := range batch {
 		if s.Decision.Outcome == store.Reject && !s.Lease.IsFinished() {
 			r.leases.ReleaseUnstarted(s.Lease.ListLater())
@@ -47,11 +46,11 @@ func (r *Consumer) submitInOrder(ctx context.Context, batch ...lease.Settlement)
 	}
 }
 
-// releaseBehindRejections takes the later events from the caller, for each rejection that the store has not confirmed.
+// releaseBehindRejections takes back from the caller any events ordered behind an unconfirmed rejection.
 func (r *Receiver) releaseBehindRejections(leases []*lease.Lease, decisions []lease.Decision) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed { // all events go back anyway
+	if r.closed { // all events are being released anyway
 		return
 	}
 	isOpen := func(l *lease.Lease) bool { return !l.IsDecided() }

@@ -7,34 +7,34 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// The fetch loop (loop.go) tells its schedule how each fetch went, and asks it before the next one whether to wait. The first of these rules that
-// applies decides:
+// The fetch loop tells its schedule how each fetch went, and asks it whether to wait before the next one. The first
+// matching rule applies:
 //
 //	rule      after                                              the wait ends with
-//	backoff   a failed fetch, or while no handler succeeds       its time
-//	spacing   a fetch from a ledger that other processes share   its time
-//	rate      events under ConsumerOptions.RateLimit             its time
-//	idle      a fetch that has left nothing                      a notification, a due retry, or the next poll
+//	backoff   a failed fetch, or while no handler succeeds       a timer
+//	spacing   a fetch from a ledger that other processes share   a timer
+//	rate      events under ConsumerOptions.RateLimit             a timer
+//	idle      a fetch that left nothing                          a notification, a due retry, or the next poll
 //
-// A notification may be lost, so each wait must have a time at which it ends (TestWithoutHints). The schedule has no lock and does no I/O.
-// With Config.IsPolled, pollInterval is a whole day, and the poller of package maintenance wakes an idle loop instead.
+// Notifications can be lost, so every wait must have an end time (TestWithoutHints). With Config.IsPolled, pollInterval
+// is a whole day, and the poller in package maintenance wakes an idle loop instead.
 
-// schedule knows when a consumer may fetch next. A time in the past, such as the zero time, delays nothing.
+// schedule decides when a run may fetch next. It has no lock and does no I/O.
 type schedule struct {
-	backoff waitFor // the backoff or the spacing; each overwrites the other
+	backoff waitFor // the backoff or the spacing, whichever was set last
 	pace    *timing.Pace
 	rate    rateLimit
 
 	isIdle       bool
 	idleReason   reasons.Reason
-	checkedAt    time.Time // when the fetch that made it idle began; that fetch has seen all retries that were due by then
-	pollAt       time.Time // when it fetches at the latest, if it is idle
+	checkedAt    time.Time // start of the fetch that made us idle, which saw all retries due by then
+	pollAt       time.Time // next poll, if idle
 	pollInterval time.Duration
 	retries      *retries
 	failures     *failures
 }
 
-// findWait returns what to wait for, or nil if it is time to fetch. If the wait of an idle loop is over, it ends the idle state.
+// findWait returns what to wait for, or nil if it is time to fetch. It also ends the idle state when that wait is over.
 func (s *schedule) findWait() *waitFor {
 	now := time.Now()
 	if now.Before(s.backoff.until) {
@@ -67,7 +67,7 @@ func (s *schedule) backOff(delay time.Duration, reason reasons.Reason) {
 	s.backoff = waitFor{reason: reason, until: time.Now().Add(delay)}
 }
 
-// becomeIdle lets the loop wait until there may be events that were not there when the last fetch began.
+// becomeIdle makes the loop wait for events that the last fetch couldn't have seen.
 func (s *schedule) becomeIdle(fetchBegan time.Time, reason reasons.Reason) {
 	s.isIdle = true
 	s.idleReason = reason
@@ -75,5 +75,5 @@ func (s *schedule) becomeIdle(fetchBegan time.Time, reason reasons.Reason) {
 	s.pollAt = time.Now().Add(s.pollInterval)
 }
 
-// endIdle notes that the store may have events.
+// endIdle records that the store may have events.
 func (s *schedule) endIdle() { s.isIdle = false }

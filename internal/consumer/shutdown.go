@@ -11,28 +11,30 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file is the graceful shutdown of a consumer's handlers. One goroutine runs stopHandlers, and ends early as soon as all handlers have returned:
+// This file is the graceful shutdown of a consumer's handlers. It ends early as soon as all handlers have returned:
 //
-//	at once             events that no handler has begun go back to the store
-//	after StopTimeout   the contexts of the handlers are cancelled
-//	after stopGrace     their events go back, too, and Run no longer waits for them
+//	immediately         unstarted events are released
+//	after StopTimeout   the handlers' contexts are cancelled
+//	after stopGrace     their events are released too, and Run stops waiting for them
 //
-// A change must keep two promises: an interrupted handler costs its event no attempt (TestDeploysCostNoAttempt), and Run returns in time
-// (TestStopFitsIntoKubernetes). Only the deadline of a drain can cost an attempt (drain_deadline.go).
+// An interrupted handler must not use up an attempt (TestDeploysCostNoAttempt), except at a drain's deadline, and Run
+// must return in time (TestStopFitsIntoKubernetes).
 
-// Run returns at most 8 seconds after StopTimeout, even if handlers hang and the store does not answer: 3 for the handlers, and then
-// 5 for the store (storeGrace). With the default StopTimeout of 20 seconds, that fits into the 30 seconds that Kubernetes allows.
+// Run returns at most 8 seconds after StopTimeout, even if handlers hang and the store doesn't answer: 3 for the
+// handlers, then 5 for the store (storeGrace). With the default StopTimeout of 20 seconds, that fits into Kubernetes'
+// 30-second grace period.
 const (
-	// stopGrace is how long a handler may still work after StopTimeout has cancelled its context.
+	// stopGrace is how long a handler has to return after StopTimeout has cancelled its context.
 	stopGrace = 3 * time.Second
-	// handOverDelay is how long other consumers wait for the events of a handler that has not returned, so that its process can end first.
+	// handOverDelay delays the redelivery of an abandoned handler's events, so that its process can exit first.
 	handOverDelay = 5 * time.Second
 )
 
-// errInterrupted is why the contexts of handlers are cancelled if the consumer stops.
+// errInterrupted cancels the handlers' contexts when StopTimeout expires.
 var errInterrupted = fmt.Errorf("%w: the consumer is stopping, and its StopTimeout has expired", errkind.ErrClosed)
 
-// stopHandlers waits until the consumer begins to stop, and then takes the steps above. Finished is closed when no handler works any more.
+// stopHandlers waits for the consumer to start stopping, and then takes the steps above. Finished is closed when all
+// handlers have returned.
 func (r *Consumer) stopHandlers(ctx context.Context, endHandling context.CancelCauseFunc, finished <-chan struct{}) {
 	<-r.stopping
 	r.report.sendNotice(ctx, observe.Stopping, nil)
@@ -53,7 +55,7 @@ func (r *Consumer) stopHandlers(ctx context.Context, endHandling context.CancelC
 	}
 }
 
-// giveUpHandlers gives back the events of handlers that have not returned in time, and makes Run return without them.
+// giveUpHandlers takes the events from handlers that haven't returned in time, and lets Run return without them.
 func (r *Consumer) giveUpHandlers(ctx context.Context) {
 	var taken []lease.Settlement
 	for _, l := range r.leases.List() {
@@ -70,18 +72,18 @@ func (r *Consumer) giveUpHandlers(ctx context.Context) {
 // decideInterrupted returns how to settle an event whose handler has outlasted StopTimeout.
 func (r *Consumer) decideInterrupted(l *lease.Lease, minDelay time.Duration) lease.Decision {
 	if !r.drain.hasOutlasted(l, r.stopTimeout) {
-		// Leave Reason empty: activity.Meter tells an interruption from a handler's own release by that.
+		// Leave Reason empty, which is how activity.Meter tells an interruption from a handler's own release.
 		return lease.Decision{Outcome: store.Release, Delay: minDelay}
 	}
 	delay := max(r.config.Load().retryDelay(l), minDelay)
 	return lease.Decision{Outcome: store.Retry, Reason: reasonOverrun, Delay: delay}
 }
 
-// waitForWorkers waits until all workers have ended, or until giveUpHandlers has abandoned those that hang.
+// waitForWorkers waits until all workers have ended, or giveUpHandlers has abandoned them.
 func (r *Consumer) waitForWorkers() {
 	ended := make(chan struct{})
 	go func() {
-		r.workers.Wait() // if a handler never returns, this goroutine stays with it
+		r.workers.Wait() // leaks along with any handler that never returns
 		close(ended)
 	}()
 	select {

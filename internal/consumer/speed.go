@@ -5,31 +5,31 @@ import (
 	"time"
 )
 
-// A consumer sizes its prefetch by how long its handlers need for an event (demand.go). This file measures that: the time that all handlers have
-// worked, divided by the events that they have handled.
+// This file measures the handler time per event, from which demand.go sizes the prefetch.
 //
-// It counts time while it passes, and not when a handler returns. So the prefetch shrinks as soon as handlers hang (TestDemandShrinks). Workers must
-// pair each addWorking(1) with an addWorking(-1), or the handlers would seem to become slower forever.
+// Time is counted as it passes rather than when a handler returns, so that the prefetch shrinks as soon as handlers
+// hang (TestDemandShrinks). Workers must pair each addWorking(1) with an addWorking(-1), or the handlers would seem to
+// slow down forever.
 //
-// The speed of earlier events says little about the next ones. So it counts only while the handlers keep finishing
-// events. If they have been idle or stuck for a moment, the speed is stale, and the consumer prefetches nothing.
+// Earlier events say little about later ones, so the measurement is valid only while handlers keep finishing events. If
+// they have been idle or stuck for a moment, it is stale, and the consumer prefetches nothing.
 
-// speedMemory is the number of events after which both sums are halved, so that the average follows the recent events.
+// Both sums are halved whenever handled reaches speedMemory, so that the average follows recent events.
 const speedMemory = 200
 
-// speed has the sums. The lock of its demand guards all but handled, which each event changes.
+// speed is guarded by demand.mu, except for handled, which changes with every event.
 type speed struct {
 	handled   atomic.Int64  // events
-	worked    time.Duration // by all handlers together
-	countedAt time.Time     // until when worked is counted
-	working   int           // how many handlers work now; the isolation and the circuit breaker rely on it, too
+	worked    time.Duration // total across all handlers
+	countedAt time.Time     // when worked was last updated
+	working   int           // busy handlers; also used by the isolation and the circuit breaker
 
-	counted    int64         // the value of handled at countedAt
-	progressAt time.Time     // when countWork has last found more handled events
-	usualTime  time.Duration // for one event, at progressAt
+	counted    int64         // value of handled at countedAt
+	progressAt time.Time     // when countWork last saw handled increase
+	usualTime  time.Duration // time per event, as of progressAt
 }
 
-// countWork adds the time that the handlers have worked since the last call.
+// countWork adds the handler time since its last call.
 func (s *speed) countWork() {
 	now := time.Now()
 	s.worked += time.Duration(s.working) * now.Sub(s.countedAt)
@@ -47,10 +47,9 @@ func (s *speed) countWork() {
 	}
 }
 
-// isKnown reports whether a handler has returned yet.
+// isKnown reports whether any handler has returned yet.
 func (s *speed) isKnown() bool { return s.handled.Load() > 0 }
 
-// measurePerEvent returns how long the handlers have recently worked on one event.
 func (s *speed) measurePerEvent() (perEvent time.Duration, isKnown bool) {
 	s.countWork()
 	handled := s.handled.Load()
@@ -60,31 +59,30 @@ func (s *speed) measurePerEvent() (perEvent time.Duration, isKnown bool) {
 	return s.worked / time.Duration(handled), true
 }
 
-// minStaleTime keeps a short pause of the process or of its database from making the speed stale.
+// minStaleTime keeps a brief stall of the process or its database from making the speed stale.
 const minStaleTime = 100 * time.Millisecond
 
-// isStale reports whether no handler has returned for twice as long as expected. The caller holds the lock.
+// isStale reports whether no handler has returned for twice as long as expected. It requires d.mu.
 func (d *demand) isStale() bool {
 	d.speed.countWork()
 	expected := d.pace.PrefetchTime() + d.speed.usualTime*time.Duration(d.perCall)
 	return time.Since(d.speed.progressAt) >= max(2*expected, minStaleTime)
 }
 
-// isStuck reports whether all handlers work, and the speed is stale.
+// isStuck reports whether all handlers are busy, and none has returned for unusually long.
 func (d *demand) isStuck() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.speed.working >= d.handlers && d.isStale()
 }
 
-// noteHandled notes that a handler has returned from so many events.
 func (d *demand) noteHandled(events int) { d.speed.handled.Add(int64(events)) }
 
-// addWorking takes 1 if a handler begins to work, and -1 if it waits for events or a place, or ends.
+// addWorking takes 1 when a worker becomes busy, and -1 when it ends or waits for events or a slot.
 func (d *demand) addWorking(handlers int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.speed.countWork() // first, with the old number of handlers
+	d.speed.countWork() // count the elapsed time with the old number of handlers
 	d.speed.working += handlers
 }
 
@@ -94,7 +92,7 @@ func (d *demand) hasFreeHandler() bool {
 	return d.speed.working < d.handlers
 }
 
-// timePerEvent returns how long the handlers have recently worked on one event, or 0 before the first one has returned.
+// timePerEvent returns the recent handler time per event, or 0 until a handler has returned.
 func (d *demand) timePerEvent() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()

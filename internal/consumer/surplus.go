@@ -6,16 +6,16 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// A consumer prefetches as many events as its handlers will begin soon (demand.go). If they then turn slow, those events wait here while other
-// processes are idle. So a goroutine of the consumer gives the surplus back to the store (TestSlowEventsAfterFastOnes).
+// If handlers slow down after a large prefetch, the prefetched events wait here while other processes are idle. A
+// goroutine therefore releases the surplus (TestSlowEventsAfterFastOnes).
 //
-// It gives back the newest events first, so that no handler gets an event after an earlier one of its key or partition has gone back. The times and
-// counts only affect latency, and may be tuned.
+// It releases the newest events first, so that no handler gets an event after an earlier one of its key or partition
+// was released. The times and counts here affect only latency.
 
-// surplusInterval is the time between two checks, while the consumer has more events than its handlers work on.
+// surplusInterval is how often to check for a surplus while there are prefetched events.
 const surplusInterval = 50 * time.Millisecond
 
-// giveBackRegularly returns when the run stops.
+// giveBackRegularly runs until the run stops.
 func (r *Consumer) giveBackRegularly() {
 	for {
 		select {
@@ -30,8 +30,8 @@ func (r *Consumer) giveBackRegularly() {
 	}
 }
 
-// giveBackSurplus gives back the events that the handlers will not begin soon: at once if all handlers are stuck, and
-// otherwise if the oldest has waited for long. It reports whether it has found any prefetched events.
+// giveBackSurplus releases events that the handlers won't start soon: immediately if all handlers are stuck, and
+// otherwise once the oldest has waited too long. It reports whether there were any prefetched events.
 func (r *Consumer) giveBackSurplus() (hasPrefetch bool) {
 	needed := r.demand.countNeeded()
 	if r.leases.Len() <= needed {

@@ -11,27 +11,29 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file ends the calls of a handler that does not return: after HandlerTimeout, or after runtime.Goexit.
-// Each worker (workers.go) has one timer, and reports each call of the handler with beginCall and endCall:
+// This file deals with handlers that don't return, because they exceed HandlerTimeout or call runtime.Goexit. Each
+// worker has one timer, and wraps each handler call in beginCall and endCall:
 //
-//	state       when the timer fires                                         next state
+//	state       when the timer fires                                 next state
 //	noCall      nothing
-//	inTime      the context of the handler is cancelled                      cancelled, for timeoutGrace
+//	inTime      the handler's context is cancelled                   cancelled, for timeoutGrace
 //	cancelled   the events are retried, and the worker is replaced
 //
-// The timer races with the handler that returns. So enforceTimeout checks the state and the time under the lock, and each lease decides who was first
-// (TakeAway or DecideOutcome). The late result of a replaced worker is ignored (TestHangingHandler).
+// The timer races with the handler's return, so enforceTimeout checks the state and the time under the lock, and each
+// lease decides who was first (TakeAway or DecideOutcome). A replaced worker's late result is ignored
+// (TestHangingHandler).
 
-// timeoutGrace is how long a handler may still work after HandlerTimeout has cancelled its context. Then another worker replaces it.
+// timeoutGrace is how long a handler has to return after HandlerTimeout has cancelled its context, before its worker is
+// replaced.
 const timeoutGrace = 10 * time.Second
 
-// handlerCall is the current call of a worker. The worker's lock guards it.
+// handlerCall is a worker's current call. It is guarded by worker.mu.
 type handlerCall struct {
 	state   callState
-	cancel  context.CancelCauseFunc // cancels the context of the handler
-	leases  []*lease.Lease          // the events of the handler; the slice is reused for the next call
+	cancel  context.CancelCauseFunc // cancels the handler's context
+	leases  []*lease.Lease          // reused for the next call
 	due     time.Time               // when the timer fires
-	excused time.Duration           // by how much excuseQueueing has extended the call
+	excused time.Duration           // total extension granted by excuseQueueing
 }
 
 type callState int
@@ -42,7 +44,7 @@ const (
 	cancelled
 )
 
-// beginCall starts the timer for a call of the handler. Cancel cancels the context of the handler.
+// beginCall starts the timeout for a handler call.
 func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*lease.Lease) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,7 +55,7 @@ func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*lease.Leas
 	w.startTimer(w.run.timeout.after)
 }
 
-// startTimer starts the timer. The caller holds the lock.
+// startTimer requires w.mu.
 func (w *worker) startTimer(d time.Duration) {
 	w.call.due = time.Now().Add(d)
 	w.timer.Reset(d)
@@ -65,14 +67,14 @@ func (w *worker) endCall() {
 	defer w.mu.Unlock()
 	w.call.state = noCall
 	w.call.cancel = nil
-	clear(w.call.leases) // an idle worker must not keep events in memory
+	clear(w.call.leases) // don't keep events in memory while idle
 }
 
 // enforceTimeout runs in the timer's goroutine.
 func (w *worker) enforceTimeout() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if time.Now().Before(w.call.due) { // the timer has fired for the call before
+	if time.Now().Before(w.call.due) { // the timer fired for the previous call
 		return
 	}
 	switch w.call.state {
@@ -90,8 +92,8 @@ func (w *worker) enforceTimeout() {
 	}
 }
 
-// excuseQueueing extends the call by the time that its handler has queued for the database, so that the event keeps its
-// attempt and its position in that queue. The extension has a limit, because the handler ahead of it may be hanging.
+// excuseQueueing extends the timeout by the time that the handler has queued for the database, so that the event keeps
+// its attempt and its position in that queue. The extension is limited, because the handler ahead of it may be hanging.
 func (w *worker) excuseQueueing() (isExtended bool) {
 	var queued time.Duration
 	for _, l := range w.call.leases {
@@ -106,7 +108,7 @@ func (w *worker) excuseQueueing() (isExtended bool) {
 	return true
 }
 
-// replaceExited treats a handler that ends the goroutine of the worker like one that panics.
+// replaceExited treats a handler that called runtime.Goexit as if it had panicked.
 func (w *worker) replaceExited() {
 	w.timer.Stop()
 	w.mu.Lock()
@@ -114,10 +116,10 @@ func (w *worker) replaceExited() {
 	if w.isReplaced {
 		return
 	}
-	if w.call.state == noCall { // it is a panic outside the handler, which ends the process
+	if w.call.state == noCall { // a panic outside the handler, which will end the process
 		return
 	}
-	w.call.state = noCall // a timer that has fired already must do nothing
+	w.call.state = noCall // disarms a timer that has already fired
 	leases := w.call.leases
 	err := w.run.report.handlerPanicked(w.handling, &leases[0].Event, errExited.value)
 	decisions := w.run.decisionsFor(w.handling, leases, slices.Repeat([]error{err}, len(leases)))
@@ -125,11 +127,10 @@ func (w *worker) replaceExited() {
 	w.replace()
 }
 
-// retryHanging retries the events of a handler that does not return.
 func (r *Consumer) retryHanging(ctx context.Context, leases []*lease.Lease) {
 	var taken []lease.Settlement
 	for _, l := range leases {
-		l.BlockLater() // if order matters, the events fetched behind this one must not overtake its retry
+		l.BlockLater() // later events must not overtake the retry
 		if l.TakeAway(r.timeout) {
 			retry := lease.Decision{Outcome: store.Retry, Reason: r.timeout.Error(), Delay: r.config.Load().retryDelay(l), IsBackoff: true}
 			taken = append(taken, lease.Settlement{Lease: l, Decision: retry})
@@ -140,7 +141,7 @@ func (r *Consumer) retryHanging(ctx context.Context, leases []*lease.Lease) {
 		"make it return when its context is canceled")
 }
 
-// handlerTimeoutError is why the context of a handler is cancelled when HandlerTimeout is over.
+// handlerTimeoutError cancels a handler's context when HandlerTimeout expires.
 type handlerTimeoutError struct{ after time.Duration }
 
 func (e *handlerTimeoutError) Error() string {

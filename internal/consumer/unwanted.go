@@ -8,17 +8,16 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
-// A canary adds refunds to the filter of a group. The store then also leases refunds to the old version, whose handler
-// would bill them as orders. An event is unwanted unless one of these selects it:
+// Suppose that a canary adds refunds to a group's filter. The store then also leases refunds to the old version, whose
+// handler would bill them as orders. To prevent that, an event is unwanted unless it matches one of these:
 //
-//   - the program's own filter. A program without one wants all events.
-//   - the stored filter, if an operator has set it, or nobody knows who has.
+//   - The program's own filter. A program without one wants all events.
+//   - The stored filter, if an operator set it or its author is unknown.
 //
-// The fetch loop refuses an unwanted event without calling the handler, and refusal.go in package rheo decides what
-// becomes of it. A refusal says nothing about the services behind the handler, so neither the circuit breaker nor the
-// limiter sees the event.
+// The fetch loop refuses an unwanted event without calling the handler, and rheo's refusal.go decides its outcome. A
+// refusal says nothing about the services behind the handler, so neither the circuit breaker nor the limiter sees it.
 
-// refuseUnwanted returns the batches of a fetch without the unwanted events, and without those that must follow one.
+// refuseUnwanted removes unwanted events from the batches, along with the events ordered behind them.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {
 	foreign := r.Group.FindForeign(batches)
 	if len(foreign) == 0 {
@@ -30,10 +29,10 @@ func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wan
 		switch {
 		case first < 0:
 			wanted = append(wanted, batch)
-		case first > 0: // it is not its turn yet
+		case first > 0: // the events before the unwanted one must be handled first
 			wanted = append(wanted, slices.Clip(batch[:first]))
 			r.leases.ReleaseUnstarted(batch[first:])
-		case err != nil: // an operator may have asked for it, so it must not lose an attempt
+		case err != nil: // an operator may have asked for this event, so don't use up an attempt
 			r.leases.ReleaseLater(batch[0], time.Second)
 			r.leases.ReleaseUnstarted(batch[1:])
 		default:
@@ -44,8 +43,8 @@ func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wan
 	return wanted
 }
 
-// findUnwanted returns those of the foreign events that no operator has asked for. If it returns an error, too, it has
-// judged by an outdated filter.
+// findUnwanted returns the foreign events that no operator has asked for. If it also returns an error, the result is
+// based on an outdated filter.
 func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwanted map[*lease.Lease]bool, err error) {
 	stored := r.config.Load().Filter
 	showsNewFilter := func(l *lease.Lease) bool { return !r.Group.Selects(stored.Where, l) }
@@ -60,10 +59,10 @@ func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwante
 	return unwanted, err
 }
 
-// refuseEvent settles an unwanted event. Like the result of a handler, the refusal shows in the heartbeat and in the
-// result of a drain.
+// refuseEvent settles an unwanted event. Like a handler's result, the refusal counts in the heartbeat and in a drain's
+// result.
 func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
-	if !l.BeginWork(nil) || !l.DecideOutcome() { // it was lost or given back meanwhile
+	if !l.BeginWork(nil) || !l.DecideOutcome() { // lost or released in the meantime
 		return
 	}
 	l.BlockLater()
@@ -72,7 +71,7 @@ func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
 		r.report.warnOfUnwanted(ctx, l)
 	}
 	refusal := []lease.Settlement{{Lease: l, Decision: decision}}
-	// This repeats Run.submit without the breaker and the limiter.
+	// This is Run.submit without the breaker and the limiter.
 	r.Activity.NoteResults(refusal)
 	r.failures.noteResults(refusal)
 	r.drain.noteFailures(refusal)
