@@ -21,11 +21,11 @@ import (
 //   - A closed lane causes no writes while it waits. TestEventsOfLimitedKeysAreWrittenThreeTimes in package delivery
 //     counts the writes.
 
-// Turns mirrors store.Turns, with lanes instead of keys. A claim with Turns parks new events in lanes before it
-// leases them, so a key with one event is served just as soon as a key with a million.
+// Turns mirrors store.Turns, with lanes instead of keys. A claim with Turns parks new events in lanes before it leases
+// them, so a key with one event is served just as soon as a key with a million.
 //
-// New is the maximum number of new events that a claim parks, and PerKey is the maximum that it loads from one
-// lane. Closed maps lanes to the time until which they must wait, in Unix microseconds.
+// New is the maximum number of new events that a claim parks, and PerKey is the maximum that it loads from one lane.
+// Closed maps lanes to the time until which they must wait, in Unix microseconds.
 type Turns struct {
 	New, PerKey int
 	Closed      map[int64]int64
@@ -62,7 +62,7 @@ func (f *fetch) claimFromLanes(ctx context.Context, claim ledger.Claim, turns *T
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
-	// A fetch reads only the next few lanes, so if it closed all of those, there may still be due lanes behind them.
+	// A fetch reads only the next few lanes. If they all had to wait, other lanes may still be due.
 	mayHaveMissedLanes := hasClosedSome && len(claimed.Spans) == 0 && f.ledger.Rows().Due <= f.now
 	if parked.mayHaveLeftSome || parked.hasMoreInLog || mayHaveMissedLanes {
 		askToFetchAgain(&claimed, parked.count)
@@ -94,7 +94,7 @@ func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (pa
 	if err != nil {
 		return parkResult{}, err
 	}
-	// If the cursor had room to advance but didn't, another fetch would get no further.
+	// If we were allowed to park new events and the cursor still didn't move, fetching again won't help.
 	isStuck := claim.Max != 0 && f.ledger.Cursor() == cursorBefore
 	return parkResult{
 		count: released + fresh, missed: opened.Missed, unselected: opened.Unselected,

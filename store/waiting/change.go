@@ -30,14 +30,14 @@ type change struct {
 	ledger *ledger.Ledger
 	source Source
 	now    int64 // Unix microseconds
-	// summary is the ledger's summary of its rows. The counts and Floor keep describing the stored rows throughout the
-	// change, because commit updates a copy.
+	// summary is the ledger's summary of its rows. Its counts and Floor always describe the rows as they are stored,
+	// without this change.
 	summary ledger.Rows
 
 	stored map[int64]Row   // the rows read so far, unmodified, by Row.To
 	lanes  map[int64]*lane // the current state of each lane that trackLane has added
 	loaded loadedRows
-	// nextHeads holds the first row of each stored lane that is next in line. It is nil until a fetch reads them.
+	// nextHeads holds the first rows of the lanes that will be served next. It is nil until a fetch reads them.
 	nextHeads *heads
 }
 
@@ -45,8 +45,8 @@ func newChange(l *ledger.Ledger, source Source, now int64) *change {
 	return &change{ledger: l, source: source, now: now, summary: l.Rows(), stored: make(map[int64]Row), lanes: make(map[int64]*lane)}
 }
 
-// newChangeWithoutClock starts a change that leases nothing. Its time is 0, so any lane that it makes due goes to the
-// front of the queue.
+// newChangeWithoutClock starts a change that leases nothing, such as a repair. Its time is 0, so any lane that it makes
+// due is served first.
 func newChangeWithoutClock(l *ledger.Ledger, source Source) *change { return newChange(l, source, 0) }
 
 // hasRows reports whether the store had rows when the change started.
@@ -61,8 +61,8 @@ func (c *change) readNextHeads(ctx context.Context, cache *Memory, wanted int) (
 // knowsAllLanes reports whether nextHeads covers every stored lane.
 func (c *change) knowsAllLanes() bool { return c.nextHeads != nil && c.nextHeads.areAll() }
 
-// isKnownEmpty reports whether nextHeads proves that a lane has no rows. It returns false for a tracked lane, which may
-// have changed since.
+// isKnownEmpty reports whether nextHeads proves that a lane has no rows. It returns false for a lane in c.lanes,
+// because this change may have added rows to it.
 func (c *change) isKnownEmpty(id int64) bool {
 	if !c.knowsAllLanes() || c.lanes[id] != nil {
 		return false
@@ -139,7 +139,7 @@ func (c *change) readUnknownHeads(ctx context.Context) error {
 	for more := 1; ; more *= growth {
 		var unknown []int64
 		for id := range c.lanes {
-			l := c.trackLane(id) // picks up nextHeads, in case they were read after the lane was added
+			l := c.trackLane(id) // fills in the first row if nextHeads has been read in the meantime
 			l.sortRows()
 			if !l.knowsHead() {
 				unknown = append(unknown, id)
@@ -154,7 +154,7 @@ func (c *change) readUnknownHeads(ctx context.Context) error {
 	}
 }
 
-// setOrderPerKey starts re-sorting the rows if they were sorted for a different ordering.
+// setOrderPerKey records the group's ordering, and starts re-sorting the rows if it has changed.
 func (c *change) setOrderPerKey(hasOrderPerKey bool) {
 	if c.summary.InOrder == hasOrderPerKey {
 		return

@@ -6,8 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the entry point for a fetch when many events are waiting. Since only the ledger can lease events, the
-// fetch loads due rows back into the ledger, claims there, and parks whatever is left.
+// This file is the entry point for a fetch when many events are waiting. Such events are parked in rows outside the
+// ledger, in one lane (queue) per key. Since only the ledger can lease events, the fetch loads due rows back into the
+// ledger, claims there, and parks whatever is left.
 //
 // Claim chooses one of four strategies:
 //
@@ -17,9 +18,8 @@ import (
 //	lets its keys take turns (Turns)     claimFromLanes         all_lanes.go
 //	any other                            claimFromLogAndLanes   claim_usual.go
 //
-// Each strategy must call commit exactly once, after its last change to a lane, because commit is what updates the
-// ledger's summary of the rows. TestWaitingRowsAgreeWithAModel in package delivery checks the summary after every
-// fetch.
+// Each strategy must call commit exactly once, after its last change to a lane, because commit updates the ledger's
+// summary of the rows. TestWaitingRowsAgreeWithAModel in package delivery checks the summary after every fetch.
 
 // Storage provides what a claim needs in addition to the ledger.
 type Storage struct {
@@ -66,20 +66,20 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	default:
 		claimed, w, err = f.claimFromLogAndLanes(ctx, claim)
 	}
-	if w != nil && f.hasIdleKeys { // the mark alone isn't worth a write; see idle_keys.go
+	// Record the idle keys for autoscalers (idle_keys.go), but only if we are writing anyway.
+	if w != nil && f.hasIdleKeys {
 		l.SetRows(markIdleKeys(l.Rows(), claim.Now))
 	}
 	claimed.ChangedRows = w != nil || l.Rows() != before
 	return claimed, w, err
 }
 
-// A fetch holds the working state of one call to [Claim].
 type fetch struct {
 	*change
 	storage Storage
 	waits   keyWaits
-	// hasFreeBacklog is true if some key's parked backlog (not counting retries) is competing with new events for
-	// slots.
+	// hasFreeBacklog is true if a key that isn't busy has a parked backlog (not counting retries), which competes with
+	// new events for the batch.
 	hasFreeBacklog bool
 	hasIdleKeys    bool // see idle_keys.go
 }

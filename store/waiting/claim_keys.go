@@ -59,7 +59,6 @@ func (f *fetch) addWaits(ctx context.Context, keys *ledger.Keys, claim *ledger.C
 	return f.readUnknownHeads(ctx)
 }
 
-// keyWaits records what Keys.Waits has found during a fetch.
 type keyWaits struct {
 	// hasEventBehindRow is true if an event in the ledger is waiting for a parked event with the same key. In that case
 	// the fetch parks blocked events even if there are only a few.
@@ -81,8 +80,8 @@ func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
 	return true
 }
 
-// trackLanesOf tracks the lane of every event that the claim may lease, so that readUnknownHeads can read them all in
-// one round trip.
+// trackLanesOf adds the lane of every event that the claim may lease to f.lanes, so that readUnknownHeads can read them
+// all in one round trip.
 func (f *fetch) trackLanesOf(claim *ledger.Claim) {
 	for run := range f.ledger.All() {
 		if !isInFlight(run, f.now) {
@@ -102,7 +101,7 @@ func (f *fetch) trackLanesOf(claim *ledger.Claim) {
 func (f *fetch) trackLanesBetween(keys *ledger.Keys, first, last int64) {
 	for sequence := first; sequence <= last; sequence++ {
 		key, isKnown := keys.Of(sequence)
-		if !isKnown { // the claim will stop here too
+		if !isKnown { // the claim also stops at the first unknown key
 			return
 		}
 		if laneOf(key) != laneWithoutKey { // events without a key never wait for each other

@@ -7,9 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the usual fetch when many events are waiting; claimFromLogAndLanes has the steps. It decides when to
-// park the two kinds of waiting events: delayed events, such as retries, which wait for a time, and blocked events,
-// which wait for another event with the same key.
+// This file is the usual fetch when many events are waiting. It decides when to park events, that is, move them from
+// the ledger into per-key queues of rows (lanes). Delayed events, such as retries, wait for a time, and blocked events
+// wait for another event with the same key.
 //
 // These decisions affect only where events wait, never whether they may be leased. As long as the limits below stay
 // under ledger.MaxBehind, changing them affects only cost and fairness, which the tests named next to them measure.
@@ -23,7 +23,7 @@ const (
 )
 
 // A ledger with many leases also has more briefly blocked events, and would barely shrink if we parked them. We
-// therefore allow two blocked events per leased run, up to this limit; see TestManyLeasesWriteNoRows in package
+// therefore allow two blocked events per leased range, up to this limit; see TestManyLeasesWriteNoRows in package
 // delivery.
 const maxBlockedBesideLeases = 4000
 
@@ -89,13 +89,13 @@ func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (l
 	hasSeenEvents := len(blocked) > 0 || f.ledger.Cursor() > cursorBefore
 	// If one key is flooding the log, have the next fetch read further ahead to find other keys. A fetch that saw no
 	// events can't tell whether the flood is over, so it leaves the estimate alone.
-	if f.hasFreeBacklog { // the backlog would take every slot that new events leave
+	if f.hasFreeBacklog { // a parked backlog counts as a flood too
 		f.storage.Memory.noteFlood(max(parkedBlocked, minBacklog))
 	} else if hasSeenEvents {
 		f.storage.Memory.noteFlood(parkedBlocked)
 	}
 
-	// If the claim stopped early among events that we have since parked, another fetch will get further.
+	// If the claim stopped at a work limit, parking events has made room for another fetch to get further.
 	parked := parkedDelayed + parkedBlocked
 	hasStoppedEarly := parked >= maxParked || claimed.KeyUnknown
 	if parked > 0 && hasStoppedEarly {
@@ -105,7 +105,7 @@ func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (l
 	return claimed, w, err
 }
 
-// claimSuspect fetches a possible poison message. Such events are never parked, so it serves no lanes.
+// claimSuspect fetches a possible poison message. Such events are never parked, so it leases only from the ledger.
 func (f *fetch) claimSuspect(ctx context.Context, claim ledger.Claim) (ledger.Claimed, *Write, error) {
 	claimed, err := f.claimOnLedger(ctx, claim)
 	if err != nil {

@@ -16,14 +16,14 @@ import (
 //
 // After every commit, TestWaitingRowsAgreeWithAModel in package delivery checks that:
 //
-//   - In each lane, the first row has a turn and no other row does.
+//   - In each lane (one key's queue), only the first row, or head, has a turn, which says when the lane is next served.
 //   - The summary's counts and Floor are exact.
 //   - The summary's Due is no later than any turn. Being too early costs only a read.
 
 // commit updates the ledger's summary of the rows and returns the changes for the store to write, or nil if no row
 // changed. It stores nothing itself.
 func (c *change) commit(ctx context.Context) (*Write, error) {
-	if err := c.readUnknownHeads(ctx); err != nil { // a lane may have a new first row, which inherits the turn
+	if err := c.readUnknownHeads(ctx); err != nil { // a lane's turn must be stored on its new first row
 		return nil, err
 	}
 	w := c.findWrite()
@@ -35,7 +35,8 @@ func (c *change) commit(ctx context.Context) (*Write, error) {
 			return nil, err
 		}
 		summary.Floor = floor
-		if !c.hasRows() { // a new set ID distinguishes these first rows from any orphaned rows
+		// These are the ledger's first rows. A new set ID keeps them apart from rows left over from before a seek.
+		if !c.hasRows() {
 			summary.Set = randomID()
 		}
 		w.Set = summary.Set
@@ -155,7 +156,8 @@ func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
 			return min(lowestAdded, r.From), nil
 		}
 	}
-	return min(lowestAdded, oldFloor), nil // another process changed the ledger, so the store will refuse this write
+	// The rows don't match the ledger, so another process has changed both and the store will refuse this write.
+	return min(lowestAdded, oldFloor), nil
 }
 
 // addCounts adds the rows' events to the summary's counts if sign is 1, and subtracts them if it is -1.
@@ -171,5 +173,4 @@ func addCounts(summary *ledger.Rows, rows []Row, sign int64) {
 	}
 }
 
-// randomID returns a positive number.
 func randomID() int64 { return 1 + rand.Int64N(math.MaxInt64) }

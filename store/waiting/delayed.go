@@ -10,7 +10,7 @@ import (
 // takes events from the front of both parts, so that a due retry doesn't wait for the whole backlog and endless retries
 // don't starve the backlog.
 
-// rankedSource is the optional method of a [Source].
+// rankedSource is a [Source] that can skip a lane's backlog and read its delayed rows directly.
 type rankedSource interface {
 	LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]Row, error)
 }
@@ -48,7 +48,8 @@ func (c *change) findDelayed(ctx context.Context, lanes []int64, limit int) ([]R
 	if source, ok := c.source.(rankedSource); ok {
 		return source.LanesFrom(ctx, c.summary.Set, lanes, firstRank+1, limit)
 	}
-	// A key's retries are older than its backlog, so they are usually among the lowest rows.
+	// Without LanesFrom, search the rows with the lowest sequences, because a key's retries are usually older than its
+	// backlog.
 	rows, err := c.source.Rows(ctx, c.summary.Set, c.summary.Floor, pageRows)
 	return slices.DeleteFunc(rows, func(r Row) bool { return r.Rank == firstRank || !slices.Contains(lanes, r.Lane) }), err
 }

@@ -8,7 +8,8 @@ import (
 )
 
 // When one key's circuit breaker closes, a consumer wakes that key's deferred events, which may be parked. Using Edit
-// for this would also wake and rewrite the rows of other keys, so EditLanes loads only the given keys' lanes.
+// for this would also wake and rewrite the rows of other keys, so EditLanes loads only the given keys' lanes (queues of
+// rows).
 //
 // EditLanes reads either by lane or by sequence. Both paths must change the same events, which TestEditLanes checks.
 

@@ -32,7 +32,8 @@ func removeMark(due int64) int64 {
 	return due
 }
 
-// markIdleKeys marks a summary that is due, unless all of its rows are retries or deferred events.
+// markIdleKeys stores Due in seconds to signal idle keys. It does so only if the rows are due and include a backlog,
+// rather than just retries and deferred events.
 func markIdleKeys(rows ledger.Rows, now int64) ledger.Rows {
 	position := removeMark(rows.Due)
 	if position > lastPosition {
@@ -50,11 +51,11 @@ func markIdleKeys(rows ledger.Rows, now int64) ledger.Rows {
 const minPiledUpKeys = 4
 
 // findsIdleKeys reports whether an additional process would find work among the parked events. Call it after
-// loadShares, passing the lanes that had room before that call.
+// loadShares, passing the lanes (per-key queues) that could supply events before that call.
 //
-// There is certainly work if this fetch leaves a lane with room. However, a consumer with fast handlers can prefetch
-// events for every key while handling only a few at a time. We recognize such a consumer because idle keys pile up
-// between its fetches, whereas a consumer with free handlers fetches as soon as a key is free.
+// There is certainly work if this fetch leaves events that it could have leased. However, a consumer with fast handlers
+// can prefetch events for every key while handling only a few at a time. We recognize such a consumer because idle keys
+// pile up between its fetches, whereas a consumer with free handlers fetches as soon as a key is free.
 func (f *fetch) findsIdleKeys(lanes []dueLane, perKey int64, hasBusyKey bool) bool {
 	loaded := make(map[int64]int64)
 	for i := range f.loaded {
@@ -75,7 +76,7 @@ func (f *fetch) findsIdleKeys(lanes []dueLane, perKey int64, hasBusyKey bool) bo
 	return hasBusyKey && piledUp >= minPiledUpKeys
 }
 
-// wasClosed reports whether a due lane had its turn postponed, for example by a rate limit, since it was last served.
+// wasClosed reports whether a key had to wait, for example for a rate limit, since it was last served.
 func (f *fetch) wasClosed(head Row) bool {
 	if l, ok := f.lanes[head.Lane]; ok {
 		head = l.storedHead

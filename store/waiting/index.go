@@ -71,7 +71,7 @@ func (x *Index) Lanes(ctx context.Context, set int64, lanes []int64, limit int) 
 	return x.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom is the optional method of [Source].
+// LanesFrom is like Lanes, but skips the rows whose Rank is below rank; see [Source].
 func (x *Index) LanesFrom(_ context.Context, set int64, lanes []int64, rank int64, limit int) (rows []Row, err error) {
 	for _, lane := range lanes {
 		found := x.readFirst(set, &x.inLane, &Row{Lane: lane, Rank: rank}, byLane, limit) // may run on into later lanes

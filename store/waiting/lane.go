@@ -40,7 +40,7 @@ const (
 	turnKept     turnChange = iota
 	turnServed              // the fetch leased one of the lane's events
 	turnClosed              // the key has to wait, for example for a rate limit
-	turnReopened            // that wait was cut short
+	turnReopened            // the key was allowed to continue early
 )
 
 // addStored adds a row that is already in the store, so it doesn't set isChanged.
@@ -120,14 +120,15 @@ func (l *lane) findTurn(now int64) int64 {
 			return turnAt(l.storedHead.Turn)
 		}
 		return max(due, l.storedHead.Turn)
-	case due > dueAtOnce: // rejoin the queue at the head's due time; a time of 0 would jump the queue
+	// Rejoin the queue at the head's due time. A head without one would get turn 0 and jump the queue.
+	case due > dueAtOnce:
 		return due
 	}
 	return turnAt(now)
 }
 
-// hasPlaceInQueue reports whether the stored turn still applies, because it has already come or the lane is closed.
-// Otherwise the turn is merely the old head's due time, and a new head may be due earlier.
+// hasPlaceInQueue reports whether the lane keeps its stored turn, which it does if the turn has come or was postponed,
+// for example by a rate limit. Any other turn is just the old head's due time, and a new head may be due earlier.
 func (l *lane) hasPlaceInQueue(now int64) bool {
 	return l.storedHead.isHead() && (l.storedHead.Turn <= now || l.storedHead.isClosed(now))
 }

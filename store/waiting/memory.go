@@ -8,9 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// Every fetch needs the heads (first rows) of the lanes that are next in line. They rarely change between fetches, so
-// each process caches them to save a read; see TestWaitingRowsCostOtherEventsNothing in package delivery. The cache is
-// valid as long as the ledger's Stamp is unchanged, because any write to the rows changes the Stamp.
+// Every fetch needs the heads (first rows) of the lanes (per-key queues) that it will serve next. They rarely change
+// between fetches, so each process caches them to save a read; see TestWaitingRowsCostOtherEventsNothing in package
+// delivery. The cache is valid until the ledger's Stamp changes, which it does with every write to the rows.
 //
 // Anything that you add to Memory must either be checked against the Stamp or be harmless when it is wrong, like the
 // lookahead.
@@ -42,9 +42,8 @@ type heads struct {
 	rows   []Row
 	byLane map[int64]Row
 
-	// A turn is either a queue position or a time, and positions sort first (position.go). If current positions fill
-	// all of rows, later holds the first heads beyond positionAt(now). A fetch merges both lists, so that lanes with a
-	// due time don't starve.
+	// Lanes without a due time sort before lanes with one (position.go). If they fill all of rows, later holds the next
+	// heads after positionAt(now), so that due retries don't starve.
 	later []Row
 }
 

@@ -7,8 +7,8 @@ import (
 )
 
 // This file moves events between the rows and the ledger, since only the ledger can lease or change them. For example,
-// a fetch loads 101..105 from the row 101..900, leases 101..103, and parks 104..105 again. Everything happens in memory
-// until commit calculates the write.
+// a fetch loads 101..105 from the row 101..900, leases 101..103, and parks 104..105 in their key's queue (lane) again.
+// Everything happens in memory until commit calculates the write.
 //
 // An unfinished event must always be either in the ledger or in exactly one row, so every function here updates both
 // sides. TestWaitingRowsAgreeWithAModel in package delivery checks this.
@@ -66,7 +66,7 @@ func (c *change) parkRows(rows []Row) {
 	for _, r := range rows {
 		c.trackLane(r.Lane).park(r)
 	}
-	c.ledger.Finish(rangesOf(rows)) // the events stay open, because commit counts them in the summary
+	c.ledger.Finish(rangesOf(rows)) // despite the name, this only removes the events from the ledger's runs
 }
 
 // parkLoaded parks the loaded events that are still waiting, with their current state from the ledger. They keep their

@@ -6,8 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// When a key has to wait, a fetch closes its lane by postponing the lane's turn (all_lanes.go). This file reopens lanes
-// early, for example when an operator resumes a key or raises a rate limit.
+// When a key has to wait, a fetch closes its lane (queue of rows) by postponing the lane's turn, the time at which it
+// is next served (all_lanes.go). This file reopens lanes early, for example when an operator resumes a key or raises a
+// rate limit.
 //
 // A reopened lane gets the same turn as a new lane. Its events' due times don't change, so a retry still waits out its
 // backoff. See storetest's closedKeyWaits, and TestOpenLanesGoesThroughAllPages for the paging.
@@ -54,5 +55,7 @@ func findNextPage(heads []Row, opened int64) int64 {
 	if opened == 0 { // nothing changed, so reading from lastTurn could return the same page forever
 		return lastTurn + 1
 	}
-	return lastTurn // unread lanes may share this turn, and the reopened lanes no longer have it
+	// More lanes may have lastTurn, so read from there again. The lanes just reopened have a new turn, so the next page
+	// still makes progress.
+	return lastTurn
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // This file is the garbage collector for waiting rows. Seeking or deleting a group can't wait for a million rows to be
-// removed, so it only replaces or removes the ledger, leaving the rows as orphans. The collector scans the table's sets
-// and removes, 1,000 rows at a time, every set that its ledger no longer refers to.
+// removed, so it only replaces or removes the ledger, leaving the rows as orphans. A ledger's rows share a set ID, and
+// the collector removes, 1,000 rows at a time, every set that its ledger no longer refers to.
 //
 // Removing a set that is still in use would lose events, so when in doubt, keep the rows. TestOrphansAreRemovedInSteps
 // checks this.

@@ -9,8 +9,8 @@ import (
 // This file parks events, moving them from the ledger into rows, because every fetch rewrites the whole ledger and
 // would slow down if it held many waiting events.
 //
-// A ledger run can span several keys, but a row can't. The run 1..5 with the keys a, a, b, a, a therefore becomes the
-// rows 1..2, 3 and 4..5.
+// A ledger run (a range of events in one state) can span several keys, but a row can't. The run 1..5 with the keys a,
+// a, b, a, a therefore becomes the rows 1..2, 3 and 4..5.
 //
 // A row must preserve everything that the ledger knew about its events. If you add a field to Run but not to Row,
 // mayPark must refuse the runs that use it. TestWaitingRowsAgreeWithAModel in package delivery checks that no event,
@@ -38,7 +38,7 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 	return f.commit(ctx)
 }
 
-// mayPark reports whether a run can be stored as a row, which has no fields for leases or strikes.
+// mayPark reports whether a run can be stored as a row, which has no fields for leases or crash counts (Strikes).
 func mayPark(run ledger.Run) bool { return run.State == ledger.Available && run.Strikes == 0 }
 
 // isDelayed reports whether an available run has a due time, even one that has passed.
@@ -72,8 +72,8 @@ func firstParkable(l *ledger.Ledger, isSelected func(ledger.Run) bool) (runs []l
 	return runs
 }
 
-// parkRuns parks the given ascending runs and returns the number of events. It reads any keys that known, which may be
-// nil, doesn't have.
+// parkRuns parks the given ascending runs and returns the number of events. Keys come from known, which may be nil, or
+// else from the log.
 func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.Keys) (parked int64, err error) {
 	if len(runs) == 0 {
 		return 0, nil

@@ -2,8 +2,8 @@ package waiting
 
 // Fetches serve lanes (per-key queues of rows) in the order of their Turn. If a turn were always a time, setting the
 // clock back from 10:00 to 09:55 would stall a lane that was served at 10:00, even though its events have nothing to
-// wait for. A lane that isn't closed and whose first row has no due time therefore gets a queue position instead.
-// Positions are far smaller than any time, so such a lane is always due.
+// wait for. A lane that has no delay of any kind therefore gets a queue position instead. Positions are far smaller
+// than any time, so such a lane is always due.
 //
 // A position is derived from the time at which the lane joined the queue. That avoids a stored counter, and lets a
 // fetch interleave positions with due times so that neither kind of lane starves the other.
@@ -12,7 +12,7 @@ package waiting
 // rheo_lag duplicate them.
 const (
 	microsecondsPerPosition = 16
-	lastPosition            = 1 << 48 // read as a time, this is in 1978; as a position, in 2112
+	lastPosition            = 1 << 48 // larger turns are times; this value is 1978 as a time and 2112 as a position
 )
 
 // positionAt returns the position of a lane that joins the queue at the given time.

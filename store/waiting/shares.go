@@ -18,7 +18,6 @@ import (
 // doesn't lease is parked again, so a bug here can cost fairness but can't break the order. TestLanesTakeTurns in
 // package delivery checks the shares.
 
-// A dueLane is a lane whose turn has come.
 type dueLane struct {
 	id        int64
 	room      int64 // how many more events the fetch may lease from this lane
@@ -58,7 +57,7 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 func (c *change) loadShares(ctx context.Context, lanes []dueLane, slots, coinFlip int64) error {
 	var rows []Row
 	for len(lanes) > 0 && slots > 0 {
-		lanes = lanes[:min(int64(len(lanes)), slots)] // the other lanes keep their turn for the next fetch
+		lanes = lanes[:min(int64(len(lanes)), slots)] // the remaining lanes stay first in line for the next fetch
 		share := slots / int64(len(lanes))
 		if err := c.readForRound(ctx, lanes, share); err != nil {
 			return err

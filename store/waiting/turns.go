@@ -27,8 +27,9 @@ const unlimitedRoom = math.MaxInt64
 func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []dueLane, slots int64, err error) {
 	slots = int64(claim.Max) - f.ledger.NewShare(&claim)
 	busy := f.findBusyKeys(claim.Keys)
-	// Each slot may go to a different lane, so we need one head per slot. We read extra heads to make up for busy keys
-	// and for lanes that this fetch has parked events in, plus one to learn when the next lane is due.
+	// Each slot may go to a different lane, so we need one head (first row) per slot. Busy keys and lanes that this
+	// fetch has parked events in may not fill a slot, so we read extra heads for them, plus one to learn when the next
+	// lane is due.
 	wantedHeads := int(slots) + len(busy) + len(f.lanes) + 1
 	if err := f.readUsefulHeads(ctx, wantedHeads); err != nil {
 		return nil, 0, err
@@ -51,8 +52,8 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 
 func (f *fetch) mayStoredLaneBeDue() bool { return f.hasRows() && f.summary.Due <= f.now }
 
-// readUsefulHeads reads the heads of the lanes that are next in line, if the fetch can use them, and of every lane that
-// the fetch is already tracking.
+// readUsefulHeads reads the first rows of the lanes in f.lanes and, if the fetch can use them, of the lanes that are
+// next in line.
 func (f *fetch) readUsefulHeads(ctx context.Context, wanted int) error {
 	helpsKeepOrder := f.hasRows() && f.summary.InOrder // the heads also show which keys have parked events
 	if f.mayStoredLaneBeDue() || helpsKeepOrder {
@@ -63,8 +64,8 @@ func (f *fetch) readUsefulHeads(ctx context.Context, wanted int) error {
 	return f.readUnknownHeads(ctx)
 }
 
-// listDueHeads returns the heads of the due lanes, sorted by turn. For a tracked lane it uses the working copy, whose
-// head may differ from the stored head.
+// listDueHeads returns the first rows of the due lanes, in the order in which to serve them. Lanes that this fetch has
+// modified come from f.lanes instead of the store.
 func (f *fetch) listDueHeads() (due []Row) {
 	for _, l := range f.lanes {
 		if len(l.rows) == 0 {
@@ -78,7 +79,7 @@ func (f *fetch) listDueHeads() (due []Row) {
 	}
 	if f.nextHeads != nil {
 		for _, head := range slices.Concat(f.nextHeads.rows, f.nextHeads.later) {
-			if head.Turn > f.now { // the rest are later still
+			if head.Turn > f.now { // the heads are sorted, so none of the rest is due
 				break
 			}
 			if f.lanes[head.Lane] == nil {
@@ -136,7 +137,7 @@ func (f *fetch) findBusyKeys(keys *ledger.Keys) map[int64]busyKey {
 		}
 		for sequence := run.From; sequence <= run.To; sequence++ {
 			key, isKnown := keys.Of(sequence)
-			if !isKnown { // the claim will stop here too
+			if !isKnown { // the claim also stops at the first unknown key
 				break
 			}
 			b := busy[laneOf(key)]
