@@ -25,7 +25,8 @@ func (l *Ledger) Claim(c Claim) Claimed {
 		if claimed.Changed() {
 			return claimed
 		}
-		// The events that the plan reserved slots for could not be leased, so offer the slots to all events.
+		// The fairness plan (claim_turns.go) reserved slots for events that could not be leased, so try again without
+		// it.
 	}
 	return l.claimEvents(c, turnPlan{})
 }
@@ -56,7 +57,6 @@ func (l *Ledger) claimEvents(request Claim, plan turnPlan) Claimed {
 	return c.result
 }
 
-// A claimer holds the working state of one claim.
 type claimer struct {
 	request Claim
 	plan    turnPlan
@@ -73,7 +73,7 @@ func (c *claimer) hasKeys() bool { return c.request.Keys != nil }
 
 func (c *claimer) slotsForOpenEvents() int64 { return c.slotsLeft - c.plan.slotsForNewEvents }
 
-// fillSlots uses up a slot for as many events of the range as fit, and returns those events without leasing them.
+// fillSlots takes as many events from the range as there are free slots, and returns them without leasing them.
 func (c *claimer) fillSlots(r Range) Range {
 	r = r.first(c.slotsLeft)
 	c.slotsLeft -= r.len()

@@ -53,7 +53,8 @@ func (c *claimer) takeEvent(e *editor, key uint64) {
 	case !c.keys.isFree(sequence, key):
 		c.result.KeyWaits = true
 		c.result.Blocked = ExtendRanges(c.result.Blocked, sequence)
-	case c.keys.taken[key] && c.wouldHide(e.current): // the suspect must wait for the event just leased
+	// A possible poison message must wait for its key's event that we just took.
+	case c.keys.taken[key] && c.wouldHide(e.current):
 		c.result.KeyWaits = true
 	case c.hasTurn(&e.current, key):
 		done = c.takeRun(e, sequence) // advances the editor, unless it returns actionKeep
@@ -75,8 +76,9 @@ func (c *claimer) takeEvent(e *editor, key uint64) {
 	}
 }
 
-// hasTurn reports whether the plan lets the claim lease the run's first event. When many retries are waiting, the plan
-// allows only the longest overdue, but once an event of an ordered key is taken, the key's later events may follow.
+// hasTurn reports whether the fairness plan (claim_turns.go) lets the claim lease the run's first event. When many
+// retries are waiting, the plan allows only the longest overdue, but once an event of an ordered key is taken, the
+// key's later events may follow.
 func (c *claimer) hasTurn(run *Run, key uint64) bool {
 	_, isAllowed := c.plan.allowsThrough(&c.request, run)
 	return isAllowed || c.keys.taken[key]

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// This file is the first step of a claim (claim.go), which walks through the open events and redelivers those that are
-// due.
+// This file is the first step of a claim (claim.go), which walks through the runs (ranges of unfinished events in one
+// state) and redelivers those that are due.
 //
 // There is one walk per kind of ordering: takeInOrder for a fully ordered partition, takeByKey (claim_keys.go) for an
 // order or limit per key, and takeDue otherwise. The walk decides which runs are eligible, and chooseAction decides
@@ -16,7 +16,7 @@ import (
 // Every iteration of a walk must advance the editor (edit.go) by keeping, replacing or dropping events.
 // TestOperationsAgainstModel checks all three walks.
 
-// TestClaimRejectsABoundedNumberAtOnce checks this limit.
+// TestClaimRejectsABoundedNumberAtOnce checks MaxDeadPerClaim.
 
 // MaxDeadPerClaim limits how many events one Claim rejects, which bounds the number of dead letters that the store
 // must write with it. The next Claim continues with the rest.
@@ -56,8 +56,8 @@ func (c *claimer) claimOpenEvents(l *Ledger) (mayNewFollow bool) {
 	return isAtEnd && !isBehindRows
 }
 
-// dueBy returns the latest due time that the claim accepts. A claim with Alone reaches into the future, because an
-// earlier claim hid the suspect (a possible poison message) by delaying it.
+// dueBy returns the latest due time that the claim accepts. A possible poison message is hidden from other processes by
+// delaying it, so the claim that fetches it (Alone) has to look that far ahead.
 func (c *Claim) dueBy() int64 {
 	if c.Alone {
 		return c.Now + SuspectDelay
@@ -130,8 +130,8 @@ func (c *Claim) chooseAction(run *Run) (chosen action, rejectReason string) {
 	return actionLease, ""
 }
 
-// wouldHide reports whether takeRun would hide a due run as a possible poison message. An ordered claim may hide such a
-// suspect only if it is next in line. Otherwise the consumer would fail to fetch the suspect and forget about it,
+// wouldHide reports whether takeRun would delay a due run to reserve it as a possible poison message. An ordered claim
+// may do that only to the next event in line. The consumer couldn't fetch a later event yet and would forget about it,
 // leaving it hidden for the whole SuspectDelay.
 func (c *claimer) wouldHide(run Run) bool {
 	if run.State == Leased {

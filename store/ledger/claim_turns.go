@@ -25,7 +25,7 @@ import (
 // it, a claim with [Claim.TakesTurns] changes its order, and package waiting moves the events into rows.
 const FewDelayed = 64
 
-// A turnPlan limits which open events a claim may lease. The zero value imposes no limits.
+// A turnPlan is the fairness plan, which limits the retries that a claim may lease. The zero value imposes no limits.
 type turnPlan struct {
 	isRestricting     bool
 	chosen            []Range // the only delayed events that the claim may lease, ascending

@@ -70,7 +70,7 @@ func checkEnvelope(data []byte) ([]byte, error) {
 type decoder struct {
 	unread   []byte
 	fault    string // empty while the data is valid
-	flagBits int    // the number of flag bits in a run's head
+	flagBits int    // the number of flag bits in the first number of each run
 	cursor   int64  // no run may extend beyond the cursor
 
 	// Each run is stored relative to the runs before it.
@@ -175,7 +175,7 @@ func (d *decoder) readStrikes(run *Run) {
 }
 
 func (d *decoder) readBounds(run *Run, flags uint64) {
-	room := uint64(d.cursor - d.previousEnd) // how many sequences are left for the remaining runs
+	room := uint64(d.cursor - d.previousEnd) // the number of sequences between the previous run and the cursor
 	gap := uint64(0)
 	length := uint64(1)
 	if flags&flagGap != 0 {
@@ -267,7 +267,6 @@ func (d *decoder) readBytes(n uint64) []byte {
 	return b
 }
 
-// readDelta reads a signed difference and adds it to from.
 func (d *decoder) readDelta(from int64) int64 {
 	return from + unzigzag(d.readUint(math.MaxUint64))
 }

@@ -2,8 +2,9 @@ package ledger
 
 import "math"
 
-// Almost every change to a ledger splits or merges runs. Acknowledging event 5 of the run 1..9, for example, leaves
-// 1..4 and 6..9. The editor is the iterator that does this for claims, settlements and repairs:
+// Almost every change to a ledger splits or merges runs (ranges of unfinished events in one state). Acknowledging event
+// 5 of the run 1..9, for example, leaves 1..4 and 6..9. The editor is the iterator that does this for claims,
+// settlements and repairs:
 //
 //	e := l.runs.newEditor()
 //	e.seek(5)        // keeps 1..4; e.current is now 5..9
@@ -44,7 +45,6 @@ func (r *runList) newEditor() editor {
 	return editor{runs: r, out: r.scratch[:0]}
 }
 
-// close applies the remaining changes.
 func (e *editor) close() {
 	e.leaveChunk()
 	e.runs.recycleBuffer(e.out)

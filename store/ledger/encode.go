@@ -51,7 +51,7 @@ func (l *Ledger) encode(data []byte) encoder {
 
 type encoder struct {
 	data     []byte
-	flagBits int // the number of flag bits in a run's head
+	flagBits int // the number of flag bits in the first number of each run
 
 	// Each run is written relative to the runs before it.
 	previousEnd int64 // the last sequence of the previous run

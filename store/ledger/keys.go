@@ -49,8 +49,8 @@ type keyCount struct {
 	// A key is free while it has fewer than maxBlockers blockers. The table above shows which events count.
 	blockers    map[uint64]int
 	maxBlockers int
-	// taken holds the ordered keys of which this claim has leased or hidden an event. The claim must end the expired
-	// leases on these keys' later events; see claim_keys.go.
+	// With order per key, taken holds the keys for which this claim has leased an event or reserved a possible poison
+	// message. The claim must end the expired leases on these keys' later events; see claim_keys.go.
 	taken map[uint64]bool
 
 	waiting    int64 // the number of events left waiting, across all keys

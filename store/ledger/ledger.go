@@ -211,7 +211,7 @@ func (l *Ledger) skipMissed(first int64) int64 {
 	return missed
 }
 
-// restoreCursor replays a recorded claim's cursor movement, unless the ledger already reflects it.
+// restoreCursor moves the cursor as a logged claim did (see Restore), unless it is already that far.
 func (l *Ledger) restoreCursor(cursor, missed int64) {
 	if cursor > l.cursor {
 		l.missed += missed

@@ -25,7 +25,6 @@ func ExtendRanges(ranges []Range, sequence int64) []Range {
 	return append(ranges, Range{sequence, sequence})
 }
 
-// findRange returns the range that contains sequence.
 func findRange(ranges []Range, sequence int64) (found Range, ok bool) {
 	i, _ := slices.BinarySearchFunc(ranges, sequence, func(r Range, sequence int64) int { return cmp.Compare(r.To, sequence) })
 	if i == len(ranges) || ranges[i].From > sequence {

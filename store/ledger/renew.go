@@ -28,7 +28,6 @@ func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
 	return r.isValid
 }
 
-// A renewal holds the working state of one call to Renew.
 type renewal struct {
 	editor  editor
 	refs    []Ref

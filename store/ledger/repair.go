@@ -12,7 +12,7 @@ import "cmp"
 // To add a repair, pass editRuns a function that changes one run. RetryNow and GiveUp leave leased events alone,
 // because a handler may still be working on them; see TestRetryNowAndGiveUp.
 
-// The consumer, pgstore's SQL and redisstore's strikes.lua duplicate this string.
+// The consumer, pgstore's SQL and redisstore's strikes.lua duplicate ReasonGivenUp.
 
 // ReasonGivenUp is the reason recorded for an event that an operator gave up on while it was in flight, or before
 // it had failed.
@@ -22,7 +22,7 @@ const ReasonGivenUp = "given up by hand"
 // circuit breaker, and returns the number affected. The ranges must be ascending and disjoint.
 func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
-		// A woken run (held.go) has a non-zero At, but is already due.
+		// ^ An event whose circuit breaker delay was cut short (isWoken) has a non-zero At, but is already due.
 		waitsForRetry := run.Attempt > 0 && run.At != dueAtOnce && !run.isWoken()
 		if waitsForRetry || run.isHeld() {
 			n += run.len()

@@ -7,7 +7,7 @@ import (
 	"sort"
 )
 
-// This file is the container for a ledger's runs.
+// This file is the container for a ledger's runs (ranges of unfinished events in one state).
 //
 // A ledger may have 10,000 runs. If they were in one slice, every change would move half of them and every fetch would
 // scan them all for due events. The sorted list is therefore split into chunks of at most 64 runs, each of which knows
@@ -26,7 +26,7 @@ import (
 // microsecond, and large enough that a long list has few chunks to skip. See TestSettlingCostsWhatItChanges.
 const chunkRuns = 64
 
-// Splitting and joining leave chunks well below chunkRuns, so that the next edit doesn't reverse the change.
+// These sizes leave a gap between splitting and joining, so that the next edit doesn't undo either.
 const (
 	runsAfterSplit = chunkRuns * 3 / 4
 	mostRunsToJoin = chunkRuns / 2

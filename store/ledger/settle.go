@@ -126,7 +126,6 @@ func withoutOutcomes(batch []Settlement, indexes []int) []Settlement {
 	return batch
 }
 
-// A settler holds the working state of one call to Settle.
 type settler struct {
 	editor      editor
 	batch       []Settlement

@@ -36,7 +36,7 @@ func (l *Ledger) findEarly(batch []Settlement, order batchOrder) (early []int) {
 		}
 		switch {
 		case run == nil: // the event is already finished
-		case run.isGivenUpUnder(item.Claim) && item.Outcome != Ack: // dead-lettered regardless of order
+		case run.isGivenUpUnder(item.Claim) && item.Outcome != Ack: // given up, so order doesn't matter
 			finished = ExtendRanges(finished, item.Sequence)
 		case !run.isLeasedUnder(item.Claim): // the lease is lost
 		case item.Sequence == lastSettled: // a duplicate

@@ -24,8 +24,8 @@ const (
 	strikesAlone    = 4
 )
 
-// highestStrikes caps the strike counter, and the decoder rejects anything higher. Expired leases add up to 13 at most,
-// which leaves 15 free to mark an event that an operator has given up on (give_up.go).
+// highestStrikes caps the strike counter, and the decoder rejects anything higher. Expired leases can raise it only to
+// 13, which leaves 15 free to mark an event that an operator has given up on (give_up.go).
 const highestStrikes = 15
 
 // SuspectDelay is how long, in microseconds, suspects are hidden from other processes after a fetch finds them.
