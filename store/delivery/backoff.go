@@ -21,7 +21,6 @@ const (
 	highestCeiling = 2 * time.Second
 )
 
-// A backoff tracks the retries of one call. The zero value is ready to use.
 type backoff struct {
 	isUrgent  bool // retry without waiting, to overtake the calls that back off
 	conflicts int
@@ -48,7 +47,7 @@ func (b *backoff) waitAfterConflict(ctx context.Context) error {
 // longestWait returns the upper bound for the wait, given at least two conflicts.
 func longestWait(conflicts int, lastTry time.Duration) time.Duration {
 	exponential := firstBackoff << min(conflicts-2, maxDoublings)
-	forSlowTries := lastTry * time.Duration(conflicts) / 2 // a few milliseconds can't separate tries across a network
+	forSlowTries := lastTry * time.Duration(conflicts) / 2 // on a slow network, 64ms is too short
 	ceiling := min(max(ceilingInTries*lastTry, lowestCeiling), highestCeiling)
 	return min(max(exponential, forSlowTries), ceiling)
 }

@@ -26,7 +26,7 @@ import (
 // to follow. TestFaultAtEachCall checks both rules. pgstore's fetched.sql and redisstore's fetch scripts duplicate the
 // byte limit.
 
-// A batch holds the events that one step of a fetch has leased.
+// A batch holds the events that a fetch has leased in one write.
 type batch struct {
 	plan     *storekit.Fetch
 	claims   []*claim
@@ -52,7 +52,7 @@ func isErased(d *rheo.Delivery) bool { return isRead(d) && d.Payload == nil }
 
 func (b *batch) isFull(bytes int) bool { return b.maxBytes > 0 && bytes >= b.maxBytes }
 
-// endStep drops the claims that the step failed to write, and adopts the step's reader.
+// endStep drops the claims whose ledgers weren't written, and takes the reader to use from now on.
 func (b *batch) endStep(s *step) {
 	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
 	b.reader = s.reader
@@ -60,7 +60,6 @@ func (b *batch) endStep(s *step) {
 
 // finishBatch reads and checks the leased events. It returns those that can be delivered, and settles the rest.
 func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, error) {
-	// Events are read in partition order.
 	slices.SortFunc(b.claims, func(x, y *claim) int { return x.Partition - y.Partition })
 	cameWithWrite := b.received.events > 0 // the store may have returned the events while writing the leases
 	if !cameWithWrite {
@@ -73,7 +72,7 @@ func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, er
 		return nil, err
 	}
 	for _, c := range b.claims {
-		if err := c.checkKeys(ctx, b.reader); err != nil { // usually a no-op, since the read has checked them
+		if err := c.checkKeys(ctx, b.reader); err != nil { // usually done already by the read above
 			return nil, err
 		}
 	}
@@ -81,7 +80,7 @@ func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, er
 	if len(others) == 0 {
 		return deliveries, nil
 	}
-	f.withWork = nil // settling may make events due, so we no longer know what is left
+	f.withWork = nil // settling may make events due, so the fetch can't report LeavesNothing
 	_, err := f.settleUnreturned(ctx, others)
 	if err != nil && len(deliveries) == 0 {
 		return nil, err

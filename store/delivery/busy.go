@@ -21,13 +21,13 @@ import (
 // TestOverloadOnlySlowsDown depends on both. TestHangingStoreIsNotBusy and TestGracePeriodEnds check their limits.
 const (
 	slowCall = time.Second
-	// A slow call starts a grace period of graceFactor times its duration per competing process.
+	// A slow call starts a grace period of graceFactor times its duration, per competing process and per partition
+	// (counting at most gracePartitions).
 	graceFactor     = 2
 	gracePartitions = 4
 	maxGrace        = 2 * time.Minute
 )
 
-// contention tracks how much other processes are competing for a group's ledgers.
 type contention struct {
 	foreignWrites atomic.Int64 // how many writes by other processes we have noticed
 	grace         gracePeriod
@@ -37,13 +37,12 @@ type contention struct {
 // another process.
 type knownVersions struct {
 	seen atomic.Int64
-	sent atomic.Int64 // by our last write, which may have been stored even if it returned an error
+	sent atomic.Int64 // the version of our last write, which may have been stored despite an error
 }
 
 // noteSent must be called before every write, or we might mistake our own write for another process's.
 func (k *knownVersions) noteSent(version int64) { k.sent.Store(version) }
 
-// noteWritten is called after the store has accepted a write.
 func (k *knownVersions) noteWritten(version int64) { k.seen.Store(version) }
 
 // noteVersions adds to foreignWrites for each ledger that another process has written since we last saw it.
@@ -96,7 +95,6 @@ func (g *Group) watchLedgers(ctx context.Context) (stop func()) {
 	}
 }
 
-// callStart records when a call started, and how many foreign writes we had seen by then.
 type callStart struct {
 	at            time.Time
 	foreignWrites int64
@@ -112,8 +110,8 @@ func (m *memory) noteWait(start callStart) (isBusy bool) {
 	}
 	took := time.Since(start.at)
 	if took >= slowCall {
-		// The count of other processes covers only some partitions, but a renewal competes in every partition where it
-		// has leases.
+		// m.others counts the processes in only some partitions, whereas a renewal has to wait in every partition where
+		// it has leases, so scale the count up.
 		others := max(m.others.Load(), 1) * int64(min(len(m.partitions), gracePartitions))
 		m.grace.extend(m.options.Clock.Now(), min(graceFactor*time.Duration(others)*took, maxGrace))
 	}
@@ -134,7 +132,8 @@ func (m *memory) endCall(ctx context.Context, start callStart, err error) error 
 	return fmt.Errorf("%w: %w", errkind.ErrBusy, err)
 }
 
-// A gracePeriod is how long expired leases are still respected. It shrinks in real time, reaching zero at zeroAt.
+// A gracePeriod is how long after its expiry a lease is still respected. It shrinks as time passes, reaching zero at
+// zeroAt.
 type gracePeriod struct {
 	mu     sync.Mutex
 	zeroAt time.Time

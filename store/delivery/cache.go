@@ -64,7 +64,7 @@ func (m *memory) mergeCached(rows []Row, readBegan tick) (merged []Row, omitted 
 		case cached != nil && cached.Version == r.Version: // the same ledger, already decoded
 			r.Ledger = cached.Ledger
 			r.writtenAt = cached.writtenAt
-			if r.Own == nil { // the storage may be unable to derive Own if it omitted the ledger
+			if r.Own == nil { // a storage may derive Own from the ledger, which it may have omitted
 				r.Own = cached.Own
 			}
 		case cached != nil && cached.writtenAt > readBegan: // this process wrote it after the read started

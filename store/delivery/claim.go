@@ -14,11 +14,11 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file decides which events a fetch leases. Each strategy in fetch.go obtains some ledgers and then runs a step:
+// This file decides which events a fetch leases. Each strategy in fetch.go obtains some ledgers and then runs a step
+// (one read-modify-write):
 //
 //  1. claimEvents changes the ledgers in memory, one partition at a time, until the fetch has enough events.
-//  2. The store writes the ledgers, though possibly not all of them, since another process may have changed some in the
-//     meantime.
+//  2. The store writes the ledgers, except any that another process has changed in the meantime.
 //  3. keepWritten adds the claims that were written to the fetch's result, and drops the rest.
 //
 // Because its work may be discarded and repeated, claimEvents must not touch the fetch's report. TestFaultAtEachCall
@@ -28,11 +28,10 @@ import (
 type attempt struct {
 	batch *batch // nil if the group is paused or expired is non-empty
 	// expired lists, in ascending order, the partitions with expired leases that this step may not take over. A user's
-	// transaction may have acknowledged those events in notes (notes.go), so fetch_fresh.go runs another step that
-	// reads the notes first.
+	// transaction may have acknowledged those events (notes.go), so fetch_fresh.go runs another step that checks first.
 	expired []int
-	// isIncomplete is true if a claim lacked filter matches or a key because another call got there first, in which
-	// case there may be more to fetch.
+	// isIncomplete is true if a claim lacked filter matches or a key, for example because another call moved the
+	// cursor. There may then be more to fetch.
 	isIncomplete bool
 	sharing      sharing
 }
@@ -48,7 +47,7 @@ type claim struct {
 	claimKeys
 	keyCheck
 
-	// Results. Other calls may change the ledger once it is written, so copy anything that you need later to here.
+	// Results. Other calls may change the ledger once it is written, so copy here whatever you need later.
 	claimed     ledger.Claimed
 	cursorAfter int64
 	isExhausted bool // no new or due events are left
@@ -82,8 +81,9 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired
 	if err != nil {
 		return found{}, nil, err
 	}
-	expectedConflictsBefore := f.expectsConflicts() // if true, the step has read ahead in the log (lookahead.go)
-	f.reportSharing(a.sharing)                      // updates expectsConflicts, even if the swap times out
+	// When it expects conflicts, a step reads ahead in the log, which its retry can reuse (lookahead.go).
+	expectedConflictsBefore := f.expectsConflicts()
+	f.reportSharing(a.sharing) // updates expectsConflicts, even if the swap times out
 	hasReadLog := f.hasFilter(s.config) || s.config.settings.NeedsKeys()
 	if hasReadLog && expectedConflictsBefore && f.expectsConflicts() {
 		// Reading the log took so long that the swap would almost certainly fail. Don't send it, and treat the changes
@@ -123,7 +123,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 			return attempt{}, err
 		}
 	}
-	f.markClaim(s, plan) // the last change to the fencing token
+	f.markClaim(s, plan)
 	a.batch = &batch{plan: plan, maxBytes: r.MaxBytes}
 	for i := 0; i < len(claims) && !plan.Done(); i++ {
 		c := &claims[i]
@@ -177,7 +177,7 @@ func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err 
 		// When one hot key floods the log, most new events have to wait. The claim then reads the keys of Skim extra
 		// events to find other keys, and must not lease events before it knows their keys; see
 		// TestFewFetchesGetPastAFlood.
-		flood := &f.partitions[c.Partition].rows // remembers whether earlier fetches saw a flood
+		flood := &f.partitions[c.Partition].rows
 		c.log.Skim += flood.Skim(c.Ledger)
 		c.log.LateKeys = c.log.LateKeys && flood.AllowsLateKeys(c.Ledger)
 	}
@@ -189,9 +189,9 @@ func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err 
 	return nil
 }
 
-// findExpired returns the partitions with expired leases that this step may not take over. A step may take them over if
-// it has read the acknowledgements from users' transactions (notes.go), which TookLeases indicates, or if the store
-// isn't a Swapper and so has no notes.
+// findExpired returns the partitions with expired leases that this step may not take over, because it hasn't read the
+// acknowledgements from users' transactions (notes.go). Only a Swapper has those, and TookLeases means that they were
+// read.
 func (f *fetch) findExpired(s *step, now time.Time) (partitions []int) {
 	mayTakeExpired := f.swapper == nil || s.write.TookLeases
 	if mayTakeExpired {
@@ -273,7 +273,7 @@ func (f *fetch) keepWritten(s *step, a attempt) found {
 	if b == nil {
 		return result
 	}
-	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // applies to unwritten ledgers too
+	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // even if the ledger wasn't written
 	b.endStep(s)
 	f.noteExhausted(b.claims)
 	for _, c := range b.claims {

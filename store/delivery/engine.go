@@ -92,7 +92,7 @@ type memory struct {
 	allPartitions []int          // 0, 1, 2, …
 	partitions    []partition
 
-	// Each part is safe for concurrent use. Add new fields to the part that is declared in the file that changes them.
+	// Each part is safe for concurrent use. Add a new field to the part whose file uses it.
 	configCache
 	logicalClock
 	fetchHistory

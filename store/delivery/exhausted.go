@@ -20,8 +20,8 @@ func listWork(p *poll) partitionsWithWork {
 	return withWork
 }
 
-// noteFreshRead sets withWork from a step's read, provided that the read covered all of the fetch's partitions and so
-// is as good as a poll.
+// noteFreshRead sets withWork from the ledgers that a step read, provided that the read covered all of the fetch's
+// partitions.
 func (f *fetch) noteFreshRead(s *step, partitions []int) {
 	hasLeftOut := s.hasMore && len(s.ledgers) < len(partitions)
 	if len(partitions) < f.partitionCount || hasLeftOut {

@@ -22,7 +22,7 @@ import (
 // only time. To add a strategy, add a case to both functions, and a TestSimulatedFleet case that is 10% slower without
 // it.
 
-// A strategy is a way to obtain and write ledgers. The swapping strategies need a [Swapper].
+// A strategy is a way to obtain and write ledgers. The compare-and-swap strategies need a [Swapper].
 type strategy int
 
 const (
@@ -46,7 +46,6 @@ type fetchHistory struct {
 	unreturned storeparts.UnreturnedLeases // leases that reached no consumer; the next fetch ends them
 }
 
-// A fetch holds the state of one call to Fetch.
 type fetch struct {
 	*Group
 	request  store.FetchRequest
@@ -104,9 +103,9 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		}
 		return deliveries, err
 	})
-	// Hidden suspects, dead letters and skipped events have already been stored, so no later fetch would report them.
-	// We return any error inside the report, because a caller that retries failed fetches, such as a store wrapper,
-	// would discard the report.
+	// Dead letters, skipped events and reserved poison messages are already stored, so no later fetch would report
+	// them. A caller that retries failed fetches, such as a store wrapper, would discard the report, so we return any
+	// error inside it.
 	hasStoredFindings := report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0
 	if hasStoredFindings {
 		report.Err = err
@@ -198,7 +197,7 @@ func (f *fetch) newQuery(partitions []int) *Query {
 	due := &Due{Start: f.start, Max: f.request.Max, HasFilter: f.hasFilter(f.config.Load())}
 	due.expectsToSkip = due.HasFilter && f.onlySkips.Load()
 	if f.wantsSuspect() {
-		due.Ahead = ledger.SuspectDelay // an earlier fetch hid the suspect by delaying it this long
+		due.Ahead = ledger.SuspectDelay // an earlier fetch reserved the event by delaying it this long
 	}
 	return &Query{Partitions: partitions, Due: due, WithConfig: true, WithBounds: true}
 }

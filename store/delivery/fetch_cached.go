@@ -55,7 +55,7 @@ func (f *fetch) lockCachedLedgers(partitions []int, config *config, now time.Tim
 	for number := range f.newQuery(partitions).InTurn() {
 		p := &f.partitions[number]
 		if !p.swapLock.TryLock() {
-			continue // another call in this process is using the partition, so it won't starve
+			continue // another call in this process is serving the partition, so skipping it is fair
 		}
 		cached := p.takeCached()
 		if cached == nil {

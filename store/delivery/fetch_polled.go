@@ -16,7 +16,7 @@ import (
 // Unless the result shows progress or is marked incomplete, every polled partition must have been tried. Otherwise a
 // consumer would go to sleep while events are due, which TestFetchTriesAgainAfterAConflict checks.
 
-// A poll holds the partitions that have work, with its rows in the order in which the fetch tries them.
+// A poll holds the ledgers that have work, in the order in which the fetch tries them.
 type poll struct {
 	Snapshot
 	query  *Query
@@ -36,7 +36,7 @@ func (f *fetch) claimPolled(ctx context.Context, partitions []int) (result found
 			f.reportIfShorter(&p.Rows[i], p.began)
 		}
 		f.notePolled(p.Rows)
-		if !result.isIncomplete { // otherwise an earlier poll's partitions may still have work
+		if !result.isIncomplete { // after an incomplete result, this poll doesn't show all remaining work
 			f.withWork = listWork(&p)
 		}
 		next, err := f.claimRows(ctx, &p)

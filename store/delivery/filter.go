@@ -17,7 +17,6 @@ import (
 // TestMatchesAreRenewedIfTheCursorGoesBack and TestFaultAtEachCall. pgstore's read_page.sql and lease_live.sql and
 // redisstore's fetch_selected.lua duplicate this logic.
 
-// filterMatches holds the matching events that one fetch has found.
 type filterMatches struct {
 	config      string // the encoded configuration whose filter was used
 	byPartition map[int]*ledger.Selection

@@ -71,7 +71,8 @@ func (k *keyCache) trustFor(version int64, isShared bool) (trust, eventIdentity)
 	switch {
 	case storeHasVersions && k.version == version:
 		return useAtOnce, k.newest
-	// A shared group has to read some keys anyway, so validating the cache costs no extra round trip.
+	// When other processes share the group, we have to read the keys of their events anyway, so validating costs no
+	// extra round trip.
 	case k.known.Len() >= keysWorthACheck, isShared && k.newest.sequence > 0:
 		return useAfterCheck, k.newest
 	default:
@@ -151,12 +152,12 @@ func (k *keyCache) clone() *keyCache {
 func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	// Without waiting rows, other fetches can only have opened new events.
+	// Our keys reach beyond the cursor. Unless other fetches have loaded older events from waiting rows, we therefore
+	// have the key of every event that they took.
 	if l.Cursor() < k.newest.sequence && l.Rows().Count == 0 {
 		return true
 	}
-	// Missing starts by deleting the keys of new events from the copy, so its result includes new events whose keys we
-	// do have.
+	// Missing first evicts the keys of new events from the copy, so it also lists new events whose keys we do have.
 	missing := plan.Missing(k.known.Clone(), l, log)
 	if len(missing) == 0 {
 		return true

@@ -21,7 +21,6 @@ import (
 // events afterwards. See TestManyKeysAreCheckedAfterAFailover and TestKeysChangeDuringAFetch. Keys that are reused from
 // an earlier step bypass learnKeys, so lookahead.go validates them separately.
 
-// partitionKeys holds the key cache that a process's fetches share for one partition.
 type partitionKeys struct {
 	keys atomic.Pointer[keyCache] // may be nil
 }
@@ -51,8 +50,7 @@ func (f *fetch) assignKeys(ctx context.Context, reader Reader, plan *storekit.Fe
 }
 
 // leasesBeforeKeys reports whether the fetch leases new events before reading their keys. That saves a round trip
-// (TestSimulatedFleet/late_keys), except in a shared group, where we have to read the keys of other processes' leases
-// anyway.
+// (TestSimulatedFleet/late_keys), unless other processes hold leases, whose keys we have to read first anyway.
 func (f *fetch) leasesBeforeKeys() bool { return f.options.LateKeys && !f.isShared() }
 
 // learnKeys gives each claim a cache that has all the keys it needs. It uses a single read for all partitions, because
@@ -136,7 +134,6 @@ func listKeysToRead(plan *storekit.Fetch, claims []claim, toCheck map[int]eventI
 	return ranges
 }
 
-// rangeKeys holds the keys that were read for one range.
 type rangeKeys struct {
 	Range
 	keys             []string // one per sequence; empty if the event has no key or is gone

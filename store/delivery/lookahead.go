@@ -8,9 +8,9 @@ import (
 )
 
 // A fetch that loses the race for a ledger retries a few events further on. Reading the log again at that point would
-// double the time that it holds the lock, or make it lose the next swap too. In a shared group, the first step
-// therefore reads filter matches and keys for more events than it needs, and later steps reuse them
-// (TestFetchReadsTheLogOnce).
+// double the time that it holds the lock, or make it lose the next compare-and-swap too. When processes share a group,
+// the first try (step) therefore reads filter matches and keys for more events than it needs, and later steps reuse
+// them (TestFetchReadsTheLogOnce).
 //
 // Reused keys are older than the ledger, so a failover may have replaced their events. A log loses events only at its
 // end, so it is enough to check that the newest of those events is unchanged before anything depends on the keys:
@@ -42,7 +42,6 @@ func (f *fetch) countAhead() int {
 	return min(max(6*f.request.Max, least), most) << min(f.passes, 4)
 }
 
-// saveKeysForReuse saves a claim's keys for the fetch's later steps.
 func (f *fetch) saveKeysForReuse(c *claim) {
 	if f.swapper != nil && !c.log.LateKeys && f.isShared() {
 		f.keysRead[c.Partition] = c.keys.clone()

@@ -31,7 +31,7 @@ type loss struct {
 	ended                     []store.Range // the events whose leases were ended
 	finished, missed, deleted int64         // added to the report's Skipped, Missed and Deleted
 	isShorter                 bool          // some events lie beyond the end of the log
-	last                      int64         // the end of the log
+	last                      int64
 }
 
 // resolveUnread rereads the batch's unread events, and removes those that are really gone. It ignores events that don't

@@ -19,9 +19,10 @@ import (
 // These calls are just cleanup, and may fail or run late. That is safe as long as every step that revokes or takes over
 // leases reads the notes first (Query.TakesLeases). Otherwise it could redeliver an acknowledged event.
 
-// A claimMarker is a [Storage] that allows notes only for the leases of certain fetches; see [storehook.ClaimMark].
+// A claimMarker is a [Storage] that accepts notes only for some leases, which it recognizes by a bit in their fencing
+// token; see [storehook.ClaimMark].
 type claimMarker interface {
-	// MarksClaim reports whether a fetch of up to the given number of events from these ledgers may get notes.
+	// MarksClaim reports whether to set that bit for a fetch of up to the given number of events from these ledgers.
 	MarksClaim(ledgers []*Change, events int) bool
 }
 

@@ -41,11 +41,10 @@ func readAll(ctx context.Context, reader Reader, request ReadRequest) error {
 	return nil
 }
 
-// readProgress tracks which events in a list of ranges have been read.
 type readProgress struct {
 	ranges []Range
 	isRead [][]bool // indexed by range, then by offset within the range
-	events int      // how many have been read
+	events int
 }
 
 func newReadProgress(ranges []Range) readProgress {

@@ -53,7 +53,6 @@ func selectDeadLetters(r store.RepairRequest, partitions []int) (ranges []Range)
 	return ranges
 }
 
-// listRemaining returns the work for the next round.
 func listRemaining(results []storekit.Repaired) (partitions []int, ranges map[int][]store.Range) {
 	ranges = make(map[int][]store.Range)
 	for p := range results {

@@ -43,7 +43,7 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 			return storekit.Repaired{Waiting: moved, Rest: ranges}, err
 		}
 	}
-	// This handles all other actions. Passing c.Last stops Replay and Redrive at the end of the log.
+	// Passing c.Last stops Replay and Redrive at the end of the log.
 	return storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
 }
 
@@ -80,8 +80,8 @@ func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys
 
 // openKeys implements [store.OpenKeys] by reopening the lanes (per-key queues) that a rate limit has postponed. Without
 // keys, it pages through all lanes in the order in which they are due. To reuse the loop in repair.go, it treats the
-// range as a page cursor instead of a range of events: ranges[0].From is the turn at which this page starts, and the
-// result's Rest has the turn for the next page.
+// range as a page cursor: ranges[0].From is the due time at which this page starts, and the result's Rest has the time
+// for the next page.
 func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
 	if len(ranges) == 0 {
 		return storekit.Repaired{}, nil

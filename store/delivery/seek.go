@@ -47,7 +47,6 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 	})
 }
 
-// moveLedger returns a partition's new ledger for a seek.
 func (s *step) moveLedger(ctx context.Context, c *Change, after int64) (*ledger.Ledger, error) {
 	lastTrimmed := c.First - 1
 	moved := ledger.New(max(after, lastTrimmed))

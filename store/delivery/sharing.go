@@ -14,8 +14,8 @@ import (
 
 // This file works out from the ledgers how many processes share a group and whether they are keeping up. Consumers use
 // these figures to space their calls (timing.Pace), so that few calls collide on a ledger. The engine uses them to
-// choose how it reads and writes, and to size the grace period (busy.go). A wrong figure only costs time. Stores
-// without compare-and-swap aren't across a network, so they report no figures.
+// choose how it reads and writes, and to size the grace period for expired leases (busy.go). A wrong figure only costs
+// time. Stores without compare-and-swap are local, so they report no figures.
 
 const (
 	// A fetch must leave at least backlogEvents behind for us to call it a backlog, rather than a burst that idle
@@ -25,7 +25,6 @@ const (
 	manyOthers = 3
 )
 
-// peers counts the other processes in a group.
 type peers struct {
 	tag    uint16       // embedded in each fencing token to identify this process's leases
 	others atomic.Int64 // how many had leases at the last fetch

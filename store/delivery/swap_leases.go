@@ -57,7 +57,7 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	defer g.watchLedgers(ctx)()
 	q.WithConfig = q.WithConfig || g.writesDependOnConfig()
 	retries := backoff{isUrgent: c.isUrgent}
-	if g.expectsConflicts() { // the cache is probably stale, so there is no point in locking it
+	if g.expectsConflicts() { // with many processes, the cache is probably stale
 		return g.repeatSteps(ctx, q, c.edit, retries)
 	}
 	isLocked, err := g.waitForOwnCalls(ctx, c)
@@ -67,7 +67,7 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	if isLocked {
 		defer g.unlockPartitions(c.query.Partitions)
 	}
-	if q.TakesLeases { // we must read any acknowledgements from the handlers' transactions
+	if q.TakesLeases { // the cache lacks acknowledgements from handlers' transactions
 		return g.repeatSteps(ctx, q, c.edit, retries)
 	}
 	written, err := g.swapLeases(ctx, c)

@@ -29,7 +29,6 @@ func (s *step) rowsOf(c *Change) (waiting.Source, error) {
 	return nil, nil //nolint:nilnil // a ledger without rows needs none
 }
 
-// newRowStorage bundles everything that package waiting needs for one partition.
 func (m *memory) newRowStorage(reader Reader, partition int, rows waiting.Source) waiting.Storage {
 	readHashes := func(ctx context.Context, wanted []ledger.Range, receive func(int64, uint64)) error {
 		ranges := make([]Range, len(wanted))
