@@ -93,8 +93,8 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	merged.Rate = mergeRate(merged.Rate, wanted.Rate)
 	merged.RatePerKey = mergeRate(merged.RatePerKey, wanted.RatePerKey)
 	merged.MaxAttempts = cmp.Or(wanted.MaxAttempts, merged.MaxAttempts)
-	// A limit on attempts, or the lack of an ordering, turns StrictOrder off. Neither can be an error here, because an
-	// earlier release may have stored one beside the field that it does not know.
+	// StrictOrder needs an ordering and unlimited attempts, and is otherwise turned off. We can't return an error,
+	// because an earlier release that doesn't know StrictOrder may have stored such a combination.
 	canBeStrict := merged.MaxAttempts < 0 && merged.Ordering != rheo.OrderingNone
 	merged.StrictOrder = canBeStrict && (merged.StrictOrder || wanted.StrictOrder)
 	merged.MinRetryDelay = cmp.Or(wanted.MinRetryDelay, merged.MinRetryDelay)

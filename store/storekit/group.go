@@ -83,11 +83,12 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 	const (
 		overdue = 10 * time.Second
-		// These constants are copied from waiting/position.go. A Due of up to lastPosition is a position in line. Such
-		// a row is always due, and the value says since when, in units of 16 microseconds.
+		// Copied from waiting/position.go. A Due of up to lastPosition means that the rows have no delay, and is the
+		// time at which they were queued, in units of 16 microseconds.
 		microsecondsPerPosition = 16
 		lastPosition            = 1 << 48
-		// Copies from waiting/idle_keys.go. A Due between these bounds is in seconds, and says that keys are idle.
+		// Copied from waiting/idle_keys.go. A Due between these bounds is in seconds, and means that the last fetch
+		// found idle keys with a backlog.
 		firstMarkedDue, lastMarkedDue = 1 << 29, 1 << 33
 	)
 	rows := l.Rows()

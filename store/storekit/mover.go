@@ -25,7 +25,7 @@ const (
 
 const (
 	moveInterval    = 20 * time.Millisecond // the pause between steps on a busy stream
-	crowdedInterval = 50 * time.Millisecond // the period of the steps while each moves many events
+	crowdedInterval = 50 * time.Millisecond // the time between steps while each moves many events
 	maxMoveInterval = time.Second           // beyond this backoff the mover exits, and consumers' polls take over
 	moveTimeout     = 3 * time.Second
 )

@@ -9,7 +9,7 @@ import (
 // second, and more than four times in a row. The zero value is ready to use. It is safe for concurrent use.
 type Pace struct {
 	mu   sync.Mutex
-	owed time.Time // how long the stream would have to stay idle to bring its average down to 40 per second
+	owed time.Time // until when the stream would have to stay idle to average 40 per second
 }
 
 // Add counts one occurrence, and reports whether the stream is busy.

@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// For a query by time, a store may have to scan events in a different order from the result's. Page keeps only the best
-// so far, so finding the first 100 of a million events needs only about 200 in memory.
+// For a query by time, a store may have to scan events in a different order from the result's. Page keeps only the
+// events that sort first, so finding the first 100 of a million needs only about 200 in memory.
 
 // PageSize counts a page's events and bytes, to tell when it has reached [store.MaxPageBytes]. The zero value is an
 // empty page.

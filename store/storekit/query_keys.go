@@ -12,7 +12,7 @@ import (
 // nil if the index cannot help, because the query names no keys, names more than 100, or includes events without a
 // key.
 func (q *QueryPlan) Keys() []string {
-	const most = 100 // because every page of the result looks up all the keys
+	const most = 100 // limited because every page of the result looks up all the keys
 	for _, p := range q.Where {
 		if p.Field != "key" || p.Op != "=" && p.Op != "in" || len(p.Values) > most {
 			continue

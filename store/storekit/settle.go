@@ -43,7 +43,7 @@ func NewSettle(r store.SettleRequest, g Group, now time.Time) *Settle {
 	return s
 }
 
-// findPart preallocates a new part for the settlements in rest that belong to its partition.
+// findPart returns a partition's part. If it has to create one, it sizes it for that partition's settlements in rest.
 func (s *Settle) findPart(partition int, rest []store.Settlement) *settlePart {
 	for i := range s.parts {
 		if s.parts[i].partition == partition {

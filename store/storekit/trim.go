@@ -2,8 +2,8 @@ package storekit
 
 import "github.com/rheo-go/rheo/store"
 
-// Retention removes events in small steps, to keep transactions short. A step uses up its limit on one partition after
-// another.
+// Retention removes a limited number of events per call, to keep transactions short. The first partitions use up the
+// limit first.
 
 // PlanTrim returns the sequence number through which to trim each partition and the total number of events to
 // remove, given each partition's first and last sequence numbers. Anything beyond the request's limit is left for
