@@ -61,8 +61,8 @@ func parseTree(text string) (tree any, err error) {
 	return tree, err
 }
 
-// addUnknown copies into next the fields that stored has but known lacks. The argument known is stored after a round
-// trip through the struct, so these are the fields that this release does not know.
+// addUnknown copies into next the fields that this release does not know. It finds them by comparing stored with known,
+// which is the same document after a round trip through the struct.
 func addUnknown(stored, known, next any) any {
 	switch stored := stored.(type) {
 	case map[string]any:

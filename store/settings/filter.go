@@ -10,9 +10,9 @@ import (
 )
 
 // Suppose that a deploy adds a handler, so the program's filter gains a type. If nobody raised the revision, or if the
-// deploy is a rollback to a lower one, the stored filter would skip every event of that type. Since a wider filter loses
-// nothing, a program adds its types to the stored ones whatever its revision, and it takes a higher revision to remove
-// one. The result is the same in whichever order processes with the same revision start.
+// deploy is a rollback to a lower one, the stored filter would skip every event of that type. Since a wider filter
+// loses nothing, a program adds its types to the stored ones whatever its revision, and it takes a higher revision to
+// remove one. The result is the same in whichever order processes with the same revision start.
 //
 // However, an operator may have narrowed the filter on purpose, and a restart must not undo that. A filter that was set
 // by a call without a revision is therefore pinned, until a call with a higher revision sets a filter.
@@ -58,7 +58,8 @@ func covers(wide, narrow rheo.Filter) bool {
 	return firstErr == nil && secondErr == nil && match.Covers(first, second)
 }
 
-// isPinned also consults the last change, because earlier releases set filters without updating FilterOrigin.
+// isPinned reports whether programs must not widen the filter. It also consults the last change, because earlier
+// releases set filters without updating FilterOrigin.
 func (g Group) isPinned() bool {
 	if !g.hasLastChanged("Filter") {
 		return g.FilterOrigin.IsPinned

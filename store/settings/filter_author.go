@@ -35,7 +35,8 @@ func (g Group) filterRole() string {
 	if g.filterAuthor.Role != "" && g.filterAuthor.Digest == digestFilter(&g.Filter) {
 		return g.filterAuthor.Role
 	}
-	// A change that left the filter unpinned had a revision, and the command-line tool never passes one.
+	// Without a valid record, infer the role: an unpinned filter (filter.go) was set by a call with a revision, which
+	// the command-line tool never passes.
 	if g.hasLastChanged("Filter") && !g.isPinned() {
 		return changes.Program
 	}

@@ -66,8 +66,9 @@ func ChangeHistory(change store.HistoryChange) GroupEdit {
 	}
 }
 
-// setSkips stores the skipped spans with their causes. Because some stores read the whole document on every fetch, it
-// forgets the oldest filters if there is no room for them, which makes a trace less certain but never wrong.
+// setSkips stores the skipped spans along with the filter that skipped each. Because some stores read the whole
+// document on every fetch, it forgets the oldest filters if there is no room for them, which makes a trace less certain
+// but never wrong.
 func setSkips(h *store.History, skips map[string]map[int]store.Span) {
 	const maxBytes = 4096
 	maps.DeleteFunc(skips, func(_ string, spans map[int]store.Span) bool { return len(spans) == 0 })

@@ -11,8 +11,8 @@ import (
 // A document records its last change, such as "MaxAttempts from 25 to 3, by billing-7 at 09:00". The record is not only
 // for display: isPinned and filterRole rely on its time, and on the setting names "Filter" and "Revision".
 
-// describeChange returns the record of a change. It returns nil if there is no trace, because such a call did not come
-// from a client and has no author.
+// describeChange returns the record of a change. It returns nil if trace is nil, because such a call did not come from
+// a client and has no author.
 func describeChange[C any](trace *changes.Trace[C], before, after C) *rheo.ConfigChange {
 	if trace == nil {
 		return nil
