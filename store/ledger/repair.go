@@ -22,7 +22,7 @@ const ReasonGivenUp = "given up by hand"
 // circuit breaker, and returns the number affected. The ranges must be ascending and disjoint.
 func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
-		// ^ An event whose circuit breaker delay was cut short (isWoken) has a non-zero At, but is already due.
+		// An event whose circuit breaker delay was cut short (isWoken) has a non-zero At, but is already due.
 		waitsForRetry := run.Attempt > 0 && run.At != dueAtOnce && !run.isWoken()
 		if waitsForRetry || run.isHeld() {
 			n += run.len()
