@@ -294,7 +294,7 @@ func concurrentAppendsInConflict(s *subject) {
 	equal(s, "events", len(log), rounds+rounds*callers)
 	for _, e := range log {
 		if caller, shared := successes[e.ID]; shared {
-			s.checkJSON(e.Payload, caller) // a second success would have added a second digit
+			s.checkJSON(e.Payload, caller) // a second successful caller would have added its digit
 		}
 	}
 }

@@ -114,7 +114,6 @@ func (b *benchmark) reportRate() {
 	b.ReportAllocs()
 }
 
-// appendShared divides the appending of b.N events among concurrent callers.
 func (b *benchmark) appendShared(callers, batch int) {
 	var left atomic.Int64
 	left.Store(int64(b.N))

@@ -13,7 +13,7 @@ import (
 // Some guarantees apply to every call, such as honoring its context and reporting a missing stream or group. This file
 // lists all the calls, so that a single case can check such a guarantee for each of them.
 
-// A call has valid arguments, so it succeeds if the stream and the group exist.
+// A call is one API operation with valid arguments, so it succeeds if the stream and the group exist.
 type call struct {
 	name  string // starts with "Store." if the call bypasses the client
 	needs scope

@@ -60,7 +60,6 @@ func Changes() map[string]Change {
 	}
 }
 
-// settleChanged settles four events, each with a different outcome.
 func settleChanged(ctx context.Context, s rheo.Store, leased []*rheo.Delivery) error {
 	r := store.SettleRequest{Stream: changedStream, Group: changedGroup}
 	for i, outcome := range []store.Outcome{store.Acknowledge, store.Retry, store.Reject, store.Release} {

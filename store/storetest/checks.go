@@ -44,7 +44,7 @@ func (s *subject) checkInvalid(what string, err error, field string) {
 	}
 }
 
-// checkMissing fails the test unless err reports that the "stream" or "group", as named by missing, does not exist.
+// checkMissing fails the test unless err says that missing ("stream" or "group") does not exist.
 func (s *subject) checkMissing(what string, err error, missing string) {
 	s.Helper()
 	s.checkError(what, err, rheo.ErrNotFound)

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Round-robin scheduling moves a whole backlog into per-key queues. An autoscaler must still see that backlog if more
-// processes would help, and should not see it otherwise. Stores may estimate, so these cases allow a wide margin.
+// Round-robin scheduling moves a whole backlog into per-key queues. GroupInfo.Claimable, which autoscalers read, must
+// include that backlog only if more processes would help. Stores may estimate, so these cases allow a wide margin.
 
 const queuedBacklog = 600
 
@@ -97,7 +97,7 @@ func piledUpKeysAreClaimable(s *subject) {
 func busyKeysAreNotClaimable(config rheo.GroupConfig, keys, handlers int) func(*subject) {
 	return func(s *subject) {
 		s.queueBacklog(config, keys)
-		s.ack(s.fetchInTurn(1, store.MaxBatch, nil)...) // a smaller consumer has left keys idle
+		s.ack(s.fetchInTurn(1, store.MaxBatch, nil)...) // fetching only one event leaves the other keys idle
 		s.fetchInTurn(handlers, store.MaxBatch, nil)
 		s.checkBacklogIsNotClaimable()
 	}

@@ -11,7 +11,7 @@ import (
 // A group reports every unfinished event in exactly one of five counts: not reached, ready, in flight, waiting for a
 // time, or waiting for its key.
 
-// fiveCounts also includes claimable, the number of events that another consumer could take.
+// fiveCounts holds those five counts, plus the number of events that another consumer could claim.
 type fiveCounts struct{ notReached, ready, inFlight, forTime, forKey, claimable int64 }
 
 func (s *subject) checkFiveCounts(when string, want fiveCounts) {
@@ -52,7 +52,7 @@ func fiveCountsFollowEvents(s *subject) {
 }
 
 func fiveCountsOfManyRetries(s *subject) {
-	const events = 300 // enough that a store moves them out of its ledger
+	const events = 300 // enough that a store switches to its structure for many waiting events
 	s.createStream(1, "g")
 	s.fillPartition(0, events)
 	s.settleAll(store.Settlement{Outcome: store.Retry, Reason: "boom", Delay: time.Hour}, s.fetchEvents("g", events))

@@ -8,9 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// When many events in a partition are waiting, a store moves them into a different structure: rows outside the ledger,
-// or lanes on Redis. Because every feature must also work in that state, the "crowded" group reruns cases from other
-// groups on a [crowdedStore]. For example, "seek/all leases end" becomes "crowded/seek - all leases end".
+// When many events in a partition are waiting, a store moves them into a different structure, such as separate rows.
+// Every feature must also work in that state, so the "crowded" cases rerun other cases on a [crowdedStore], which adds
+// a hidden "crowd" of delayed events. For example, "seek/all leases end" becomes "crowded/seek - all leases end".
 
 // With -short, only one in every crowdedSample crowded cases runs.
 const crowdedSample = 8
@@ -80,7 +80,8 @@ func crowdedCases(groups []group) (cases []testCase) {
 	return cases
 }
 
-// runCrowded doesn't report a skip when the store lacks a feature, because the case's first run has already done so.
+// runCrowded passes instead of skipping if the store lacks a feature, because the original case already reports the
+// skip.
 func runCrowded(s *subject, tc testCase) {
 	if slices.ContainsFunc(tc.needs, func(a ability) bool { return !a.has(s) }) {
 		s.Logf("the case does not apply to this store")

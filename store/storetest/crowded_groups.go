@@ -13,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// These methods of crowdedStore keep the crowd waiting in every group, and hide it from all results. crowded.go
-// explains why.
+// The crowd is a set of delayed events at the start of each partition (see crowded.go). These methods keep it waiting
+// in every group, and hide it from all results.
 
 func (c crowdedStore) EnsureGroup(ctx context.Context, stream, name string, config rheo.GroupConfig, after []int64) error {
 	existing, err := c.Store.Groups(ctx, stream, name)
@@ -34,8 +34,8 @@ func (c crowdedStore) Seek(ctx context.Context, stream, group string, after []in
 	return c.openCrowd(ctx, stream, group)
 }
 
-// openCrowd makes the crowd wait in a group that has no pending events. It skips groups with OrderingPartition, which
-// the crowd would block, and partitions whose crowd has been trimmed.
+// openCrowd delays the crowd in a group that was just created or repositioned. It skips groups with OrderingPartition,
+// which the crowd would block, and partitions whose crowd has been trimmed.
 func (c crowdedStore) openCrowd(ctx context.Context, stream, group string) error {
 	groups, err := c.Store.Groups(ctx, stream, group)
 	if err != nil || groups[0].Config.Ordering == rheo.OrderingPartition {
@@ -81,9 +81,9 @@ func (c crowdedStore) delayAgain(ctx context.Context, stream, group string, part
 	return nil
 }
 
-// parkWaiting makes the store move the case's waiting events into the structure that holds the crowd. Only a fetch
-// triggers that move, so parkWaiting refetches one event of the crowd. It skips a partition if that fetch could return
-// one of the case's events, and leaves the move to the case's next fetch.
+// parkWaiting makes the store move the test case's waiting events into the same structure as the crowd. Only a fetch
+// triggers that move, so parkWaiting refetches one event of the crowd. It skips partitions in which one of the case's
+// events is due, because the fetch could take that event.
 func (c crowdedStore) parkWaiting(ctx context.Context, stream, group string, partitions []int) error {
 	for _, partition := range partitions {
 		crowd, others, err := c.listPending(ctx, stream, group, partition)
@@ -130,8 +130,8 @@ func (c crowdedStore) Groups(ctx context.Context, stream string, names ...string
 	return infos, err
 }
 
-// hideCrowd rewrites info as if the group had no crowd. The real frontier is stuck before the crowd, so the frontier
-// that the case expects has to be derived from the pending events.
+// hideCrowd rewrites info as if the group had no crowd. The unfinished crowd keeps the real frontier (committed offset)
+// from advancing, so the case's frontier is derived from the pending events.
 func (c crowdedStore) hideCrowd(ctx context.Context, info *rheo.GroupInfo) error {
 	var sums rheo.GroupInfo
 	for i := range info.Partitions {
@@ -166,8 +166,8 @@ func (c crowdedStore) hideCrowd(ctx context.Context, info *rheo.GroupInfo) error
 	return nil
 }
 
-// Fetch sets OpenFirst to keep the order that the cases expect. In a crowded partition, new events would otherwise get
-// half of each fetch.
+// Fetch sets OpenFirst so that redeliveries come before new events, as the cases expect. In a crowded partition, new
+// events would otherwise get half of each fetch.
 func (c crowdedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	r.OpenFirst = true
 	deliveries, report, err := c.Store.Fetch(ctx, r)
@@ -200,7 +200,7 @@ func (c crowdedStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 
 func (c crowdedStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	r.Settlements = slices.Clone(r.Settlements)
-	var delayed []int // partitions with a delayed settlement
+	var delayed []int
 	for i := range r.Settlements {
 		s := &r.Settlements[i]
 		s.Lease.Sequence = shift(s.Lease.Sequence)

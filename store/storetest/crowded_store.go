@@ -17,7 +17,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// crowdSize is chosen so that more than ledger.FewDelayed events are waiting even while one of the crowd is in flight.
+// crowdSize stays above ledger.FewDelayed, the threshold for moving waiting events, even with one event in flight.
 const crowdSize = ledger.FewDelayed + 2
 
 // crowdedStore starts each partition with a crowd: events that are delayed for a year in every group. It hides them by
@@ -27,7 +27,6 @@ const crowdSize = ledger.FewDelayed + 2
 // The methods for groups are in crowded_groups.go.
 type crowdedStore struct{ rheo.Store }
 
-// crowdedScheduler is a crowdedStore that also implements rheo.Scheduler.
 type crowdedScheduler struct {
 	crowdedStore
 	rheo.Scheduler
@@ -103,7 +102,7 @@ func (c crowdedStore) OnDrop(report func(context.Context, store.DroppedEvent)) {
 	}
 }
 
-// findStream returns the stream's real description, which includes the crowd.
+// findStream returns the underlying store's StreamInfo, without subtracting the hidden events.
 func (c crowdedStore) findStream(ctx context.Context, name string) (rheo.StreamInfo, error) {
 	infos, err := c.Store.Streams(ctx, name)
 	if err != nil || len(infos) == 0 {

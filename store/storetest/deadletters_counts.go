@@ -49,7 +49,8 @@ func deadLetterCountFollows(s *subject) {
 	s.noError(group.Delete(s.Context()))
 }
 
-// checkLastFailedNow also accepts a zero LastFailedAt, unless the store implements rheo.LastDeadLetterReader.
+// checkLastFailedNow checks that the group's LastFailedAt is now. It may be zero if the store does not implement
+// rheo.LastDeadLetterReader.
 func (s *subject) checkLastFailedNow() {
 	s.Helper()
 	if at := s.groupInfo("g").LastFailedAt; !at.IsZero() || hasInterface[rheo.LastDeadLetterReader](s.store) {

@@ -67,7 +67,8 @@ func drainWithFailure(s *subject, ordering rheo.Ordering, waiting int64) {
 	s.checkDrain(handler, rheo.DrainResult{Finished: waiting})
 }
 
-// drainOverrun relies on a release preserving the last error, and on RetryNow cancelling the release's delay.
+// drainOverrun imitates a handler that ran past Drain's deadline, whose event the next Drain must handle last. This
+// relies on a release preserving the last error, and on RetryNow cancelling the release's delay.
 func drainOverrun(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})

@@ -145,7 +145,7 @@ func delayedLeaveAShare(s *subject) {
 	}
 }
 
-// Twenty keys import two batches each, which is enough to fill every fetch. Five small keys come last.
+// Twenty keys have two batches of events each, enough to fill every fetch. Five keys with one event each come last.
 func serveSmallKeys(s *subject, config rheo.GroupConfig) {
 	const largeKeys, smallKeys, batchSize = 20, 5, 50
 	const backlog = 2 * largeKeys * batchSize

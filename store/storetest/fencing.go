@@ -272,7 +272,7 @@ func (s *subject) checkLateOrFetch(useLease func(*rheo.Delivery) error) {
 			s.Fatalf("the second consumer got %d events, and the first got the error %v", len(second), refused)
 		}
 		if refused == nil {
-			_ = s.tryAck(s.store, first[0]) // only a renewed lease is left to settle
+			_ = s.tryAck(s.store, first[0]) // fails if useLease acknowledged instead of renewing
 		}
 		s.ack(second...)
 		s.fillPartition(0, 1)

@@ -100,8 +100,8 @@ func (s *subject) checkBatchesAfter(losses []loss) {
 	}
 }
 
-// checkBatchAfter causes the loss and then settles events first to last in one call. The store must refuse the lost
-// leases, and other consumers' leases must stay valid.
+// checkBatchAfter causes the loss and then settles the sequences first through last in one call. The store must refuse
+// the lost leases, and other consumers' leases must stay valid.
 func (s *subject) checkBatchAfter(l loss, outcome store.Outcome, first, last int) {
 	s.Helper()
 	what := fmt.Sprintf("%s of %d to %d after %s", outcome, first, last, l.name)

@@ -115,7 +115,7 @@ func groupHasFilter(s *subject) {
 		},
 	}
 	s.createGroup("g", rheo.GroupConfig{Filter: filter})
-	s.createGroup("g", rheo.GroupConfig{}) // must keep the filter
+	s.createGroup("g", rheo.GroupConfig{}) // an empty config must not remove the filter
 	got := s.groupInfo("g").Config.Filter
 	equal(s, "filter", fmt.Sprint(got), fmt.Sprint(filter))
 }

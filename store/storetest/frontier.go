@@ -138,7 +138,6 @@ func groupCountsWaits(s *subject) {
 	equal(s, "events put off", info.PutOff, 2)
 }
 
-// checkCounts requires a stream with a single partition.
 func (s *subject) checkCounts(when, group string, inFlight, retrying, dead int64) {
 	s.Helper()
 	info := s.groupInfo(group)

@@ -106,7 +106,7 @@ func settleGivenUp(s *subject, outcome store.Outcome) {
 
 func giveUpWaitingAndLeased(s *subject) {
 	s.createStream(1, "g")
-	const failing = 300 // enough that a store may move them out of its ledger
+	const failing = 300 // enough that a store may switch to its structure for many waiting events
 	s.fillPartition(0, failing)
 	s.retry("down", time.Hour, s.fetchEvents("g", failing)...)
 	s.fillPartition(0, 2)

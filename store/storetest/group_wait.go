@@ -167,7 +167,7 @@ func waitBesidePausedKey(s *subject) {
 }
 
 func waitAmongMany(s *subject) {
-	const failed = 1200 // enough that a store moves them out of its ledger
+	const failed = 1200 // enough that a store switches to its structure for many waiting events
 	s.createWaiting(rheo.GroupConfig{}, failed, "ab")
 	events := s.readPartition(0)
 	s.replay("g", where("sequence", "=", failed/2))
@@ -208,7 +208,7 @@ func waitByID(s *subject) {
 	s.checkInvalid("an event without an ID", s.tryWait(rheo.Event{Key: "alice"}), "ID")
 }
 
-// A store may forget an ID earlier than its event, as Redis does after two days.
+// A store may drop an ID from its index while the event is still in the log, as Redis does after two days.
 func waitByOldID(s *subject) {
 	s.createStream(1, "g")
 	events := []rheo.Event{{ID: "o-1", Key: "alice"}, {ID: "o-2", Key: "bob"}, {ID: "without a key"}}
@@ -321,7 +321,7 @@ func waitForPosition(s *subject) {
 	s.checkWaits(forPosition(rheo.End), "event 1 of partition 1 is waiting for a retry, after attempt 1 has failed: down")
 
 	result := s.beginWait(s.Context(), forPosition(rheo.End))
-	s.fillPartition(0, 1) // after the position
+	s.fillPartition(0, 1) // WaitFor must ignore this later event
 	s.repair("g", store.GiveUp, nil)
 	s.noError(result())
 }

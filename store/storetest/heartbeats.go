@@ -126,7 +126,7 @@ func (s *subject) startProcess(st rheo.Store, name string, groups ...string) (st
 		}))
 	}
 	stop = func() {
-		// Stop them one at a time, because the last consumer could time out while waiting for another's heartbeat to be
+		// Stop the consumers one at a time, because the last one could time out waiting for another's heartbeat to be
 		// saved.
 		for _, stopConsumer := range stops {
 			s.noError(stopConsumer())
@@ -169,9 +169,8 @@ func (s *subject) describeProcesses(group string) string {
 	return strings.Join(lines, ", ")
 }
 
-// tickingStore advances the fake clock by the real time that has elapsed before each save. A heartbeat contains times
-// that the process measured with the real clock, which would appear too early on a slow machine if the store's clock
-// stood still.
+// Before each save, tickingStore advances the fake clock by the elapsed real time. Processes measure the times in a
+// heartbeat with the real clock, so on a slow machine a frozen store clock would make them appear too early.
 type tickingStore struct {
 	rheo.Store
 	store.HeartbeatKeeper

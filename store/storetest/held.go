@@ -16,8 +16,8 @@ var (
 	holdKeeper = ability{"rheo.HoldKeeper", func(s *subject) bool { return hasInterface[rheo.HoldKeeper](s.store) }}
 )
 
-// These cases cover "held" events, which the consumer's circuit breaker has deferred, and which store.Wake makes due
-// again; see [store.Settlement].Held.
+// These cases cover "held" events, which a consumer's circuit breaker has deferred, and which store.Wake makes due
+// early; see [store.Settlement].Held. A "hold" records which key or type a process is deferring.
 func heldCases() []testCase {
 	cases := []testCase{
 		{name: "the mark lasts until the next fetch", run: markLastsUntilFetch},
@@ -133,7 +133,7 @@ func wakeFreesPartition(s *subject) {
 	equal(s, "marks", describeMarks(s.fetchNext("g", 1, 2, 3)), "w--")
 }
 
-// A held event whose delay simply runs out is delivered without the rest of its key, because it will probably fail
+// When a held event's delay runs out, it is delivered without its key's other events, because it will probably fail
 // again. A wake means that the key has recovered, so its events should catch up in one fetch.
 func wokenEventsComeTogether(s *subject) {
 	s.createStream(1)

@@ -136,7 +136,6 @@ type groupHistory struct {
 	infos      []recordedInfo
 }
 
-// history records all calls on a case's stream.
 type history struct {
 	*subject
 	partitions int
@@ -225,7 +224,6 @@ func (p process) renewBatch(g *groupHistory, duration time.Duration, deliveries 
 	return nil
 }
 
-// settleBatch applies settlements[i] to deliveries[i].
 func (p process) settleBatch(g *groupHistory, deliveries []*recordedDelivery, settlements []store.Settlement) error {
 	for i := range deliveries {
 		settlements[i].Lease = deliveries[i].Lease

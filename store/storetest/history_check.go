@@ -179,8 +179,8 @@ func (c *historyCheck) checkLeaseUse(d *recordedDelivery, list []*recordedDelive
 	}
 }
 
-// mayBeDeliveredAgain reports whether another fetch may have ended d's lease before the call returned, either by
-// redelivering the event or by marking it as a suspect (see strikes.go).
+// mayBeDeliveredAgain reports whether another fetch may have ended d's lease before the call returned, by redelivering
+// the event or by marking it as a suspected poison message (see strikes.go).
 func (c *historyCheck) mayBeDeliveredAgain(d *recordedDelivery, list []*recordedDelivery, call span) bool {
 	if maxStrikes(list) >= 2 {
 		return slices.ContainsFunc(c.fetches, func(f span) bool {

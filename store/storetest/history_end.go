@@ -23,7 +23,7 @@ func (c *historyCheck) mayBeFinished(at place, until int64) bool {
 	})
 }
 
-// maxStrikes returns an upper bound on the strikes (see strikes.go) that these deliveries have given their event.
+// maxStrikes returns an upper bound on the event's strikes, the score that expired leases add to (see strikes.go).
 func maxStrikes(list []*recordedDelivery) (strikes int) {
 	for _, d := range list {
 		switch {
@@ -146,7 +146,7 @@ func (c *historyCheck) checkInfos() {
 	}
 }
 
-// highestDelivered derives the group's cursor from its counts. The events beyond the cursor are the unfinished ones
+// highestDelivered derives the highest delivered sequence from the counts. The events after it are the unfinished ones
 // that are neither in flight nor retrying.
 func highestDelivered(p rheo.PartitionInfo) int64 {
 	return p.Last - (p.Unfinished - p.InFlight - p.Retrying)

@@ -130,7 +130,7 @@ func deadLetterFreesKey(s *subject) {
 	s.checkDeadLetters("g", 1)
 }
 
-// Event 1 crashes its process twice, which makes it a suspect (see strikes.go).
+// Event 1 crashes its process twice, which makes it a suspected poison message (see strikes.go).
 func suspectHoldsKey(s *subject) {
 	s.createKeyed("aab")
 	for range 2 {
@@ -188,8 +188,8 @@ func lostKeyStaysLost(s *subject) {
 	s.fetchUpTo(10, 2)
 }
 
-// The expired leases are first noticed by a fetch for suspects. By then, event 1 has been in flight during two crashes,
-// but event 2 during only one.
+// A fetch for suspected poison messages is the first to notice the expired leases. By then, event 1 has been in flight
+// during two crashes, but event 2 during only one.
 func oneStrikeBehindSuspect(s *subject) {
 	s.createKeyed("aa")
 	s.fetchUpTo(1, 1)
@@ -202,7 +202,7 @@ func oneStrikeBehindSuspect(s *subject) {
 	s.fetchUpTo(1, 2)
 }
 
-// Event 1 becomes a suspect when a lease that it shares with event 2 expires.
+// Event 1 becomes a suspected poison message when a lease that it shares with event 2 expires.
 func lostSuspectStaysLost(s *subject) {
 	s.createKeyed("aa")
 	s.fetchUpTo(1, 1)

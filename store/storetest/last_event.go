@@ -17,7 +17,7 @@ func lastEventCases() []testCase {
 	}
 }
 
-// following returns a settlement of d that is conditional on before being finished.
+// following returns a settlement of d that takes effect only if the event before is finished.
 func following(before, d *rheo.Delivery, outcome store.Outcome) store.Settlement {
 	return store.Settlement{Lease: d.Lease, Outcome: outcome, After: before.Sequence}
 }

@@ -33,7 +33,7 @@ func commitLate(s *subject, outcome store.Outcome) {
 		s.fillPartition(0, 100)
 		s.failAll(100)
 		s.fillPartition(0, 1)
-		s.ack(s.fetchNext("g", 102)...) // this fetch moves the waiting events out of the ledger
+		s.ack(s.fetchNext("g", 102)...) // makes the store move the 100 retries to separate rows
 	}
 	effects := 0
 	if late.Commit() == nil {

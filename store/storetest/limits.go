@@ -67,7 +67,6 @@ func (s *subject) swapLimits(swaps ...store.LimitSwap) []bool {
 	return stored
 }
 
-// readLimits returns the records sorted by ID.
 func (s *subject) readLimits(r store.ReadLimitsRequest) []store.LimitRecord {
 	s.Helper()
 	r.LimitGroup = s.limitGroup()
@@ -239,7 +238,7 @@ func keyPauseIsShown(s *subject) {
 func keyWithoutEventsIsErased(s *subject) {
 	s.createStream(1, "g")
 	s.noError(s.stream.Group("g").PauseKey(s.Context(), "ann", "unpaid", time.Time{}))
-	// This filter selects only some of the key's events, so the key itself must stay.
+	// This filter selects only some of the key's events, so the pause must still name the key.
 	_, err := s.stream.Erase(s.Context(), rheo.Filter{Keys: []string{"ann"}, Types: []string{"login"}})
 	s.noError(err)
 	s.checkLimits(rheo.Limit{Key: "ann", Kind: rheo.LimitPause, Reason: "unpaid"})

@@ -10,9 +10,9 @@ import (
 )
 
 // These cases check that a deliverable event is never held up by a clock that was set back, by its key's backlog, or by
-// a fetch that hid it as a suspect before any consumer could take it.
+// the handling of suspects, which are suspected poison messages (see strikes.go).
 
-// fetchSkipping repeats a fetch from group "g" for as long as it only skips events.
+// fetchSkipping fetches from group "g" until it gets events or nothing is due.
 func (s *subject) fetchSkipping(r store.FetchRequest) []*rheo.Delivery {
 	s.Helper()
 	for {

@@ -41,8 +41,8 @@ func RunModel(t *testing.T, c Config) {
 type eventState int
 
 const (
-	waiting eventState = iota // for its next attempt
-	leased                    // though the lease may have expired
+	waiting eventState = iota // waiting for its next attempt
+	leased                    // the lease may have expired
 	finished
 	dead
 )
@@ -53,11 +53,11 @@ type modelEvent struct {
 	failed  int       // number of failed attempts
 	at      time.Time // the next attempt if waiting, or the lease's expiry if leased
 	reason  string    // from the last retry or rejection
-	expired bool      // a lease has expired since, so the store may have changed the reason
+	expired bool      // a lease has expired since reason was set, so the store may have changed it
 	lease   store.Lease
-	strikes int // excludes an expired lease that no fetch has noticed yet
-	// A fetch that reports a suspect (see strikes.go) hides it until hiddenUntil. unsure means that the model can't
-	// tell whether a fetch noticed this event, so it may still be visible and its expired lease may still be usable.
+	strikes int // see strikes.go; excludes an expired lease that no fetch has noticed yet
+	// A fetch that finds a suspected poison message ends its expired lease and hides it until hiddenUntil. unsure means
+	// that the model can't tell whether a fetch has done so.
 	hiddenUntil time.Time
 	unsure      bool
 }
@@ -121,7 +121,6 @@ func (g *modelGroup) validFor(d *rheo.Delivery) *modelEvent {
 	return e
 }
 
-// model is the expected state of a stream and its groups.
 type model struct {
 	*subject
 	rng      *rand.Rand
@@ -134,7 +133,7 @@ const modelPartitions = 3
 
 func runModel(s *subject) { newModel(s).run(s.scaleCount(1200)) }
 
-// runWaitingModel starts with enough delayed events that a store may move them out of its ledger.
+// runWaitingModel starts with enough delayed events that a store may switch to its structure for many waiting events.
 func runWaitingModel(s *subject) {
 	const n = mostInOrder + 16
 	m := newModel(s)

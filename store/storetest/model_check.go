@@ -60,8 +60,8 @@ func (m *model) checkGroup(g *modelGroup) {
 	equalList(m.subject, "dead letters of group "+g.name, got, sortIDs(wantDead))
 }
 
-// forgetPassed removes from ahead the erased events that the store no longer lists as pending. It has to ask, because
-// with OrderingKey the store may skip them in any order.
+// forgetPassed removes from modelPartition.ahead the erased events that the store has skipped. It must ask the store,
+// because with OrderingKey they may be skipped in any order.
 func (m *model) forgetPassed(g *modelGroup, p int) {
 	m.Helper()
 	pending := m.readPendingPages(g.name, store.MaxBatch)
@@ -71,8 +71,8 @@ func (m *model) forgetPassed(g *modelGroup, p int) {
 	})
 }
 
-// expectInfo returns the counts that the store must report for the partition. Events that the next fetch will
-// dead-letter may or may not count as retrying, so it follows gotRetrying on that point.
+// expectInfo returns the counts that the store must report for the partition. A store may count events that the next
+// fetch will dead-letter as retrying, so expectInfo includes them if gotRetrying does.
 func (p *modelPartition) expectInfo(number int, log *modelLog, gotRetrying int64, now time.Time) rheo.PartitionInfo {
 	retrying := int64(len(p.ahead))
 	spent := int64(0)

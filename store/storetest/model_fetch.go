@@ -12,12 +12,12 @@ import (
 // A store has some freedom in what a fetch returns, so the model cannot predict the exact result. Instead, it computes
 // which events are due, and checks that the fetch returned only those, in a permitted order.
 
-// findable lists, in sequence order, the due events and the suspects (see strikes.go) that an ordinary fetch can find
-// in a partition.
+// findable lists, in sequence order, the due events and the suspected poison messages (see strikes.go) that an ordinary
+// fetch can find in a partition.
 type findable struct {
 	due      []int64
 	suspects []*modelEvent
-	behind   []*modelEvent // suspects behind an earlier event, which a store may hide with the rest
+	behind   []*modelEvent // suspects blocked by an earlier event; a store may hide them too
 }
 
 func (m *model) findDue(g *modelGroup, p int) (f findable) {
@@ -57,7 +57,6 @@ func (m *model) findDue(g *modelGroup, p int) (f findable) {
 	return f
 }
 
-// findDueByKey is findDue for a group with OrderingKey.
 func (m *model) findDueByKey(g *modelGroup, p int, open []int64) (f findable) {
 	now := m.clock.Now()
 	part := g.partitions[p]

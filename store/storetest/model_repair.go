@@ -58,7 +58,7 @@ func (m *model) expectRepair(
 				if e.state == waiting && now.Before(e.at) {
 					e.at = now
 					must++
-				} else { // already due, unless it is a hidden suspect
+				} else { // already due, but may count if hidden as a suspected poison message
 					e.unsure = true
 					may++
 				}
@@ -120,7 +120,7 @@ func (m *model) checkPending(g *modelGroup) {
 			if e.expired && got.LastError == "" {
 				want.LastError = ""
 			}
-			if !e.isSuspect(now) { // a hidden suspect may report a later time
+			if !e.isSuspect(now) { // a suspected poison message may be hidden until later
 				m.checkTime(what+"until", got.Until, want.Until)
 			}
 			got.Until = time.Time{}

@@ -144,8 +144,8 @@ func (g *modelGroup) resetProgress(logs []modelLog) {
 	}
 }
 
-// learnPassed advances the model's cursor to the store's, where a fetch could have moved it without delivering
-// anything: past erased events, or with OrderingKey, past events that are waiting behind their key.
+// learnPassed advances the model's cursor to the store's. A fetch can move the cursor without delivering anything: past
+// erased events or, with OrderingKey, past events that are waiting behind their key.
 func (p *modelPartition) learnPassed(l *modelLog, cursor int64, keyed bool) {
 	for p.cursor < cursor && keyed {
 		p.passEvent(p.cursor+1, l)

@@ -83,7 +83,7 @@ func (m *model) settleSome(g *modelGroup) {
 		if delay > 0 {
 			delay += time.Second / 4
 		}
-		if d.Lease.Alone { // a fetch for suspects may ignore a short delay
+		if d.Lease.Alone { // a fetch with Alone set may ignore a short delay
 			delay = 0
 		}
 		batch[i] = store.Settlement{

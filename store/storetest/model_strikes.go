@@ -6,7 +6,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This part of the model tracks strikes and suspects, which strikes.go explains.
+// This file models poison message detection (see strikes.go). Expired leases add "strikes" to an event. At two it is a
+// "suspect", which ordinary fetches report and then hide, and at ten it is dead-lettered.
 
 // strikesAt returns the event's strikes, including those for a lease that has expired by now.
 func (e *modelEvent) strikesAt(now time.Time) int {
@@ -108,8 +109,8 @@ func (m *model) checkNoneSpent(g *modelGroup, partitions []int) {
 	}
 }
 
-// recordSuspects checks a fetch's SuspectDue flag, passed as reported, and hides the suspects if it was set. The
-// argument all is true if the fetch must have examined every event.
+// recordSuspects checks reported, a fetch's SuspectDue flag, and hides the suspects if it is set. all is true if the
+// fetch must have examined every event.
 func (m *model) recordSuspects(g *modelGroup, suspects []*modelEvent, reported, all bool) {
 	m.Helper()
 	now := m.clock.Now()
@@ -125,8 +126,8 @@ func (m *model) recordSuspects(g *modelGroup, suspects []*modelEvent, reported, 
 		m.Fatalf("group %s: a fetch has reported suspects: %v, but the model has %d, visible: %v", g.name, reported, len(suspects), must)
 	}
 	for _, e := range suspects {
-		// A store may keep one deadline for all of a partition's suspects, so a report can extend the time for which
-		// the already hidden ones stay hidden.
+		// A store may hide all of a partition's suspects until one shared deadline, so a report can extend it for those
+		// already hidden.
 		if reported {
 			e.unsure = !all || !surelyVisible(e)
 			e.hiddenUntil = now.Add(30 * time.Second)

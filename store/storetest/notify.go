@@ -69,7 +69,6 @@ func findDueGroups(s *subject) {
 	expect("new", "lost", "busy", "retry")
 }
 
-// watchStream subscribes to the stream's notifications until the case ends.
 func (s *subject) watchStream() <-chan struct{} {
 	hints, stop := s.store.(store.Notifier).Notify(s.stream.Name())
 	s.Cleanup(stop)

@@ -148,7 +148,7 @@ func (s *subject) createPending() *rheo.Delivery {
 	return d[2]
 }
 
-// everything selects all the events of a case that has two small partitions.
+// everything selects sequences 1 to 100 in partitions 0 and 1.
 var everything = map[int][]store.Range{0: {{From: 1, To: 100}}, 1: {{From: 1, To: 100}}}
 
 func retryNowEndsWait(s *subject) {

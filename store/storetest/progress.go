@@ -61,8 +61,8 @@ func progressOutlastsFailures(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// A job that runs for days will see enough unrelated crashes to look like a poison message, unless each step clears its
-// strikes.
+// A job that runs for days will see enough unrelated crashes to look like a poison message, unless each step resets the
+// crash count.
 func stepClearsStrikes(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
@@ -120,7 +120,7 @@ func eraseRemovesProgress(s *subject) {
 func keyWaitsForLastStep(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
-	const others = 300 // enough that a store may move them out of its ledger
+	const others = 300 // enough that a store may switch to its structure for many waiting events
 	s.appendEvents(make([]rheo.Event, others)...)
 	s.retry("down", time.Hour, s.fetchEvents("g", others)...)
 	s.appendEvents(rheo.Event{ID: "export", Key: "acme"}, rheo.Event{ID: "mail", Key: "acme"})

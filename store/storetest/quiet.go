@@ -52,7 +52,6 @@ func findQuietGroups(s *subject) {
 	expect()
 }
 
-// checkQuiet checks that a group with a pending event is not reported as quiet.
 func (m *model) checkQuiet(g *modelGroup) {
 	m.Helper()
 	finder, ok := m.store.(store.QuietFinder)

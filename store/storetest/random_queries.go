@@ -253,7 +253,7 @@ func randomQueries(s *subject) {
 		}
 	}
 	const (
-		most   = 400 // queries
+		most   = 400 // maximum number of queries
 		enough = 100 // total matches required
 	)
 	found := 0

@@ -65,8 +65,8 @@ func replayFromSequence(s *subject) {
 	s.ack(s.fetchAll("g", 1, 2, 3, 4, 5, 6)...)
 }
 
-// Of 200 events, 150 have been delivered, and the frontier is at 10. A replay from 120 must not affect events 11 to
-// 119.
+// Of 200 events, 150 have been delivered, and the committed offset is 10. A replay from 120 must not affect events 11
+// to 119.
 func replayAboveFrontier(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 200)
@@ -205,8 +205,8 @@ func replayTwice(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// countSeparate returns how many non-adjacent events a case should use. For a store with UnlimitedWaiting, that is more
-// than a ledger can hold.
+// countSeparate returns how many non-adjacent events a case should use. With UnlimitedWaiting, that exceeds the usual
+// limit on unfinished ranges.
 func (s *subject) countSeparate() int {
 	if s.config.UnlimitedWaiting {
 		return s.scaleCount(ledger.DefaultMaxRuns + 100)

@@ -49,7 +49,8 @@ func (s *subject) createKept(waiting int) {
 	equal(s, "events removed", s.trimStream(), int64(n-10))
 }
 
-// appendAndHandle is like createKept, but lets the caller choose which events wait, and doesn't trim.
+// appendAndHandle is like createKept, but appends n events, lets the caller choose which of them wait, and doesn't
+// trim.
 func (s *subject) appendAndHandle(n int, waits func(sequence int64) bool) {
 	s.Helper()
 	s.createStream(1)
@@ -149,7 +150,7 @@ func backlogStaysInLog(s *subject) {
 	s.checkCopies(21)
 }
 
-// Enough events are waiting that a store may move them out of its ledger, and the restart clears any cached keys.
+// With this many waiting events, a store may switch to a different structure. The restart clears any cached keys.
 func keptKeepsOrder(s *subject) {
 	s.createKept(100)
 	if s.guarantees().Durable {
@@ -188,7 +189,7 @@ func keptIsErased(s *subject) {
 	equal(s, "events erased by ID", erase(rheo.Filter{IDs: []string{"0-23"}}), 1)
 	s.checkKept(3, 43, 63)
 	s.clock.Advance(2 * time.Hour)
-	s.ack(s.fetchNext("g", 3)...) // its retained copy stays until the next trim
+	s.ack(s.fetchNext("g", 3)...) // event 3's retained copy stays until the next trim
 	equal(s, "events erased by their metadata", erase(where("metadata.tenant", "=", "t-17")), 3)
 	read, err := s.tryRead(s.store, 0, 0, 1)
 	s.noError(err)

@@ -109,7 +109,6 @@ func (s *subject) runInGoroutine(f func()) {
 	<-done
 }
 
-// recorder is a reporter that records a case's outcome.
 type recorder struct {
 	name string
 

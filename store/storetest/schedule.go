@@ -503,7 +503,7 @@ func openTransactionHoldsFew(s *subject) {
 	s.schedule(s.laterEvents(time.Hour, "later")...)
 	first := s.beginTx()
 	second := s.beginTx()
-	for i, tx := range []Transaction{first, second} { // both names fall into the same index gap
+	for i, tx := range []Transaction{first, second} { // both names fall into one index gap, so a gap lock would block
 		cancelled, err := s.stream.CancelTx(s.Context(), tx.Tx, "", fmt.Sprint("missing ", i))
 		s.noError(err)
 		equal(s, "cancelled", cancelled, false)

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A search by time uses time marks to skip parts of the log. These cases check that it never skips a matching event,
-// even if timestamps are out of order.
+// A search by time skips blocks of the log using time marks, which record each block's oldest and newest timestamp. It
+// must never skip a matching event, even if timestamps are out of order.
 
 var searchStart = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -60,7 +60,6 @@ func searchLongLog(s *subject) {
 	}
 }
 
-// removeSome trims and erases some events in partition 0, and returns the remaining events.
 func (s *subject) removeSome(all []rheo.Event) []rheo.Event {
 	s.Helper()
 	const (

@@ -65,7 +65,7 @@ func groupRevisionAppliesOnce(s *subject) {
 	current := rheo.GroupConfig{MaxAttempts: 5, Filter: rheo.Filter{Types: []string{"placed", "refunded"}}, Revision: 2}
 	s.createGroup("g", old)
 	s.createGroup("g", current)
-	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 50}) // an operator
+	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 50}) // an operator's change, which has no revision
 	want := s.groupInfo("g").Config
 	equal(s, "max attempts", want.MaxAttempts, 50)
 	equal(s, "revision", want.Revision, 2)

@@ -234,7 +234,6 @@ func (s *subject) queryIDs(filter rheo.Filter, options rheo.QueryOptions) []stri
 	return idsOf(events)
 }
 
-// allIDs returns the IDs of all events, in log order.
 func (s *subject) allIDs() []string {
 	s.Helper()
 	return s.queryIDs(rheo.Filter{}, rheo.QueryOptions{})

@@ -173,7 +173,7 @@ func (s *subject) consumeByReceiver(model *readModel) {
 	}
 }
 
-// consumeInTx acknowledges each event before it can fail, so that the rollback has something to undo.
+// consumeInTx calls AckTx before the handler can fail, so that the rollback has something to undo.
 func (s *subject) consumeInTx(model *readModel) {
 	s.drainWith(rheo.NewConsumer(s.groupToDrain(), func(ctx context.Context, d *rheo.Delivery) error {
 		tx := s.beginTx()

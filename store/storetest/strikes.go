@@ -42,8 +42,8 @@ func (s *subject) makeSuspects(n int, groups ...string) {
 	}
 }
 
-// endAlone lets the leases of n suspects per group expire twice while they are alone, so that the next fetch
-// dead-letters them.
+// endAlone simulates n suspects per group each crashing their process twice more, which takes them to ten strikes. The
+// next fetch dead-letters them.
 func (s *subject) endAlone(n int, groups ...string) {
 	s.Helper()
 	for range 2 {

@@ -99,7 +99,6 @@ func (s *subject) closeStore(st rheo.Store) {
 	}
 }
 
-// reopenStore closes and reopens the store, as a restart would.
 func (s *subject) reopenStore() {
 	s.Helper()
 	if s.config.Reopen == nil {

@@ -160,7 +160,7 @@ func idAfterCommit(s *subject) {
 	equal(s, "type of the event", s.readPartition(0)[0].Type, "placed")
 }
 
-// The backlog is larger than the number of committed events to which a store assigns sequences in one step.
+// A store assigns sequences to committed events in batches, and this backlog is larger than one batch.
 func backlogInOrder(s *subject) {
 	s.createStream(1)
 	var want []string

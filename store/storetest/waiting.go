@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// In these cases, so many events are waiting that a store may move them out of its ledger into a separate structure.
+// In these cases, so many events are waiting that a store may move them into a separate structure.
 func waitingCases() []testCase {
 	return []testCase{
 		{name: "retries do not stop the partition", run: retriesStopNothing},
@@ -35,7 +35,7 @@ func (s *subject) manyWaiting() int {
 	return 1200
 }
 
-// appendCycle appends n events to partition 0, cycling through the characters of keys for their keys.
+// appendCycle appends n events to partition 0, using the characters of keys in rotation as their keys.
 func (s *subject) appendCycle(n int, keys string) {
 	s.Helper()
 	events := make([]rheo.Event, n)

@@ -183,7 +183,7 @@ func warnOfDeadLetter(s *subject) {
 		s.expireLeases()
 	}
 	for range 2 {
-		s.fetchAll("g") // marks the event as a suspect
+		s.fetchAll("g") // marks the event as a suspected poison message
 		equalList(s, "suspect", sequencesOf(s.fetchOnce("g", store.FetchRequest{Alone: true})), []int64{1})
 		s.expireLeases()
 	}
