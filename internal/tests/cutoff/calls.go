@@ -18,15 +18,15 @@ type call struct {
 	isLarge     bool // see Config.WithLargeCalls
 	// hasFewWaiting makes the setup cheaper by leaving out most of its waiting events.
 	hasFewWaiting bool
-	// changesSettings makes the other process use the group before describing it, because describing it would refresh
-	// any stale cache.
+	// changesSettings makes the other process consume events before it reads the group's state, because that read would
+	// refresh any stale cache.
 	changesSettings bool
 	// isLong marks a call that takes hundreds of commands on a server, where only -cutoff.all tries every one.
 	isLong bool
 	// runsAlone marks a call that refuses to run concurrently with itself.
 	runsAlone bool
-	// checkCut checks the state after an interruption, before the call is repeated. Setting it also makes Run lose
-	// replies up to the call's last command. Optional.
+	// checkCut checks the state after an interruption, before the call is repeated. If it is set, Run also drops the
+	// replies to all commands after the first write. Optional.
 	checkCut func(s *setup, where string)
 	// describe reports changes that setup.describe doesn't show. Optional.
 	describe func(s *setup) []string
@@ -109,7 +109,7 @@ func pause(ctx context.Context, _ *setup, by process) error {
 	return by.group.Pause(ctx, "maintenance", time.Time{})
 }
 
-// pauseAndThrottle both pauses and throttles the group, since Resume ends both.
+// Resume ends both a pause and a throttle, so pauseAndThrottle sets up both.
 func pauseAndThrottle(s *setup) {
 	s.must(pause(s.t.Context(), s, s.other))
 	state := limitState{ThrottledUntil: s.start.Add(time.Hour).UnixMicro()}
@@ -233,7 +233,7 @@ func trimNothing(ctx context.Context, s *setup) error {
 	return err
 }
 
-// spreadPerson puts the person's data in the remaining places that an erasure must cover: a scheduled event, and dead
+// spreadPerson adds the key person to the remaining places that an erasure must cover: a scheduled event, and dead
 // letters that have been trimmed from the log.
 func spreadPerson(s *setup) {
 	scheduleSome(s)
@@ -246,7 +246,7 @@ func erase(ctx context.Context, _ *setup, by process) error {
 	return err
 }
 
-// rejectPerson stores new error texts that mention the person.
+// rejectPerson stores new error texts that mention the key being erased.
 func rejectPerson(ctx context.Context, s *setup) error {
 	var settlements []store.Settlement
 	for _, d := range s.held {
@@ -259,8 +259,8 @@ func rejectPerson(ctx context.Context, s *setup) error {
 
 func deleteGroup(ctx context.Context, _ *setup, by process) error { return by.group.Delete(ctx) }
 
-// addAllRecords adds the remaining kinds of record that a deletion must remove: scheduled events, a limit and a time
-// mark.
+// addAllRecords adds the remaining kinds of record that a deletion must remove: scheduled events, a paused key and a
+// time index entry.
 func addAllRecords(s *setup) {
 	scheduleSome(s)
 	pausePerson(s)
@@ -299,7 +299,7 @@ func eraseManyKeys(ctx context.Context, _ *setup, by process) error {
 // stranger is a key that has no events in the stream.
 const stranger = "kim"
 
-// nameStranger records that key in a limit and in a circuit breaker's hold.
+// nameStranger stores the key stranger in a pause and in a circuit breaker's record.
 func nameStranger(s *setup) {
 	s.must(s.other.group.PauseKey(s.t.Context(), stranger, "has not paid", time.Time{}))
 	holds := []rheo.Hold{{Kind: rheo.HoldKey, Key: stranger, Reason: "declined", Since: s.start}}

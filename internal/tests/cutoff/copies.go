@@ -62,7 +62,7 @@ func importSource(ctx context.Context, s *setup, by process) error {
 // checkStandIns checks that no consumer can receive the placeholder event that an import appends for an erased ID.
 func checkStandIns(s *setup, where string) {
 	s.t.Helper()
-	if s.config.Clock.Now().After(time.Now()) { // an import sets the end of its pause by the real clock
+	if s.config.Clock.Now().After(time.Now()) { // the import's pause is timed by the real clock
 		return
 	}
 	ids := make([]string, partitions)

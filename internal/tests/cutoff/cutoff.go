@@ -76,7 +76,7 @@ type disturbance struct {
 	// repeats the call itself.
 	losesAnswer bool
 	rival       rival
-	// The rival acts this many commands before the last one.
+	// lead is how many commands before the cut the rival acts.
 	lead int
 }
 
@@ -206,8 +206,8 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 				t.Errorf("%s: the call has changed something, but its error is: %v\n%s", where, err, difference)
 			}
 			if d.rival == nobody || c.call.compete == nil {
-				// Reuse the setup. The next try serves as the repetition, and the default rival can renew its lease
-				// again.
+				// Nothing has changed, so reuse the setup: the next try repeats the call, and the default rival, a
+				// lease renewal, can run again.
 				continue
 			}
 		}
@@ -223,7 +223,7 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 	return firstWrite
 }
 
-// chooseStride returns the distance from this command to the next one to cut at.
+// chooseStride returns how many commands later the next try cuts the call off.
 func (c *callTest) chooseStride(command int) int {
 	switch {
 	case *tryAll:

@@ -106,7 +106,7 @@ func (c *Cutter) AfterCommand() error {
 	}
 	p.cancel()
 	if p.losesAnswer {
-		return context.Canceled // a network error would make drivers back off
+		return context.Canceled // drivers would back off after a network error
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (c *cutConn) Read(b []byte) (int, error) {
 		return n, err
 	}
 	if lost := c.cutter.AfterCommand(); lost != nil {
-		_ = c.Close() // the call gets the error below instead
+		_ = c.Close()
 		return 0, &net.OpError{Op: "read", Net: "tcp", Err: lost}
 	}
 	return n, err

@@ -107,7 +107,7 @@ type limitState struct {
 	PauseReason    string `json:"pause_reason,omitempty"`
 }
 
-// describeLimits reads the raw records, because Group.Limits doesn't show a limit until it has been announced.
+// describeLimits reads the raw records, because Group.Limits hides a limit until AnnounceLimits has been called.
 func (s *setup) describeLimits(g *rheo.GroupInfo) []string {
 	s.t.Helper()
 	request := store.ReadLimitsRequest{LimitGroup: store.LimitGroup{Stream: s.name, Group: g.Name}, Latest: 10}

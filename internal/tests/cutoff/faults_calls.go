@@ -26,7 +26,7 @@ var eventCalls = []call{
 	{name: "fetch a poison message", prepare: loseLeases(4), run: fetchWith(store.FetchRequest{})},
 	{name: "fetch that parks", prepare: failMany, run: fetchWith(store.FetchRequest{})},
 	{name: "settle", run: settleWith(store.Acknowledge, store.Retry, store.Reject, store.Release)},
-	// More dead letters than fit into MongoDB's ledger document.
+	// More dead letters than MongoDB keeps in the partition's progress document.
 	{name: "reject many", prepare: holdMore(600), run: settleWith(store.Reject)},
 	{name: "renew", run: renewHeld},
 	{name: "seek", run: seekInStore},
@@ -54,7 +54,7 @@ const smallLog = 11
 
 type runner = func(ctx context.Context, s *setup, by process) error
 
-// appendIDs returns a call that distributes its events over the first spread partitions.
+// appendIDs returns a call that appends the IDs round-robin to partitions 0 to spread-1.
 func appendIDs(spread int, expected map[int]int64, ids ...string) runner {
 	return func(ctx context.Context, s *setup, by process) error {
 		var events []rheo.Event
@@ -134,7 +134,7 @@ func holdMore(n int) func(*setup) {
 	}
 }
 
-// failMany leaves so many retries that the next fetch moves them out of the ledger.
+// failMany leaves so many retries waiting that the next fetch moves them to separate rows.
 func failMany(s *setup) {
 	holdMore(manyWaiting)(s)
 	s.must(s.settleAll(s.t.Context(), s.caller, s.held, store.Retry))

@@ -19,12 +19,12 @@ import (
 )
 
 // This file looks for check-then-act races, in which a call acts on a decision that another call has since invalidated.
-// For each pair of acts, and for n = 1, 2, 3 and so on, it runs a trial:
+// For each pair of operations ("acts"), and for n = 1, 2, 3 and so on, it runs a trial:
 //
-//  1. The first act runs until its nth stop, such as the moment before its nth command.
-//  2. The second act runs in another process, until it returns or blocks on a lock held by the first.
-//  3. Both acts run to completion.
-//  4. The groups finish their events, and the recorded history must satisfy every guarantee.
+//   1. The first act is suspended at its nth "stop", such as just before its nth command.
+//   2. The second act runs in another process, until it returns or blocks on a lock held by the first.
+//   3. Both acts run to completion.
+//   4. The groups finish their events, and the recorded history must satisfy every guarantee.
 //
 // No step depends on timing, so a slow machine runs the same trials.
 

@@ -11,10 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// To add an act, write a method that makes its calls, and that records in the history what docs/guarantees.md promises
-// and allows afterwards.
+// An act is one of the two operations that a trial interleaves. To add one, write a method that makes its calls, and
+// records in the history what docs/guarantees.md promises and allows afterwards.
 
-// act is something that a consumer, an operator or a deploy does.
 type act struct {
 	name string
 	run  func(*actor, context.Context) error
@@ -22,7 +21,8 @@ type act struct {
 	prepare func(*actor, context.Context) error
 	// needs reports whether a store supports the act. Optional.
 	needs func(Peer) bool
-	// isCompound marks an act that is made up of other acts. It adds no new stops, so it only runs second in a pair.
+	// isCompound marks a sequence of other acts. It only runs second in a pair, because suspending it would test
+	// nothing new.
 	isCompound bool
 }
 
@@ -156,8 +156,9 @@ func (a *actor) checkUnreadable(ctx context.Context, ids []string) error {
 	return nil
 }
 
-// reopen makes a call that causes the selected events to be redelivered. A concurrent trim may have come first, so the
-// promise covers only events that are still in the log afterwards. Events that were unfinished remain owed regardless.
+// reopen runs call, a replay or a seek, and records that the selected events must be redelivered. A concurrent trim may
+// have come first, so this covers only events still in the log afterwards. Unfinished events must be delivered
+// regardless.
 func (a *actor) reopen(ctx context.Context, call func() error, isSelected func(*rheo.Event) bool) error {
 	began := nextTick()
 	var owed []rheo.Event
@@ -274,7 +275,7 @@ func (a *actor) switchLayout(ctx context.Context) error {
 	return a.peer.Switch(ctx, a.trial.name, groupName)
 }
 
-// listOutside returns two events per partition, for staging or scheduling.
+// listOutside returns two events per partition, to append in a transaction or to schedule.
 func listOutside(prefix string) (events []rheo.Event) {
 	for i := range 2 * partitions {
 		events = append(events, rheo.Event{ID: fmt.Sprint(prefix, i), Key: keyOf[i%partitions], Type: orderType})
@@ -355,7 +356,7 @@ func (a *actor) widenAndSeek(ctx context.Context) error {
 	if err := a.setTypes(ctx, orderType, noteType, refundType); err != nil {
 		return err
 	}
-	const after = oldEvents // the filtered fixture's cursor, so that only the filter changes
+	const after = oldEvents // where the filtered group already is, so that only the filter changes
 	isSkipped := func(e *rheo.Event) bool { return e.Sequence > 0 && e.Sequence <= after }
 	isOwed := func(e *rheo.Event) bool { return e.Sequence > after }
 	return a.seek(ctx, rheo.Position(fmt.Sprint(after, ".", after)), isOwed, isSkipped)

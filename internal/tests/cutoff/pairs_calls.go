@@ -12,7 +12,7 @@ import (
 
 // These are the producer and consumer calls that acts are built from. Each records its result in the history.
 
-// noteConfirmed records events that the store has accepted.
+// noteConfirmed records that the group must receive these stored events, if its filter selects them.
 func (a *actor) noteConfirmed(since tick, events ...rheo.Event) {
 	for i := range events {
 		a.history.edit(events[i], func(r *record) {
@@ -89,7 +89,7 @@ func (a *actor) settleEvents(
 	ctx context.Context, group string, deliveries []*rheo.Delivery, handle func(*rheo.Delivery) store.Settlement,
 ) error {
 	inTx := slices.IndexFunc(deliveries, func(d *rheo.Delivery) bool { return d.ID == a.trial.txEvent })
-	if inTx >= 0 && group == groupName { // safe to settle early, as it is first in its key
+	if inTx >= 0 && group == groupName { // no earlier event has its key, so it can be settled first
 		if err := a.acknowledgeInTx(ctx, deliveries[inTx]); err != nil {
 			return err
 		}

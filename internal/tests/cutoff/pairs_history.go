@@ -25,16 +25,16 @@ func nextTick() tick { return tick(ticks.Add(1)) }
 
 // record is the history of one event in one group.
 type record struct {
-	event rheo.Event // has no sequence while it is scheduled or staged
+	event rheo.Event // has no sequence until it reaches the log
 
-	owedSince   tick // it must be acknowledged after this tick; 0 if it is optional
-	bannedSince tick // no fetch that starts after this tick may return it; 0 for no ban
-	isExcused   bool // an act allows the group to skip it
+	owedSince   tick // the event must be acknowledged after this tick; 0 if it need not be
+	bannedSince tick // fetches that start after this tick must not return the event; 0 for no ban
+	isExcused   bool // the group may skip the event
 	reopenings  int  // number of acts that may each cause one redelivery
-	isOrdered   bool // it must be handled after its key's earlier events
+	isOrdered   bool // must be handled after its key's earlier events
 	mayComeLate bool // its key's later events may overtake it, as after a redrive
 
-	fetchedAt tick // start of the last fetch that returned it
+	fetchedAt tick // start of the last fetch that returned the event
 	handledAt tick // just before its last acknowledgement
 	ackedAt   tick // just after its last acknowledgement
 	acks      int

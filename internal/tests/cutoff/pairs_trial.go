@@ -13,12 +13,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each trial gets a new stream with events in every state. This file fills the stream before the two acts, and drains
-// it afterwards. Both partitions look like this:
+// Each trial interleaves two operations ("acts") on a new stream with events in every state. This file fills the stream
+// beforehand and drains it afterwards. Both partitions look like this:
 //
 //	1 to 10    trimmed, with retained copies of a dead letter and a waiting event
-//	11 to 100  finished, except for few enough events that a trim can pass them
-//	then       in a crowded fixture, enough waiting events to move them out of the ledger
+//	11 to 100  finished, except for a few, which are too few to block a trim
+//	then       in a crowded fixture, so many waiting events that they move to separate rows
 //	last       new events
 
 // A fixture is a kind of group. Each one exercises different code paths in the stores.
@@ -79,7 +79,6 @@ func withSequences(sequences ...int) (filter rheo.Filter) {
 	return filter
 }
 
-// trial is one interleaving of two acts.
 type trial struct {
 	config        *PairConfig
 	fixture       fixture
@@ -96,12 +95,12 @@ type actor struct {
 	process
 	peer    Peer
 	trial   *trial
-	history *history // that of groupName
+	history *history // histories[groupName]
 
 	// The actor's act sets these fields for the end of the trial.
 	fetched         []*rheo.Delivery
 	hasNewGroup     bool
-	amend           func(*record) // applied to every record, including the other act's
+	amend           func(*record) // applied to every record after both acts have finished
 	amendsAllGroups bool
 	verify          func(ctx context.Context) error // checks a promise that isn't about deliveries
 }
@@ -130,7 +129,7 @@ func (t *trial) isSelected(e *rheo.Event) bool {
 	return types == nil || slices.Contains(types, e.Type)
 }
 
-// fill works through the first process, so that its caches are as full as possible.
+// fill sets up the stream through the first process, to warm that process's caches.
 func (t *trial) fill(ctx context.Context) error {
 	a := t.first
 	if err := a.store.EnsureStream(ctx, t.name, rheo.StreamConfig{Partitions: partitions, MaxEvents: maxEvents}); err != nil {
@@ -192,7 +191,7 @@ func (t *trial) handleOldEvents(ctx context.Context) error {
 		}
 		return t.first.settleEvents(ctx, groupName, settled, settleByState)
 	})
-	t.config.Clock.advance(2 * time.Second) // makes the retries in state due become due
+	t.config.Clock.advance(2 * time.Second) // past the one-second retry delay of state due
 	return err
 }
 

@@ -19,8 +19,8 @@ import (
 // A call can only leave a partial change behind if there is something to change, so each try starts with a stream that
 // has events in every state: finished, leased, waiting, dead and new.
 
-// setup is a fresh stream with two partitions and one group. In the first partition, enough events are waiting that the
-// store moves them out of its ledger into rows.
+// setup is a fresh stream with two partitions and one group. In the first partition, so many events are waiting that
+// the store moves them to separate rows.
 type setup struct {
 	t             *testing.T
 	config        *Config
@@ -50,7 +50,7 @@ const (
 	partitions = 2
 	// person is a key that has events in every state.
 	person = "ada"
-	// manyWaiting is enough waiting events to be moved out of a ledger.
+	// manyWaiting is enough waiting events that a store moves them to separate rows.
 	manyWaiting = 70
 	// byNeighbor is the type of the events that the other process appends during the call.
 	byNeighbor = "neighbor"
@@ -180,7 +180,7 @@ func (s *setup) fetchAll(by process) (all []*rheo.Delivery) {
 	return all
 }
 
-// newSettlement mentions the key in its reason, as handlers' errors often do.
+// newSettlement mentions the key in its reason, as handlers' errors often do, so that an erasure has to remove it.
 func newSettlement(d *rheo.Delivery, outcome store.Outcome) store.Settlement {
 	settlement := store.Settlement{Lease: d.Lease, Outcome: outcome}
 	if outcome != store.Acknowledge {
@@ -198,8 +198,7 @@ func (s *setup) settle(ctx context.Context, by process, settlements []store.Sett
 	return err
 }
 
-// compete does the other process's competing work. By default it renews a lease, which writes to one of the two
-// ledgers.
+// compete does the other process's competing work. By default it renews a lease, which writes to one partition's state.
 func (s *setup) compete() error {
 	if s.call.compete != nil {
 		return s.call.compete(s.t.Context(), s)
