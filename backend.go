@@ -84,7 +84,7 @@ func newBackend(s Store, observer observe.Observer) *backend {
 func (b *backend) bind(tx Tx) (*backend, error) {
 	var bound Store
 	var err error
-	for layer := range wrapped.Layers(b.direct.store) { // our own transactions bind only to an unwrapped store
+	for layer := range wrapped.Layers(b.direct.store) { // our stores' transactions cannot bind to a wrapper
 		bound, err = tx.Bind(layer)
 		if !errors.Is(err, ErrUnsupported) {
 			break
@@ -123,8 +123,8 @@ func (b *backend) unsupported(action string) error {
 		ErrUnsupported, b.storeType(), action)
 }
 
-// ignoreUnsupported is needed because a store can implement a method but forward it to a process that doesn't support
-// it, as filestore may.
+// ignoreUnsupported treats ErrUnsupported like a missing optional interface. A store such as filestore may have a
+// method, yet forward the call to a process that lacks it.
 func ignoreUnsupported(err error) error {
 	if errors.Is(err, ErrUnsupported) {
 		return nil

@@ -40,8 +40,8 @@ func (b *backend) Unschedule(ctx context.Context, r store.ScheduleRequest, event
 	}, describeCount)
 }
 
-// AppendScheduled reports the number of appended events as its Count, which package rheootel adds to its metric of
-// appended events when it sees this operation's name.
+// AppendScheduled reports the number of appended events to the observer, because package rheootel adds this operation's
+// Count to its metric of appended events.
 func (b *backend) AppendScheduled(ctx context.Context, stream string, events []ScheduledEvent) (int, error) {
 	if err := b.checkScheduler(); err != nil {
 		return 0, err

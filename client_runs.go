@@ -56,7 +56,7 @@ func (c *Client) removeRun(r *consumer.Run) {
 		last.Stop()
 	}
 	if r.IsDrain() && (r.HasWorked() || !isStoreDown) {
-		// HasOutage stays true for a few seconds after a dropped connection, so the store may be reachable after all.
+		// Try even if the store seems down, because HasOutage stays true for a few seconds after a dropped connection.
 		hasReachedStore := c.recordDrain(r)
 		isStoreDown = isStoreDown && !hasReachedStore
 	}

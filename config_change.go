@@ -169,7 +169,7 @@ func logUnset(ctx context.Context, logger *slog.Logger, unset []changes.Setting)
 	var others []string
 	for _, s := range unset {
 		switch s.Name {
-		case "Partitions", "IndexKeys", "Start", "Revision": // immutable, or without any effect
+		case "Partitions", "IndexKeys", "Start", "Revision": // fixed at creation, or without effect on events
 		case "Filter":
 			logger.LogAttrs(ctx, slog.LevelWarn, "the stored filter excludes events, and this program has no filter; "+
 				"to get all events, set the filter sequence > 0 and raise Revision, or else put the stored filter into the program",

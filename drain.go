@@ -91,8 +91,8 @@ func (c *Consumer) drainEvents(ctx context.Context) (DrainResult, error) {
 	return DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError}, err
 }
 
-// prepareDrain appends due events and sends a keep-alive, because a short drain may end before the background tasks get
-// to them. It returns the backlog to be drained.
+// prepareDrain appends the due scheduled events and sends a keep-alive, because a short drain may end before the
+// background tasks do so. It returns the backlog to be drained.
 func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (backlog consumer.Backlog, err error) {
 	if err := g.stream.appendDueForDrain(ctx, calls); err != nil && !errors.Is(err, ErrUnsupported) {
 		return backlog, err
@@ -116,7 +116,7 @@ func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (b
 		p := &info.Partitions[i]
 		backlog.Ends[p.Partition] = p.Last
 		if p.Retrying > 0 {
-			backlog.Leftovers[p.Partition] = cursorOf(p) // no previously fetched event lies beyond the cursor
+			backlog.Leftovers[p.Partition] = cursorOf(p) // retries left by earlier runs all lie at or before the cursor
 		}
 	}
 	for _, l := range limits {

@@ -263,7 +263,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	start := c.Start
 	if start != Beginning || !c.Filter.isEmpty() {
 		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
-			start = Beginning // the group exists, so don't spend time resolving the position
+			start = Beginning // an existing group ignores Start, so skip resolving it
 			if err := g.keepTypesOfPeers(ctx, &info.Config, &c); err != nil {
 				return err
 			}
@@ -306,7 +306,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // with a revision, logIgnored warns instead
 		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; upgrade the store")
 	}
-	// Do this even after an error above, because a retried call would no longer see the rate change.
+	// Apply a changed RatePerKey even if err is set, because a retried call would no longer see the change.
 	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), err)
 }
 

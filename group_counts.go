@@ -103,8 +103,8 @@ func (p *PartitionInfo) deriveCounts() {
 	p.Estimated = p.Retrying > 0
 }
 
-// estimateKeyWaits moves events between Ready and WaitingForKey. The store has counted every undelayed event as ready,
-// except those in a per-key queue that is waiting its turn.
+// estimateKeyWaits corrects the store's estimate of Ready and WaitingForKey from the group's ordering and limits. The
+// store counts an event as ready unless it has a delay or its key's queue is blocked.
 func (info *GroupInfo) estimateKeyWaits(p *PartitionInfo) {
 	c := &info.Config
 	isBusy := p.InFlight+p.WaitingForTime > 0

@@ -118,8 +118,8 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 	shortage := c.pool.Shortage(c.store.PoolUsage())
 	for _, r := range c.listRuns() {
 		work, isShared := byGroup[r.Name]
-		// A process has at most one consumer per group, so a second run implies a receiver, and receivers fetch from
-		// all partitions.
+		// If the group is already in the map, one of its runs is a receiver, because a process has at most one consumer
+		// per group. Receivers fetch from all partitions, which the empty string stands for.
 		if !isShared {
 			work.Partitions = strings.Trim(fmt.Sprint(r.Group.(consumedGroup).partitions), "[]")
 		} else {
@@ -189,8 +189,8 @@ func lacksHeartbeats(err error) bool {
 	return errors.Is(err, ErrUnsupported) || errors.Is(err, ErrRefused)
 }
 
-// setProcesses fills in Processes, and corrects HasConsumers and Idle, which the store derived from KeepAlive calls.
-// The store produced info no earlier than describedAt.
+// setProcesses fills in Processes from the heartbeats, and corrects HasConsumers and Idle, which the store derived from
+// KeepAlive calls. describedAt is the store's time just before info was read.
 func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now time.Time) {
 	for _, p := range group.Processes {
 		info.Processes = append(info.Processes, ProcessInfo{

@@ -35,8 +35,8 @@ func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, range
 	return nil
 }
 
-// noteWantedFilter is like noteFilterChange, but runs before the new filter is stored. The record stays correct even if
-// the store ends up keeping the old filter.
+// noteWantedFilter records the events that the stored filter may have skipped, before a wider filter replaces it. The
+// record stays correct even if the store ends up keeping the old filter.
 func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *GroupConfig) error {
 	if wanted.Filter.isEmpty() || !selectsMore(&info.Config.Filter, &wanted.Filter) {
 		return nil

@@ -90,7 +90,7 @@ type keptRange struct {
 	after, last int64
 }
 
-// locateKept returns the ranges that may contain matching copies, in log order. The predicates are the parsed filter.
+// locateKept returns the ranges that may contain matching copies, in log order. where is the parsed form of filter.
 func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filter, where []store.Predicate) ([]keptRange, error) {
 	var ranges []keptRange
 	for _, b := range search.SelectBlocks(&store.QueryRequest{Where: where}, len(info.First)) {
@@ -173,9 +173,8 @@ func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []i
 // maxLookups is the most retained copies or dead letters that we read one by one instead of scanning.
 const maxLookups = 50
 
-// findKept looks up the offsets of retained copies by the filter's IDs or keys. The result isKnown is false if the
-// store can't answer, or if there are more than maxLookups copies. In the latter case the partial list is still
-// returned, because traces use it.
+// findKept looks up the offsets of retained copies by the filter's IDs or keys. isKnown is false if the store can't
+// answer or finds more than maxLookups copies. A partial list is still returned, because traces use it.
 func (s *Stream) findKept(ctx context.Context, filter *Filter) (offsets []offset, isKnown bool, err error) {
 	const maxValues = 1000 // databases limit the parameters per statement
 	r := store.KeptRequest{Stream: s.name, IDs: filter.IDs, Limit: maxLookups + 1}

@@ -11,9 +11,8 @@ import (
 
 // This file reads individual events by ID or by offset.
 //
-// To find an ID, start with readByID or readByIDOrKept. They use the fast Scheduler.FindIDs if the store has it, but
-// can miss old IDs. searchLogFor finds those too, at the risk of scanning the whole log. findOffset tries both ways for
-// one event, and findLogged calls only FindIDs, for scheduled and recurring events.
+// To find an ID, start with readByID or readByIDOrKept. They use the store's ID index (Scheduler.FindIDs) if there is
+// one, which is fast but can miss old IDs. searchLogFor finds old IDs too, but may scan the whole log.
 
 // idsPerCall stays below every database's limit on parameters per statement.
 const idsPerCall = 1000

@@ -16,7 +16,8 @@ const (
 
 func newPageSize(most int) pageSize { return pageSize{count: firstPageSize, most: most} }
 
-// newExactPageSize starts even smaller, for reads that the store is not allowed to cut short.
+// newExactPageSize starts with a smaller page, for reads in which the store must return every requested event, however
+// large.
 func newExactPageSize(most int) pageSize { return pageSize{count: firstExactPageSize, most: most} }
 
 func (p *pageSize) adaptTo(page []Event) {

@@ -58,10 +58,9 @@ func checkPause(reason string, until time.Time) error {
 	return checkText("reason", reason, store.MaxReasonBytes)
 }
 
-// Pausing a key takes several steps. We first write the end of the pause to the key's record (limits.go), and then set
-// an announcement on the group, which every fetch returns and which tells consumers to check the records. Since the
-// store may still be skipping the key because of an earlier wait, every call that can shorten a wait also calls
-// openKeys.
+// Pausing a key takes several steps. We write the end of the pause to the key's limit record (limits.go), and then flag
+// the group, so that every fetch tells its consumer to check the records. The store may still be skipping the key
+// because of an earlier wait, so every call that can shorten a wait also calls openKeys.
 
 // PauseKey stops the delivery of one key's events in all processes, for example to suspend one customer while the
 // others continue. The events wait in the store without using up attempts. Running handlers continue, but none

@@ -23,8 +23,8 @@ import (
 // refused the type, a refusal releases the event without using an attempt. Once every running process has refused it, a
 // refusal counts as a failed attempt, and the event ends up as a dead letter.
 
-// errUnwanted is the stored reason for an event that the program's filter excludes. Other processes recognize the text
-// before the colon.
+// errUnwanted is the stored reason for an event that the program's filter excludes. Don't change the text before the
+// colon, because other processes match on it.
 var errUnwanted = errors.New("the program's filter excludes the event: run a version whose filter selects it")
 
 // refusalError marks the error for an event that this version of the program does not understand.
@@ -47,7 +47,9 @@ func refuse(d *Delivery, refusal heartbeat.Refusal, reason error) error {
 	isUnlimited := false
 	if d.held != nil {
 		isUnlimited = consumer.RunOf(d.held).MaxAttempts() < 0
-		attempt -= d.held.Event.Attempt - d.held.AttemptOfStep() // an adjustment, because a test may have set d.Attempt
+		// Count only the attempts since the last Continue. Adjust d.Attempt rather than replace it, because a test may
+		// have set it.
+		attempt -= d.held.Event.Attempt - d.held.AttemptOfStep()
 	}
 	if !isUnlimited && attempt >= attempts && (d.LastError == "" || mentions(d.LastError, reason)) {
 		reason = Reject(reason)
@@ -82,7 +84,7 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 	mayHandle := func(p heartbeat.Process) bool { return p.MayHandle(refused.Refusal, l.Event.Partition) }
 	peers, err := client.heartbeats.ListPeers(ctx, run.Name)
 	isLastAttempt := outcome != nil || run.MaxAttempts() > 0 && l.Event.Attempt >= run.MaxAttempts()
-	if isLastAttempt && !slices.ContainsFunc(peers, mayHandle) { // a canary may have started since the cached read
+	if isLastAttempt && !slices.ContainsFunc(peers, mayHandle) { // the cached list may miss a newly started process
 		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-l.TimeSinceFetch()))
 	}
 	if slices.ContainsFunc(peers, mayHandle) || isLastAttempt && err != nil && !lacksHeartbeats(err) {
@@ -135,8 +137,9 @@ func (r *refusals) find(group store.GroupName) heartbeat.Refusals {
 	return r.byGroup[group]
 }
 
-// chooseDelay spaces out the released events, so that old processes don't spend their time passing a large backlog
-// around. The jitter keeps an event from always reappearing just after the canary has polled.
+// chooseDelay returns the redelivery delay for a refused event. Delays are spaced out so that old processes don't spend
+// their time passing a large backlog around. The jitter keeps an event from always becoming due just after a newer
+// process has polled.
 func (r *refusals) chooseDelay() time.Duration {
 	const (
 		spacing = 10 * time.Millisecond

@@ -31,7 +31,7 @@ func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, of
 	return g.continueRepair(ctx, 0, action, offsets)
 }
 
-// continueRepair is like repairInSteps, but counts on from the events that the caller has already changed.
+// continueRepair is like repairInSteps, but starts its count at changed.
 func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, offsets iter.Seq2[offset, error]) (int64, error) {
 	report, _ := ctx.Value(progressKey{}).(func(int64))
 	for ranges, err := range splitIntoSteps(action, offsets) {

@@ -57,12 +57,13 @@ type repetition struct {
 	passed    time.Time    // occurrences up to this time have been queued
 	open      []time.Time  // due occurrences not yet seen in the log
 	logged    []loggedTime // the latest occurrences seen in the log
-	// earliest is the lowest sequence number that an open occurrence can have. Once the log is trimmed past it, we
-	// can't tell whether another process appended the occurrence, so we skip it rather than risk a duplicate.
+	// earliest is the lowest sequence number that an occurrence in r.open can have. Once the log is trimmed past that
+	// number, we can't tell whether another process appended the occurrence, so we skip it rather than risk a
+	// duplicate.
 	earliest int64
 
 	scheduled    time.Time // the occurrence that this process last scheduled
-	mayBeOverdue bool      // the scheduled event may be a missed occurrence, so append it before replacing it
+	mayBeOverdue bool      // the scheduled event may be overdue, so append it before replacing it
 	warnedAt     time.Time // when we last warned that the scheduled event was replaced
 	hasEnded     bool
 }
@@ -162,7 +163,8 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 
 // waitBefore returns how long to sleep, given the time left until the next occurrence.
 func waitBefore(left time.Duration) time.Duration {
-	// Wake up once more just before the occurrence to refresh repetition.earliest, in case retention is very short.
+	// Wake up once more just before the occurrence to refresh repetition.earliest. With very short retention, an
+	// outdated value would make us skip the occurrence.
 	const lead = 400 * time.Millisecond
 	if left > 2*lead {
 		left -= lead

@@ -249,7 +249,7 @@ func (s *Stream) Scheduled(ctx context.Context, filter Filter) iter.Seq2[Schedul
 	}
 }
 
-// Each page of scheduled events is read in one call and appended in another.
+// These limits keep a page of scheduled events small enough to read in one call and append in another.
 const (
 	scheduledPageEvents = 1000
 	scheduledPageBytes  = 4 << 20

@@ -91,7 +91,7 @@ func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupNam
 // the store's time.
 func (c *Client) addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Run, now time.Time) bool {
 	report := info.sumActivity()
-	// Our own activity is more recent than our last heartbeat.
+	// Add this process's live activity, which is more recent than its last heartbeat.
 	report.Add(r.ReportActivity().Encode(time.Now()).Decode(now))
 	s := info.Sample(now)
 	sample := timeline.Sample{

@@ -243,7 +243,7 @@ func (t *tracer) selectRelatives(l *lineage) []*TracedEvent {
 		case slices.Contains(shown, e):
 		case slices.Contains(shown, top):
 			relatives = append(relatives, e)
-		case correlation == top.Metadata[causationID]: // descends from an event with the same ID in another stream
+		case correlation == top.Metadata[causationID]: // its root merely has the same ID, in another stream
 		case slices.ContainsFunc(l.own, func(own *TracedEvent) bool { return correlationOf(&own.Event) == correlation }):
 			relatives = append(relatives, e)
 			unlinked = append(unlinked, quoteExcerpt(correlation))

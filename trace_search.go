@@ -411,7 +411,7 @@ func (s *Stream) listParts(ctx context.Context, info *StreamInfo, search *traceS
 	return slices.DeleteFunc(append(parts, earlier...), func(p logPart) bool { return p.countEvents() <= 0 }), nil
 }
 
-// resolveOr resolves a time to sequence numbers, or returns the fallback if the time is zero or out of range.
+// resolveOr resolves a time to sequence numbers, or returns other if the time is zero or out of range.
 func (s *Stream) resolveOr(ctx context.Context, info *StreamInfo, at time.Time, other []int64) ([]int64, error) {
 	if at.IsZero() || checkTimestamp(at) != nil {
 		return other, nil //nolint:nilerr // no event has such a time
@@ -421,7 +421,7 @@ func (s *Stream) resolveOr(ctx context.Context, info *StreamInfo, at time.Time, 
 
 func (s *Stream) hasIndexFor(ctx context.Context, filter Filter) (bool, error) {
 	r, err := s.queryRequest(ctx, filter, QueryOptions{})
-	// A trace scans for IDs only after the store's ID index has failed to find them.
+	// A search by ID must scan the log, because it runs only after the store's ID index has missed those IDs.
 	if err != nil || len(filter.IDs) > 0 {
 		return false, err
 	}

@@ -30,11 +30,11 @@ var (
 func guardTx(deliveries []*Delivery, tx *dbpool.OpenTx, run dbpool.GuardedFunc) error {
 	var leases []*lease.Lease
 	for _, d := range deliveries {
-		if d != nil && d.held != nil { // AckTx reports deliveries without a lease
+		if d != nil && d.held != nil { // AckTx will return an error for a delivery without a lease
 			leases = append(leases, d.held)
 		}
 	}
-	if err := findMistake(leases); err != nil { // the handler is retrying on its own after a mistake
+	if err := findMistake(leases); err != nil { // the handler is starting another transaction after a mistake
 		return Reject(err)
 	}
 	for _, l := range leases {

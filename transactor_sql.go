@@ -47,7 +47,7 @@ func NewTransactor[X any](
 ) Transactor[X] {
 	if unwrap == nil {
 		unwrap = func(tx X) SQLExecutor {
-			executor, _ := any(tx).(SQLExecutor) // checkUnwrapped reports a mismatch
+			executor, _ := any(tx).(SQLExecutor) // checkUnwrapped reports a failed assertion later
 			return executor
 		}
 	}

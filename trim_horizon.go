@@ -47,7 +47,8 @@ func (s *Stream) findRetainedSince(ctx context.Context) (time.Time, error) {
 	if info.Config.MaxEvents > 0 || info.Config.MaxAge <= 0 || latest.Before(cutoff) {
 		return latest, nil
 	}
-	// A partition whose first event is newer than the cutoff was merely quiet, unless MaxAge used to be shorter.
+	// If a partition's first event is newer than the cutoff, the partition had no events in between, unless MaxAge used
+	// to be shorter and removed them.
 	mayHaveBeenShorter := info.LastChange != nil && info.LastChange.Time.After(cutoff)
 	switch {
 	case !mayHaveBeenShorter:

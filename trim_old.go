@@ -70,8 +70,7 @@ func (s *Stream) findLastAged(ctx context.Context, info *StreamInfo, t time.Time
 		return nil, err
 	}
 	aged := slices.Clone(until)
-	// If a future timestamp stopped the search in partition p, doubtful[p] is how far to search again. Otherwise it is
-	// 0.
+	// doubtful[p] is how far to search partition p again if a future timestamp stopped the first search, or else 0.
 	doubtful := make([]int64, len(until))
 	for p := range first {
 		if first[p].Sequence == 0 {

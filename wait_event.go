@@ -11,7 +11,8 @@ type awaitedEvent struct {
 	offset
 	id, key   string
 	isUnknown bool // the last poll did not find the ID
-	// verifiedError is the last handler error at this offset that we confirmed to belong to this event.
+	// verifiedError is the last handler error at this offset that we confirmed as this event's, rather than that of an
+	// event that took the offset after a failover.
 	verifiedError string
 	isCompared    bool // already checked against the group's filter; see wait_filter.go
 }
@@ -42,7 +43,7 @@ func (e *awaitedEvent) noteSearch(offsets map[eventID]offset) {
 }
 
 // verifyOffset checks that e is still at its offset, using the two maps from identifyEvents. If another event has taken
-// the offset, e was lost. That is an error unless e has been appended again, in which case it adopts the new sequence
+// the offset, e was lost. That is an error unless e has been appended again, in which case e gets its new sequence
 // number.
 func (e *awaitedEvent) verifyOffset(sequences map[eventID]int64, ids map[offset]string, lastError string) error {
 	id, isKnown := ids[e.offset]

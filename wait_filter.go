@@ -18,8 +18,9 @@ import (
 // than this is busy catching up, and skips events as it goes.
 const maxUnreached = 2000
 
-// dropExcluded stops waiting for unreached events that the group's filter excludes. It skips waiters on their first
-// poll, because by the second the group has usually reached the events that it wants.
+// dropExcluded stops waiting for events that the group has not reached and that its filter excludes. To save reads, it
+// ignores waiters on their first poll, because by the second poll the group has usually reached the events that it
+// wants.
 func (g *Group) dropExcluded(ctx context.Context, waiters []*waiter, info *GroupInfo) {
 	where, err := info.Config.Filter.parse()
 	if err != nil || len(where) == 0 {

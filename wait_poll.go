@@ -121,7 +121,6 @@ func (ws *groupWatches) listWaiters(watch *groupWatch) []*waiter {
 	return withoutDone(slices.Collect(maps.Keys(watch.waiters)))
 }
 
-// pollRegularly is the watch's goroutine.
 func (ws *groupWatches) pollRegularly(ctx context.Context, watch *groupWatch) {
 	var calls timing.CallTime
 	failures := 0

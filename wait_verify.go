@@ -34,7 +34,7 @@ func (g *Group) verifyOffsets(ctx context.Context, waiters []*waiter, snapshot *
 	if err != nil {
 		return err
 	}
-	for at, letter := range snapshot.deadLetters { // a dead letter knows its ID even if the event was trimmed
+	for at, letter := range snapshot.deadLetters { // a dead letter has the ID even if the event was trimmed
 		ids[at] = letter.ID
 	}
 	for w, events := range toVerify {
