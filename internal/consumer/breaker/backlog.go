@@ -8,9 +8,10 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 )
 
-// Deferred events should be redelivered about as fast as the bulkhead can take them, so that it always has an event to
-// probe and the store has little to do. Their delays are therefore spread at random over a period that grows with their
-// number. Each process polls the group for that number, because all processes share the deferred events.
+// The backlog consists of the deferred events, which were returned to the store with a delay because they are slow or
+// failing. They should be redelivered about as fast as the consumer can try them, so their delays are spread at random
+// over a period that grows with their number. All processes share the backlog, so each polls the group for its size. A
+// pass wakes the whole backlog, which means ending all of its delays.
 
 const (
 	minDelay = time.Second
@@ -42,8 +43,8 @@ type backlog struct {
 
 	passBegan time.Time
 	// These counts correct the last poll. deferredNew counts the events that this process has since deferred for the
-	// first time. deferredAgain counts the woken events that it has deferred since the last poll or pass, because a
-	// poll misses events that are due.
+	// first time. deferredAgain counts the woken events that it has deferred again since the last poll or pass, because
+	// a poll misses events that are due.
 	deferredNew   int64
 	deferredAgain int64
 
@@ -82,14 +83,14 @@ func (b *Breaker) areManyWaiting() bool {
 	const many = circuits.Threshold * 3 / 4 // leaves a margin for events in flight
 	l := &b.backlog
 	leased := int64(len(b.bulkhead.queue))
-	if b.circuits.LastSuccess.IsZero() { // the events in flight are probably failing too
+	if b.circuits.LastSuccess.IsZero() { // nothing has succeeded yet, so count all events in flight as failing
 		leased = max(leased, l.polled.InFlight)
 	}
 	return l.count()+l.polled.Behind+leased >= many
 }
 
-// planDeferral returns an event's delay, and records the deferral for later wake-ups and for the list of holds. The
-// caller holds the lock.
+// planDeferral returns an event's delay, and records the deferral so that the event is woken on recovery and its
+// circuit is reported. The caller holds the lock.
 func (b *Breaker) planDeferral(p probe, now time.Time) time.Duration {
 	l := &b.backlog
 	l.countDeferral(p, now)

@@ -134,7 +134,7 @@ func (b *Breaker) noteTrouble(now time.Time) {
 	}
 }
 
-// endIncidentIfQuiet must be called with the lock held.
+// The caller of endIncidentIfQuiet holds the lock.
 func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 	if now.Sub(b.lastTrouble) > circuits.QuietTime {
 		b.hasIncident.Store(false)

@@ -12,16 +12,17 @@ import (
 )
 
 // If calls hang for 30 seconds, one such event every three seconds is enough to occupy ten handlers. Slow and failing
-// events therefore wait in a short queue, and get only the handlers that healthy events leave free. This file decides
-// which queued events start and which are deferred. Its functions all need the breaker's lock.
+// events therefore wait in a short queue as "probes", and get only the handlers that healthy events leave free. This
+// file decides which probes start, and which are deferred (returned to the store with a delay). Its functions all need
+// the breaker's lock.
 
 const (
 	// The retry budget limits calls for open circuits. It grows by one call per probeInterval, and by successCredit
 	// calls for each successful probe.
 	probeInterval = 1400 * time.Millisecond
 	successCredit = 3
-	// Once a circuit has been open for goneTime while other events succeed, a probe costs only goneCost of the budget.
-	// Otherwise a large backlog would take weeks to use up its attempts.
+	// If a circuit has been open for goneTime while other events succeed, its probes cost only goneCost of the budget
+	// each. Otherwise a large backlog of permanently failing events would take weeks to become dead letters.
 	goneTime = time.Hour
 	goneCost = 0.1
 
@@ -32,8 +33,8 @@ const (
 	// After recoveryCalls consecutive quick successes, queued events wait for a handler instead of being deferred.
 	recoveryCalls = 3
 
-	// A key with no more than rareEvents in an incident may be a healthy customer inside a failing backlog, so its events
-	// are probed first (TestRareKeysInsideBacklog). maxCountedKeys bounds the memory for these counts.
+	// A key with at most rareEvents queued during an incident may be a healthy customer inside a failing backlog, so
+	// its events are probed first (TestRareKeysInsideBacklog). maxCountedKeys bounds the memory for these counts.
 	rareEvents     = 5
 	maxCountedKeys = 20_000
 )
@@ -56,12 +57,12 @@ type probe struct {
 	*lease.Lease
 	state   circuits.State
 	cause   *circuits.Circuit
-	keyRank int // the key's consecutive failures, plus one if the key is not rare
+	keyRank int // lower goes first: the key's consecutive failures, plus one unless the key is rare
 }
 
-// A lane groups the probes that are waiting for the same kind of reason. Lanes take turns and each has its own room in
-// the queue, so that neither a thousand failing keys nor an old backlog can displace the new event that would close a
-// type's circuit.
+// A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
+// round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
+// the new event whose success would close a type's circuit.
 type lane struct {
 	state       circuits.State
 	field       circuits.Field
@@ -238,8 +239,8 @@ func (p *probe) chooseQueueTime(limitsKeys bool, now time.Time) time.Duration {
 	case p.state == circuits.Slow:
 		return queueTime
 	case limitsKeys && p.cause.Field != circuits.Key && now.Sub(p.cause.TriedAt()) < queueTime:
-		// A queued event counts against MaxPerKey, so it blocks its key's healthy events. That is worthwhile only if
-		// its circuit would otherwise get no probes.
+		// A queued event counts against MaxPerKey and blocks its key's healthy events, so defer it at once. Its circuit
+		// has had a recent probe anyway.
 		return 0
 	case p.Token.WasHeld && !p.Token.WasWoken: // another deferred event will soon be due
 		return 2*probeInterval + untilTurn

@@ -9,8 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file sorts fetched events. Every lease must be passed on, queued in the bulkhead or released, because a
-// forgotten lease would be renewed forever without its event being handled.
+// This file separates healthy events from slow and failing ones after a fetch. Every lease must be passed to the
+// handlers, queued in the bulkhead or released, because a forgotten lease would be renewed forever without its event
+// being handled.
 
 // recentFetches is what the last fetches revealed about the events in the store.
 type recentFetches struct {
@@ -27,7 +28,7 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 		return batches
 	}
 	healthy, unwanted := b.queueProbes(batches)
-	if b.HasIncident() { // a newly started process must learn of an outage before a deferred event fails
+	if b.HasIncident() { // a new process needs the backlog's size before its first failure
 		b.pollIfDue(ctx)
 	}
 	queued := len(batches) - len(healthy)
@@ -41,15 +42,17 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 		}
 		unwanted = append(unwanted, batch[n:]...)
 	}
-	if wanted == 0 || queued == 0 { // otherwise we can't tell whether healthy events are behind the queued ones
+	// If slow or failing events took up part of a short result, we can't tell whether the store has more healthy
+	// events, so keep the previous answer.
+	if wanted == 0 || queued == 0 {
 		b.fetches.hasHealthyWaiting = wanted == 0
 	}
 	b.config.Leases.ReleaseUnstarted(unwanted)
 	return passed
 }
 
-// queueProbes queues the first event of each slow or failing batch, and returns the rest of these batches in behind.
-// Among the healthy batches, new events come before deferred ones.
+// queueProbes queues the first event of each slow or failing batch in the bulkhead, and returns the other events of
+// those batches as behind. Among the healthy batches, new events come before deferred ones.
 func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Lease, behind []*lease.Lease) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,7 +84,7 @@ func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Leas
 // MustWait reports whether an event has become slow or failing since it passed Filter, in which case the caller should
 // release it. Any goroutine may call it.
 func (b *Breaker) MustWait(l *lease.Lease) bool {
-	isSuspect := l.Token.Alone // its whole process has stopped fetching to isolate a possible poison message
+	isSuspect := l.Token.Alone // a possible poison message, for which the whole process has stopped fetching
 	if !b.HasIncident() || l.IsProbe() || isSuspect {
 		return false
 	}

@@ -71,8 +71,8 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 	if l.IsProbe() {
 		b.bulkhead.noteResult(&call, false, now)
 	}
-	// A slow success wakes the deferred events only if the queue is empty, because they would otherwise just be
-	// deferred again.
+	// The success of a deferred event suggests that the others will work too, so wake them. After a slow success, do
+	// that only if the bulkhead's queue is empty, or they would just be deferred again.
 	if call.WasDeferred && (!call.IsSlow || len(b.bulkhead.queue) == 0) {
 		b.waker.requestPass()
 		b.noteTrouble(now)
@@ -134,7 +134,8 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 	}
 
 	isLast := group.MaxAttempts > 0 && l.Event.Attempt >= group.MaxAttempts
-	// With ordered partitions, keeping the last attempt would let one bad event block its partition.
+	// During an outage, an event's last attempt doesn't count. Ordered partitions are exempt, because one bad event
+	// would then block its partition.
 	mayBeSpared := (isOpen || call.WasDeferred) && group.OrderedPartitions == 0
 	if isLast && mayBeSpared && b.circuits.IsOutage(&call.Event, b.backlog.countUnfinished(), now) {
 		d.Outcome = store.Release

@@ -11,9 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// In a quiet group, the first events to fail in an outage have a long backoff by the time a circuit opens. They aren't
-// deferred, so a wake-up wouldn't reach them. The breaker therefore remembers these "distant" retries and makes them
-// due once their circuit is open, so that they get deferred like the other events.
+// In a quiet group, the first events to fail in an outage already have a long backoff by the time a circuit opens. A
+// recovery redelivers only the events that the breaker has deferred, so these would be left waiting. The breaker
+// therefore remembers such "distant" retries and makes them due once their circuit is open, so that they get deferred
+// too.
 
 // maxDistantRetries is enough to cover the failures that open a circuit.
 const maxDistantRetries = 2 * circuits.Threshold
@@ -54,7 +55,8 @@ func (b *Breaker) takeDistantRetry() (place store.Place, ok bool) {
 	b.distant = slices.DeleteFunc(b.distant, func(r distantRetry) bool { return r.dueAt.Sub(now) < longBackoff })
 	for i, r := range b.distant {
 		state, _ := b.circuits.Find(&r.event, now)
-		if state == circuits.Open && b.config.Leases.Find(r.Place) == nil { // the failure must be stored first
+		// Wait until the lease has ended, because the store must have recorded the failure first.
+		if state == circuits.Open && b.config.Leases.Find(r.Place) == nil {
 			b.distant = slices.Delete(b.distant, i, i+1)
 			return r.Place, true
 		}

@@ -2,7 +2,7 @@ package breaker
 
 import "math"
 
-// handlerUse is a snapshot of what a consumer's handlers are doing.
+// handlerUse is a snapshot of what a consumer's handlers are doing. A probe is a call for a slow or failing event.
 type handlerUse struct {
 	handlers  int // how many calls may run at once
 	slowLimit int // how many of them may be slow calls or probes
@@ -15,7 +15,7 @@ type handlerUse struct {
 	healthyLoad      float64 // how many handlers healthy events occupy on average
 	isHealthyWaiting bool    // the store has more healthy events than the handlers can take
 	isRecovering     bool    // the last probes succeeded quickly
-	isResting        bool    // a probe has just failed; the rest lasts as long as its call did, up to maxRest
+	isResting        bool    // a probe has just failed, so no handler is guaranteed to probes for a while
 }
 
 const (

@@ -16,9 +16,9 @@ import (
 
 const (
 	stepInterval = time.Second     // while events are queued or a wake-up is pending
-	roundTime    = 2 * time.Second // between fetches while everything fails; also the minimum of timePerPass
-	// yieldTime is how long a consumer leaves events to its peers before it competes for them again, to find out
-	// whether it has recovered.
+	roundTime    = 2 * time.Second // pause between fetches while everything fails; also the minimum of timePerPass
+	// yieldTime is how long a failing consumer leaves events to other processes before it fetches normally again, to
+	// find out whether it has recovered.
 	yieldTime = 30 * time.Second
 )
 
@@ -81,8 +81,9 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	return plan
 }
 
-// planStep takes events out of the bulkhead's queue, starts a wake-up if one is due, and ends a quiet incident. The
-// caller must submit deferred and release surplus, which are the events that are healthy again but exceed MaxEvents.
+// planStep starts or defers the bulkhead's queued events, starts a wake-up if one is due, and ends a quiet incident.
+// The caller must submit the deferred events and release the surplus ones, which are healthy again but exceed
+// MaxEvents.
 func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, surplus []*lease.Lease, deferred []lease.Settlement) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

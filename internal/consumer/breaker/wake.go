@@ -12,12 +12,12 @@ import (
 )
 
 // Deferred events may be delayed by half an hour, and a success doesn't tell us which of them would work now. The
-// breaker therefore wakes them all, and defers again the events whose circuit is still open. Because such a pass loads
-// the store, the time between passes grows with the backlog.
+// breaker therefore wakes them all (makes them due), and defers again those whose circuit is still open. Because such a
+// "pass" loads the store, the time between passes grows with the backlog.
 
 const (
-	// A wake-up times out after maxWakeTime plus the time of a pass. The limit is generous because a retry would wake
-	// the same events again.
+	// A wake-up times out after maxWakeTime plus timePerPass. The limit is generous because a retry would wake the same
+	// events again.
 	maxWakeTime = time.Minute
 	// Wake-ups must fail warnAtFailure times in a row before we log it, so that a brief outage causes no warning.
 	warnAtFailure = 5
@@ -46,8 +46,8 @@ func (w *waker) isBusy() bool { return w.wantsAll || w.isCalling }
 // requestPass asks for all deferred events to be woken when the next pass is due. The caller holds the lock.
 func (w *waker) requestPass() { w.wantsAll = true }
 
-// noteWoken records that a fetch returned a woken event. Unless this process has a recent or planned pass, another
-// process must have made one, and our next pass has to wait. The caller holds the lock.
+// noteWoken records that a fetch returned a woken event. If this process has neither made nor planned a pass recently,
+// another process made one, so we postpone our next pass. The caller holds the lock.
 func (b *Breaker) noteWoken(now time.Time) {
 	if b.backlog.isPassDue(now) && !b.waker.wantsAll {
 		b.backlog.beginPass(now)
