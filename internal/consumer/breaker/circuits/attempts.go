@@ -6,11 +6,11 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// A deferred event may be tried much more or much less often than its backoff says. These rules make it use up its
-// attempts at about the pace of that backoff, so that an outage doesn't dead-letter events early, while bad events
-// still become dead letters in the end.
+// The breaker chooses when a deferred event is redelivered, so the event may be tried much more or less often than its
+// backoff says. These rules make it use up its attempts at about the pace of that backoff, so that an outage doesn't
+// dead-letter events early, while bad events still become dead letters in the end.
 
-// longestOutage is how long events keep their last attempt while nothing succeeds.
+// longestOutage is the longest that an outage postpones dead-lettering.
 const longestOutage = 12 * time.Hour
 
 // CountsAttempt reports whether a deferred event's failure uses up an attempt. since is when events like it started
@@ -29,15 +29,14 @@ func (g *Group) CountsAttempt(e *Event, since time.Time, delay time.Duration, no
 	if now.Sub(e.Time).Abs() < due {
 		return false
 	}
-	// After a restart, the process doesn't know how long the events have been failing. A failure therefore also counts
-	// if the clock crosses a multiple of the period during the delay, which happens once per period however often the
-	// event is tried.
+	// A restarted process doesn't know how long the events have been failing. To still count about one attempt per
+	// backoff period, a failure also counts if the wall clock crosses a multiple of the period during the delay.
 	passesPeriod := now.Add(delay).Truncate(period).After(now.Truncate(period))
 	return now.Sub(since) >= due || passesPeriod && !e.WasWoken
 }
 
-// IsOutage reports whether nothing is succeeding, in which case an event that has just failed keeps its last attempt.
-// waiting is the number of failed, deferred and in-flight events in the group.
+// IsOutage reports whether nothing is succeeding, in which case a failure on e's last attempt must not make it a dead
+// letter. waiting is the number of failed, deferred and in-flight events in the group.
 func (all *Circuits) IsOutage(e *Event, waiting int64, now time.Time) bool {
 	for c := range all.circuitsOf(e) {
 		// A few bad events can't explain the failures if everything fails, if a deferred event fails its first attempt,

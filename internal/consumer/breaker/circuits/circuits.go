@@ -17,8 +17,8 @@ const (
 	maxCircuits = 20_000
 	// keepTime is how long an unused circuit is kept. It exceeds the longest default backoff.
 	keepTime = 2 * time.Hour
-	// SeveralEvents is how many of a key's events must fail before its quick retries count too, provided that the group
-	// has a backlog.
+	// Retries that fail quickly count against a key's circuit only if the group has a backlog and the key already has
+	// SeveralEvents failures.
 	SeveralEvents = 3
 	// QuietTime is how long a hold, or the breaker's incident, lasts without events. After that, we assume that other
 	// processes have finished them.
@@ -99,7 +99,8 @@ func (all *Circuits) CountFailures(key string) int {
 }
 
 // assignBlame returns the circuits that a slow or failed call may count against, creating any that are missing. If the
-// call's key or type is already in the state explains or a worse one, the wider scopes are left out.
+// circuit of the call's key or type is already in a state at least as bad as explains, that accounts for the call, and
+// the wider circuits are left out.
 func (all *Circuits) assignBlame(call *Call, explains State, now time.Time) (blamed []*Circuit) {
 	for _, scope := range call.scopes() {
 		c := all.byScope[scope]
@@ -113,7 +114,8 @@ func (all *Circuits) assignBlame(call *Call, explains State, now time.Time) (bla
 		}
 		c.usedAt = now
 		c.Took = call.Took
-		isOutdated := call.IsSlow && !all.findTroubleStart(call, c, now).After(c.workedAt) // a later call has worked
+		// A slow call says nothing about a circuit in which a later call has already succeeded quickly.
+		isOutdated := call.IsSlow && !all.findTroubleStart(call, c, now).After(c.workedAt)
 		if !isOutdated {
 			blamed = append(blamed, c)
 		}
@@ -124,9 +126,9 @@ func (all *Circuits) assignBlame(call *Call, explains State, now time.Time) (bla
 	return blamed
 }
 
-// findTroubleStart returns when a slow or failed call started. For the circuits of types and of all events, it returns
-// when the call's key started failing, if that is earlier, because more failures of that key say nothing about new
-// events.
+// findTroubleStart returns when a slow or failed call started. For the circuit of a type or of all events, it returns
+// when the call's key started failing if that is earlier, because further failures of a failing key say nothing about
+// other events.
 func (all *Circuits) findTroubleStart(call *Call, c *Circuit, now time.Time) time.Time {
 	began := now.Add(-call.Took)
 	key := all.byScope[Scope{Key, call.Key}]
@@ -171,7 +173,8 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 }
 
 // SharesOutage reports whether many of the group's events have failed, and nothing has succeeded in this process since
-// e was appended. If ten processes share 25 failing events, none of them sees 20 new events fail.
+// e was appended. It detects an outage that is spread over processes: if ten share 25 failing events, none sees enough
+// failures to open a circuit.
 func (all *Circuits) SharesOutage(e *Event, group *Group) bool {
 	return group.Failed >= Threshold && all.LastSuccess.Before(e.Time)
 }

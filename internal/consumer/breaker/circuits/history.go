@@ -2,8 +2,8 @@ package circuits
 
 import "time"
 
-// This file records what the breaker has done with a circuit's events. The history decides when they are probed and
-// woken, and whether a slow circuit is shown as a hold, but it never changes the circuit's state.
+// This file records what the breaker has done with a circuit's events. The history decides when deferred events are
+// redelivered and whether a slow circuit is reported to operators, but it never changes the circuit's state.
 
 // One event of each circuit is redelivered within these delays, so that the circuit gets a probe even behind a large
 // backlog. Keys wait longer because there can be thousands of them.
@@ -16,7 +16,7 @@ type history struct {
 	triedAt         time.Time
 	deferredAgainAt time.Time
 	needsWake       bool
-	// The circuit's next probe was deferred at probePlannedAt, and becomes due at probeDueAt.
+	// The event that will probe the circuit next was deferred at probePlannedAt, and becomes due at probeDueAt.
 	probePlannedAt, probeDueAt time.Time
 }
 
