@@ -48,7 +48,8 @@ func (w *watchedTx) noteResult(err error) error {
 	return err
 }
 
-// noteWork ignores sql.ErrTxDone, which the handler may have received from a different transaction.
+// noteWork records whether the handler's error says that the server ended the transaction. It ignores sql.ErrTxDone,
+// which may come from a different transaction.
 func (w *watchedTx) noteWork(err error) error {
 	w.hadEnded = errors.As(err, new(txEndedError))
 	return err

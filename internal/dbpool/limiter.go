@@ -66,7 +66,7 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 	}
 	askedAt := time.Now()
 	err = beginTx()
-	// If other code had filled the pool, beginTx had to wait despite the slot.
+	// If the application's own queries had filled the pool, beginTx had to wait even though the handler has a slot.
 	if pool.isFull() {
 		l.reportWait(ctx, h, pool, askedAt)
 	}

@@ -116,7 +116,8 @@ func (t *turns) takeLock(ctx context.Context, begin beginFunc) (func(), error) {
 	return nil, newLockWaitError(ctx)
 }
 
-// leaveGap counts half of the gap as busy time, so that a long gap does not make a backlog look like a light load.
+// leaveGap sleeps, and counts half of that as busy time so that a long gap does not make a backlog look like a light
+// load.
 func (t *turns) leaveGap(ctx context.Context, length time.Duration) {
 	start := time.Now()
 	sleep(ctx, length)

@@ -17,7 +17,7 @@ type Tx interface {
 func RunAndCommit[T Tx](tx T, work func(T) error) error {
 	hasSucceeded := false
 	defer func() {
-		if !hasSucceeded { // a library's hooks would log a rollback after the commit as an error
+		if !hasSucceeded { // after a commit, a library's hooks would log the rollback as an error
 			_ = tx.Rollback()
 		}
 	}()
