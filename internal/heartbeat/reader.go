@@ -36,7 +36,7 @@ type Group struct {
 	// SeenAt is the last time that any process is known to have run the group, or zero if no record mentions the group.
 	SeenAt time.Time
 
-	keptAliveAt time.Time // the latest KeepAlive for the group that the records can account for
+	keptAliveAt time.Time // the latest KeepAlive for the group by a process that saves a record
 }
 
 // IsKeptAliveByOther reports whether a KeepAlive at the given time must have come from a process that saves no record.

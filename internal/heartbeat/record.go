@@ -59,7 +59,7 @@ type record struct {
 	filterByDigest map[string]string // the reverse of Filters; only readers set it
 }
 
-// entry lists the groups that have the same usage, so that the usage is stored only once.
+// entry lists the groups that the process runs in the same way, so that their usage is stored only once.
 type entry struct {
 	usage
 	// Digests is the concatenation of the groups' digests.

@@ -20,7 +20,7 @@ type Refusal struct {
 }
 
 // Refusals summarizes the refusals of one process in a group. The two sets are separate because a single bad payload
-// must not make peers believe that a canary cannot handle the type at all.
+// must not make peers believe that the process cannot handle the type at all.
 type Refusals struct {
 	AllOf  typeSet `json:"all,omitempty"`
 	SomeOf typeSet `json:"some,omitempty"`
