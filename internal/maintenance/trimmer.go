@@ -55,22 +55,22 @@ type trimmedStream struct {
 	left    int64      // old events that the last turn left behind
 
 	pollAt    time.Time
-	queuedAt  time.Time // when it began waiting for a turn, or zero if it needs no turn
-	changedAt time.Time // when it last grew, or we last removed events from it
+	queuedAt  time.Time // when the stream began waiting for a turn, or zero if it needs none
+	changedAt time.Time // when the stream last grew, or we last trimmed it
 	busyAt    time.Time // when a turn last found at least a full step of old events
-	otherAt   time.Time // when we last noticed another process trimming it
+	otherAt   time.Time // when we last noticed another process trimming the stream
 	// firstOldAt is when the stream's first event will become old. Until then, searching for old events is pointless
 	// unless the stream changes.
 	firstOldAt time.Time
-	// listAt is the earliest time at which a turn may list open events again; see listTimePerEvent.
+	// listAt is the earliest time at which a turn may list unfinished events again; see listTimePerEvent.
 	listAt time.Time
 	kept   keptCheck
 }
 
 func (s *trimmedStream) hasLimits() bool { return s.limits.MaxAge > 0 || s.limits.MaxEvents > 0 }
 
-// isBusy stays true for a while, because a single turn may happen to find few old events, for example while a consumer
-// is lagging.
+// isBusy stays true for trimInterval after a turn that had much to remove, because the next turn may happen to find few
+// old events, for example while a consumer is lagging.
 func (s *trimmedStream) isBusy() bool { return time.Since(s.busyAt) < trimInterval }
 
 func (s *trimmedStream) isTrimmedByOther() bool { return time.Since(s.otherAt) < takeOverTime }
@@ -120,9 +120,9 @@ const (
 	queuedPerRound = 50               // avoids polling a long queue of streams again in every round
 )
 
-// To plan a trim past unfinished (open) events, a turn has to list them. If they form a backlog that stays in the log,
-// every process would list them again in every turn. After a fruitless listing, a process therefore waits long enough
-// to average at most about 100 listed events per second (TestTrimmerListsABacklogSeldom).
+// To trim past unfinished events, a turn has to list them. If they form a backlog that stays in the log, every process
+// would list them again in every turn. After a fruitless listing, a process therefore waits long enough to average at
+// most about 100 listed events per second (TestTrimmerListsABacklogSeldom).
 const (
 	listTimePerEvent = 10 * time.Millisecond
 	maxListDelay     = 5 * time.Minute
