@@ -22,7 +22,7 @@ type Plan struct {
 	Goal   []int64
 	HeldBy []string // the group that needs the event after Goal
 	Copied int64    // how many open events up to Through need a retained copy
-	Listed int64    // how many open events were listed in partitions where none will be copied
+	Listed int64    // open events that were read in vain, because the trim stops before them
 }
 
 // Planner plans the trims for one stream.
@@ -63,7 +63,7 @@ func (pl Planner) PlanTrim(ctx context.Context, first, old []int64, needs Needs)
 	return plan, nil
 }
 
-// openEvents lists the first open events among a partition's old events.
+// openEvents lists the first unfinished events among a partition's expired events.
 type openEvents struct {
 	events      []openEvent // in ascending order, and complete up to listedUntil
 	listedUntil int64
@@ -110,11 +110,11 @@ func (pl Planner) listOpen(ctx context.Context, groups []Group, partition int, o
 	return open, nil
 }
 
-// chooseEnd returns the last event to remove, and the number of open events up to that point.
+// chooseEnd returns the last event to remove, and the number of open (unfinished) events up to that point, which the
+// store must copy.
 //
-// It scores each possible end with 1 for every removed event and -eventsPerCopy for every copy, and picks the best. In
-// every stretch that leads up to that end, nine in ten events are finished, which means that a long run of finished
-// events cannot pay for copying a backlog that follows it.
+// It scores each possible end with 1 per removed event and -eventsPerCopy per copy, and picks the best. A long run of
+// finished events therefore cannot pay for copying a backlog that follows it.
 func (o *openEvents) chooseEnd() (through int64, passed int) {
 	for i := 0; i <= len(o.events); i++ {
 		end := o.listedUntil

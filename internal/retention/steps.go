@@ -23,8 +23,8 @@ type Result struct {
 	Removed   int64
 	Left      int64         // events that could have been removed, given more time
 	TimeToOld time.Duration // how long until an event becomes old, if nothing is appended
-	Copied    int64         // open events that the plans chose to trim past
-	Listed    int64         // open events that the plans listed without trimming past any
+	Copied    int64         // unfinished events that the store had to copy
+	Listed    int64         // unfinished events that planning read in vain
 }
 
 // CountChecks returns how many trim calls the store needs to check n retained copies, no matter which copy it starts
