@@ -77,7 +77,7 @@ type timePage[E any] struct {
 	limit      int
 	descending bool
 	events     []E  // sorted
-	isFull     bool // whether at least one more event has to wait for the next page
+	isFull     bool // further events must wait for the next page
 }
 
 func (p *timePage[E]) endsBefore(place marks.Place) bool {
