@@ -56,7 +56,7 @@ type parent struct {
 	whole   store.Block
 	times   Times
 	missing int // how many parts still have unknown times
-	round   int // see [Finder.Pause]
+	round   int // the parts' times are discarded if [Finder.Pause] starts a new round
 	parent  *parent
 }
 

@@ -28,7 +28,7 @@ type Finder struct {
 
 	log     Log
 	times   Times
-	width   int // how many candidates Refine works on; it always includes the first unready one of each partition
+	width   int // how many candidates Refine handles, but at least one per partition that needs it
 	round   int
 	unsaved []store.TimeMark
 	saveErr error // once set, the finder stops saving marks

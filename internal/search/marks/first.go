@@ -33,8 +33,8 @@ func FindFirst(ctx context.Context, log Log, wanted []store.Block, times Times, 
 		if len(f.Candidates) == 0 {
 			return found, nil
 		}
-		// Refine mainly the first candidate of each partition, since later candidates rarely matter. Those whose marks
-		// are missing are the exception.
+		// Refine only each partition's first candidate, since later ones rarely matter, plus any candidate whose mark
+		// is missing.
 		first := f.listFirstOfEach()
 		err := f.Refine(ctx, func(c *Candidate) bool { return c != first[c.Partition] && (c.isExact || !c.hasMark) })
 		if err != nil {
