@@ -12,8 +12,8 @@ import (
 )
 
 // This file forwards a store's wake-up notifications ("hints") to the readers and consumers in this process. Readers
-// receive every notification. A group's consumers may be on standby, in which case they receive only some of the
-// notifications about other processes' appends; see standby.go.
+// receive every notification. A group's consumers go on standby when other processes keep fetching the events first,
+// and then receive only some of the notifications about other processes' appends; see standby.go.
 
 // Hints distributes the notifications for all watched streams. The zero value is ready to use, and it is safe for
 // concurrent use.

@@ -25,7 +25,7 @@ type standby struct {
 	losses     int   // losses since this process last advanced a cursor
 	freeLosses int   // how many upcoming losses to ignore
 	cursors    int64 // the sum of the cursors at the last fetch
-	hasCursors bool  // false if our own fetch may have changed that sum, so that an increase is not a loss
+	hasCursors bool  // false after our own fetch may have raised cursors, which must not count as a loss
 	untilNext  int64 // on standby, how many more events until the process reacts to a notification
 }
 

@@ -11,9 +11,8 @@ import (
 )
 
 // A fetch can fail after the database has stored its leases, for example when the reply is lost. No consumer knows
-// about these leases. If they were left to expire, the events would be delayed, and would each get a strike as if they
-// had crashed a process. The store therefore remembers the failed fetch, and releases its leases before the group's
-// next fetch.
+// about these leases. If they were left to expire, the events would be delayed and suspected of having crashed a
+// process. The store therefore remembers the failed fetch, and releases its leases before the group's next fetch.
 //
 // At that point the database may still be executing the failed fetch. If a release finds no leases, it is retried with
 // exponential backoff: before the 2nd, 4th and 8th following fetch, and so on.
