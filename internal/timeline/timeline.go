@@ -151,12 +151,11 @@ func (t *Timeline) AddActivity(r *activity.Report) {
 	}
 }
 
-// chooseFirstWait returns the new FirstWait after a handler has released an event with the wait latest.
+// chooseFirstWait returns the new FirstWait after a handler has released an event with the delay described by latest.
 //
-// Progress normally discards the waits that began before it. However, a wait that was still running at the last
-// progress is kept, and counts from that time, because the success of a call that was already in flight says nothing
-// about the waiting events. Such a wait is discarded after all if it ended long before latest began, since its event
-// was evidently not released again.
+// A successful call normally discards the waits that began before it. A wait that was still running is kept and counts
+// from that success, because a call that was already in flight says nothing about the waiting events. If such a wait
+// ended long before latest began, its event was evidently not released again, so the wait is discarded after all.
 func (t *Timeline) chooseFirstWait(latest Wait) Wait {
 	first := latest
 	for _, w := range []Wait{t.LastWait, t.FirstWait} {
