@@ -21,8 +21,8 @@ import (
 // afterwards where its partitions start. An append in a transaction needs no check, because its insert conflicts with
 // the deletion.
 
-// lateAppend is the duration from which an append pays a round trip for that check. A faster append is safe unless
-// retention removes events younger than this. See TestStalledAppendIsNotLost.
+// An append that takes lateAppend or longer spends a round trip on that check. A faster append is safe unless retention
+// removes events younger than this. See TestStalledAppendIsNotLost.
 const lateAppend = 2 * time.Second
 
 // localTime is for measuring durations. Unlike mongoStore.now, it never asks the server.

@@ -26,8 +26,8 @@ import (
 // maxMergedBytes keeps the aggregation command below MongoDB's document size limit.
 const maxMergedBytes = 12 << 20
 
-// A partition counts as crowded once a writer is overtaken by this many commits, since plain inserts then rarely
-// succeed.
+// A partition counts as crowded once this many commits arrive between a writer's read and its write, since plain
+// inserts then rarely succeed.
 const crowdedOvertakers = 3
 
 // countOvertakers returns how many commits other writers added between this process's last read of a partition and its

@@ -278,7 +278,8 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 			return err
 		}
 	}
-	// If the commits don't prove that the stream still exists, check its document.
+	// If a partition's last known commit is missing, or a commit may be another stream's, check that our stream still
+	// exists.
 	if slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound }) ||
 		slices.ContainsFunc(found, func(c foundCommit) bool { return a.stream.isOther(c.Born) }) {
 		if _, err := a.store.findSameStream(ctx, a.stream.name, a.stream.identity); err != nil {

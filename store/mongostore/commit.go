@@ -23,14 +23,14 @@ import (
 // Filters and projections refer to these fields by name. Add any new field to projectUnless, or fetches won't see it.
 type commit struct {
 	ID        string   `bson:"_id"`    // see commitID
-	Stream    string   `bson:"stream"` // stream.log, or its keptLog
+	Stream    string   `bson:"stream"` // stream.log, or keptLog(stream.log) in a retained copy
 	Partition int      `bson:"partition"`
 	First     int64    `bson:"first"` // sequence number of the first event
 	Last      int64    `bson:"last"`  // sequence number of the last event
 	Token     int64    `bson:"token"` // random, so that a writer can recognize its own commit
 	Oldest    int64    `bson:"oldest"`
 	Newest    int64    `bson:"newest"`
-	IDs       []string `bson:"ids"` // the events' IDs
+	IDs       []string `bson:"ids"` // event IDs, parallel to Events
 	Events    []entry  `bson:"events"`
 	Born      int64    `bson:"born,omitempty"`    // when the stream was created; see stream.isOther
 	Hashes    []int64  `bson:"terms,omitempty"`   // see payload_index.go

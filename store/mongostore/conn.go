@@ -25,10 +25,10 @@ type collections struct {
 	streams     *mongo.Collection
 	groups      *mongo.Collection
 	ledgers     *mongo.Collection
-	deadLetters *mongo.Collection // pages of dead letters
-	log         *mongo.Collection // commits
+	deadLetters *mongo.Collection // dead letters that overflowed their ledger
+	log         *mongo.Collection // events, batched into commits
 	scheduled   *mongo.Collection
-	waiting     *mongo.Collection // waiting rows; see waiting.go
+	waiting     *mongo.Collection // long-waiting events; see waiting.go
 	limits      *mongo.Collection // records of store.LimitKeeper
 	deletions   *mongo.Collection // deletions of streams and groups that are still in progress
 }

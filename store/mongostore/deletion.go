@@ -76,8 +76,8 @@ func (m *mongoStore) DeleteGroup(ctx context.Context, stream, name string) error
 	return m.deleteFound(ctx, stream, err, func() *deletion { return newGroupDeletion(g) })
 }
 
-// deleteFound deletes the stream or group that newDeletion describes. The argument notFound is the error from looking
-// it up. Even if the lookup found nothing, earlier deletions are finished, so that an interrupted call can be retried.
+// deleteFound deletes the stream or group that newDeletion describes, unless its lookup failed with notFound. Earlier
+// deletions are finished even if the lookup found nothing, so that an interrupted call can be retried.
 func (m *mongoStore) deleteFound(ctx context.Context, stream string, notFound error, newDeletion func() *deletion) error {
 	if notFound != nil && !errors.Is(notFound, rheo.ErrNotFound) {
 		return notFound
@@ -153,7 +153,7 @@ func (m *mongoStore) removeGroup(ctx context.Context, d *deletion) error {
 		return m.writeError(ctx, err)
 	}
 	ofGroup := bson.Regex{Pattern: "^" + d.GroupID.Hex() + "/"}
-	// The prefix also matches the group's notes, which share the collection with its ledgers.
+	// The prefix also matches the group's transactional acknowledgements (notes.go).
 	if _, err := m.collections.ledgers.DeleteMany(ctx, bson.D{{Key: "_id", Value: ofGroup}}); err != nil {
 		return m.writeError(ctx, err)
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The rules for fetching and settling are in package delivery, which the ledger stores share. This file connects the
-// store to that package and loads ledgers for it. delivery_due.go loads ledgers for a fetch, delivery_swap.go writes
-// them, and delivery_events.go reads the events.
+// Package delivery has the rules for fetching and settling, and works on ledgers (a group's progress in one partition).
+// This file connects the store to that package and loads the ledgers. delivery_due.go loads them for a fetch,
+// delivery_swap.go writes them, and delivery_events.go reads the events.
 //
 // A ledger write cannot be made conditional on the group's document. Instead, each ledger stores a hash of the group's
 // configuration, which is reset whenever the configuration changes. Without the check in currentConfig, processes would
@@ -89,7 +89,7 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 	var delay backoff
 	for {
 		s, err = load(ctx, q)
-		if !errors.Is(err, errPageDeleted) { // otherwise reload, because the ledger has changed
+		if !errors.Is(err, errPageDeleted) { // a deleted page means that the ledger changed, so reload
 			return s, err
 		}
 		if err := delay.wait(ctx); err != nil {
@@ -153,7 +153,7 @@ func (g *groupStorage) loadAll(ctx context.Context, q *delivery.Query) (delivery
 	}
 	if !q.OnlyReads {
 		err := g.removeNeedlessNotes(ctx, documents)
-		if err != nil && q.Reopens { // a leftover note is harmless, unless its event is being reopened
+		if err != nil && q.Reopens { // a stale acknowledgement matters only if its event is reopened
 			return s, err
 		}
 	}

@@ -39,15 +39,15 @@ func (g *groupStorage) loadDue(ctx context.Context, q *delivery.Query) (s delive
 		s.More = s.More || len(remaining) > 0
 	}
 	hasSeenWholeGroup := len(remaining) == 0 && len(q.Partitions) == g.group.plan.Partitions
-	// If the sum grows without our fetching, other processes are consuming the group, and this process need not react
-	// to every notification.
+	// If the cursors advance although this process fetched nothing, others are consuming the group, and this process
+	// need not react to every notification.
 	if hasSeenWholeGroup {
 		g.hubs.NoteCursors(g.group.stream.name, g.group.name, sumOfCursors)
 	}
 	return s, nil
 }
 
-// chooseDue returns a copy of the snapshot empty, filled with the ledgers that have something to fetch.
+// chooseDue returns a copy of empty with a row for each ledger that has something to fetch.
 func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty delivery.Snapshot, documents []*ledgerDocument) (_ delivery.Snapshot, err error) {
 	rows := make([]delivery.Row, len(documents))
 	for i, d := range documents {
@@ -66,7 +66,8 @@ func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty d
 		return remembered, nil
 	case isBehindTrim: // the fetch will count events as missed, so it needs the exact start
 		err = g.readBounds(ctx)
-	// readWithEnds has refreshed the ends. Return all due partitions, so that the fetch sees the whole backlog.
+	// Other processes share the group, so readWithEnds has already refreshed the ends. Return all due partitions, so
+	// that the fetch sees the whole backlog.
 	case g.findFetchState(ctx).isShared:
 		empty.Rows = slices.DeleteFunc(rows, func(r delivery.Row) bool { return !q.Wants(r.Ledger, r.Last, empty.Now) })
 		return empty, nil

@@ -57,8 +57,8 @@ func (g *groupStorage) readWithEnds(ctx context.Context, q *delivery.Query, part
 	hasLostRace := slices.ContainsFunc(documents, func(d *ledgerDocument) bool {
 		return f.versions[d.ID] != 0 && f.versions[d.ID] != d.Version
 	})
-	// A filter skips events without reading them, so it must not rely on ends from before a restore. If each ledger
-	// descends from the version that we last read, there has been no restore.
+	// A filtered fetch skips events without reading them, so it must not use partition ends that were cached before a
+	// database restore. A restore is ruled out if each ledger's history has the version that we last read.
 	mayBeRestored := slices.ContainsFunc(documents, func(d *ledgerDocument) bool { return !d.knowsVersion(f.versions[d.ID]) })
 	becomesShared := hasLostRace && !f.isShared
 	if becomesShared || f.isShared && !isFirst && q.Due.HasFilter && mayBeRestored {

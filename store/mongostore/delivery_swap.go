@@ -14,7 +14,8 @@ import (
 // It is always safe to skip a change without an error, because package delivery treats that as a conflict and retries
 // with a freshly read ledger. Written, on the other hand, must be set only if the change was stored.
 
-// Swap implements [delivery.Swapper]. It takes one command, unless waiting rows, pages, notes or repairs are involved.
+// Swap implements [delivery.Swapper]. It takes one command, unless the change also touches documents besides the
+// ledgers.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	ctx = withoutSession(ctx)
 	isCurrent, err := g.fenceReopening(ctx, w)
@@ -61,7 +62,7 @@ func (g *groupStorage) writeChanges(ctx context.Context, w *delivery.Write) erro
 			g.deletePages(ctx, u.oldPages)
 		}
 	}
-	_ = g.removeNotes(ctx, written) // a leftover note is harmless, and its next reader deletes it
+	_ = g.removeNotes(ctx, written) // a leftover note is harmless; see notes.go
 	if w.Wakes {
 		g.hubs.Stream(g.group.stream.name).Wake()
 	}

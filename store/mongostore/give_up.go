@@ -26,7 +26,7 @@ import (
 
 // listGivenUp returns the note IDs of the leased events that w gives up.
 func (g *groupStorage) listGivenUp(w *delivery.Write) (ids []string) {
-	if !w.TookLeases || !w.Wakes { // only a repair can give up events, and a repair sets both flags
+	if !w.TookLeases || !w.Wakes { // giving up is an operator's action, which sets both flags
 		return nil
 	}
 	for _, c := range w.Changes {

@@ -77,7 +77,6 @@ func (g *group) allPartitions() []int {
 	return partitions
 }
 
-// cacheGroup decodes a group's document and caches the result.
 func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 	config, err := d.decodeConfig()
 	if err != nil {

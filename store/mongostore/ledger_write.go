@@ -27,7 +27,7 @@ import (
 // ledgerUpdate.written must never be a guess. If the writer cannot tell, it returns rheo.ErrAmbiguous.
 // TestLostReplyAndOtherWriter and TestLostReplyAndManyOtherWrites cover both cases.
 
-// ledgerUpdate is a pending change to one ledger. Callers modify its ledger and new fields, then call writeLedgers.
+// ledgerUpdate is a pending change to one ledger. Callers modify u.ledger and u.new, then call writeLedgers.
 type ledgerUpdate struct {
 	partition int
 	old, new  *ledgerDocument

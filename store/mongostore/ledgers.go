@@ -19,8 +19,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file defines and reads ledger documents, and ledger_write.go writes them. Each document also carries copies of
-// the stream and group state that a fetch needs, so that the fetch doesn't have to read those collections.
+// A ledger records a group's progress in one partition. This file reads ledger documents, and ledger_write.go writes
+// them. Each document also carries copies of the stream and group state that a fetch needs, so that the fetch doesn't
+// have to read those collections.
 //
 // The first read of a missing ledger creates it at the group's starting position.
 //
@@ -80,7 +81,7 @@ func (d *ledgerDocument) decodeLedger() (*ledger.Ledger, error) {
 }
 
 // readLedgers returns a group's ledgers in the order of partitions, creating any that are missing. It also reads the
-// notes in the given ranges.
+// transactional acknowledgements (notes.go) in the given ranges.
 func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int, notes ...delivery.Range) ([]*ledgerDocument, error) {
 	documents, err := m.readLedgersIn(ctx, m.collections.ledgers, g, partitions, notes)
 	if err != nil {
@@ -99,7 +100,7 @@ func (m *mongoStore) readLedgersIn(
 			return nil, err
 		}
 	}
-	const maxCreations = 2 // the first attempt may be lost
+	const maxCreations = 2 // a failed insert gets one retry
 	for creations := 0; ; creations++ {
 		documents, err := m.findLedgers(ctx, ledgers, g, partitions, notes)
 		if err != nil {

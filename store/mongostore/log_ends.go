@@ -39,8 +39,8 @@ func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
 	return err
 }
 
-// readNewLasts reads the ends of each partition's last known commit and all later commits, with one command. If a known
-// commit is gone, as after a restore, it reads that partition's end separately.
+// readNewLasts finds the partitions' ends with one command, by reading from each last known commit onward. If that
+// commit is gone, as after a restore, it reads the partition's end separately.
 func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 	filters := make(bson.A, len(s.lasts))
 	unconfirmed := make([]int64, len(s.lasts))
@@ -155,9 +155,9 @@ func (m *mongoStore) readLastsOf(ctx context.Context, names []string, streams []
 	return isRead, err
 }
 
-// lookUpCommit returns a $lookup stage for documents that have stream and partition fields. Among that partition's
-// commits that end beyond after, the stage picks the first (direction 1) or last (direction -1), and stores it in the
-// array field commit. The argument after is a sequence number or a field path.
+// lookUpCommit returns a $lookup stage that joins each input document, by its stream and partition fields, to one
+// commit. The stage picks the first (direction 1) or last (direction -1) commit with last > after, and stores it in the
+// array field "commit". The argument after is a sequence number or a field path.
 func (m *mongoStore) lookUpCommit(after any, direction int, fields bson.D) bson.D {
 	compare := func(op, field, variable string) bson.D { return bson.D{{Key: op, Value: bson.A{field, variable}}} }
 	conditions := bson.A{compare("$eq", "$stream", "$$stream"), compare("$eq", "$partition", "$$partition"), compare("$gt", "$last", "$$after")}

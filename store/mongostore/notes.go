@@ -148,9 +148,9 @@ func (g *groupStorage) removeNotes(ctx context.Context, rows []delivery.Row) err
 	return g.writeError(ctx, err)
 }
 
-// loadForRepair loads ledgers whose events may be reopened. It applies and deletes existing notes first, because a
-// leftover note would finish its reopened event again. A transaction that commits in the meantime keeps its note, and
-// counts as having come after the repair.
+// loadForRepair loads ledgers for a replay or seek. It applies and deletes existing notes first, because a leftover
+// note would finish its reopened event again. A transaction that commits in the meantime keeps its note, and counts as
+// having come after the replay or seek.
 func (g *groupStorage) loadForRepair(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	s, err := g.loadAll(ctx, q)
 	if err != nil || !slices.ContainsFunc(s.Rows, func(r delivery.Row) bool { return len(r.Notes) > 0 }) {

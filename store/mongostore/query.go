@@ -156,7 +156,7 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	default:
 		err = q.bySequence(ctx)
 	}
-	// An empty result, or a commit from another stream, can mean that our stream has been deleted.
+	// If the page is empty or a commit came from another stream, our stream may have been deleted.
 	if err == nil && (q.page.Len() == 0 || q.sawOther) {
 		_, err = m.findSameStream(ctx, s.name, s.identity)
 	}
@@ -167,7 +167,6 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	return events, more, nil
 }
 
-// query is the state of a running query.
 type query struct {
 	storekit.QueryPlan
 	store    *mongoStore
@@ -194,13 +193,12 @@ func (q *query) sortDirection() int {
 	return 1
 }
 
-// bySequence fills the page in order of partition and sequence number.
 func (q *query) bySequence(ctx context.Context) error {
 	filter := q.filterSequences(q.Partitions)
 	narrowed := q.filterContent()
 	second := "last"
 	if len(narrowed) > 0 {
-		second = "first" // gives the same order, and lets MongoDB sort with the content indexes
+		second = "first" // same order as "last", but the type, key and payload indexes can supply it
 	}
 	direction := q.sortDirection()
 	return q.eachCommit(ctx, append(filter, narrowed...), bson.D{{Key: "partition", Value: direction}, {Key: second, Value: direction}}, q.addMatches)

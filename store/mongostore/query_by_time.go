@@ -18,7 +18,6 @@ import (
 //	commit B has the times 20, 30   the page is 10, 20
 //	commit C starts at 40           no remaining commit can change the page, so the query stops
 
-// byTime fills the page in timestamp order.
 func (q *query) byTime(ctx context.Context) error {
 	// MongoDB can merge up to 200 sorted index ranges. Beyond that, it reads everything and sorts in memory.
 	const most = 128

@@ -85,7 +85,7 @@ func (m *mongoStore) Schedule(ctx context.Context, r store.ScheduleRequest, even
 			return markAmbiguous(m.writeError(ctx, err), delay.tries > 0 && len(events) > 1)
 		}
 		_, _, err = m.finishMoves(ctx, s)
-		// The duplicates were marked events with the same names. Now that they have been moved, retry.
+		// The upserts collided with marked events of the same names. Those are in the log now, so retry.
 		if err == nil {
 			err = delay.wait(ctx)
 		}
@@ -121,7 +121,8 @@ func (t *txStore) Schedule(ctx context.Context, r store.ScheduleRequest, events 
 	}
 	_, err = t.mongo.collections.scheduled.BulkWrite(inTx, writes)
 	if onlyDuplicates(err) {
-		// A marked event has the same name, which aborted the transaction. Move that event so that a retry can succeed.
+		// A collision with a marked event of the same name aborted the transaction. Finish moving that event so that a
+		// retry can succeed.
 		_, _, _ = t.mongo.finishMoves(outside, s)
 	}
 	return t.convertError(inTx, err)

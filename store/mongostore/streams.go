@@ -71,7 +71,7 @@ type stream struct {
 	// firsts and lasts cache each partition's first and last sequence number. Other processes may have trimmed or
 	// appended since.
 	firsts, lasts []atomic.Int64
-	// trims counts the changes to firsts.
+	// trims counts the changes to firsts, so that loadCommits can detect a trim.
 	trims atomic.Int64
 	// lastsReadAt is when all of lasts were last refreshed, in Unix nanoseconds, or 0 if they need a full read.
 	lastsReadAt atomic.Int64
@@ -102,7 +102,6 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 	return s
 }
 
-// applyDocument updates the cached state from the stream's document.
 func (s *stream) applyDocument(d *streamDocument) error {
 	config, err := d.decodeConfig()
 	if err != nil {
@@ -234,7 +233,6 @@ func (m *mongoStore) findSameStream(ctx context.Context, name, id string) (*stre
 // documents were removed outside Rheo, because a new stream then gets the same log name.
 func (s *stream) isOther(born int64) bool { return born != 0 && born != s.createdAt.UnixMicro() }
 
-// cacheStream adds the stream to the cache or updates its cached state.
 func (m *mongoStore) cacheStream(d *streamDocument) (*stream, error) {
 	s := m.newStream(d)
 	if found, _ := m.streams.LoadOrStore(d.Name, s); found.(*stream).identity == s.identity {

@@ -99,8 +99,8 @@ func (m *mongoStore) findGroupsOf(ctx context.Context, streams []*stream) (group
 	return groups, nil
 }
 
-// readLedgersOf reads the ledgers of all the groups with one command, omitting deleted groups. Only a group with notes
-// or a missing ledger needs extra commands.
+// readLedgersOf reads the ledgers of all the groups with one command, omitting deleted groups. Only a group with a
+// missing ledger or unapplied acknowledgements (notes.go) needs extra commands.
 func (m *mongoStore) readLedgersOf(ctx context.Context, groups []*group) (map[*group][]*ledgerDocument, error) {
 	ranges := make(bson.A, len(groups))
 	// Ledger and note IDs start with the group's ID and "/", and "0" is the character after "/".

@@ -81,7 +81,7 @@ func (m *mongoStore) fenceTrims(ctx context.Context, s *stream) (*streamDocument
 
 // fenceReopening is step 2 of a seek or replay. It reports whether the log still starts where w assumes.
 func (g *groupStorage) fenceReopening(ctx context.Context, w *delivery.Write) (isCurrent bool, err error) {
-	// A change that loaded dead letters reopens only those, and needs no fence because a trim retains their events.
+	// Reopening dead letters (c.Dead) needs no fence, because a trim retains their events.
 	reopensFinished := func(c *delivery.Change) bool { return len(c.Revived) > 0 && len(c.Dead) == 0 }
 	if !slices.ContainsFunc(w.Changes, reopensFinished) {
 		return true, nil

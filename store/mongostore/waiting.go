@@ -23,7 +23,6 @@ import (
 // removeOrphans cleans up after step 1. Step 3 must stay safe to repeat, however late, which relies on row IDs never
 // being reused.
 
-// rowDocument is a stored [waiting.Row].
 type rowDocument struct {
 	ID      int64  `bson:"_id"`
 	From    int64  `bson:"from"`
@@ -35,8 +34,8 @@ type rowDocument struct {
 	Attempt int    `bson:"attempt"`
 	Reason  string `bson:"reason"`
 
-	// Set is noSet until step 3. For the first row of each key, that step also copies Set to a head_of field. The copy
-	// lets each index start with a different field, so that the query planner cannot pick the wrong index.
+	// Set is noSet until step 3. For the first row of each key, that step also copies Set to a head_of field. With the
+	// copy, each of the collection's indexes starts with a different field, so the planner cannot pick the wrong one.
 	Set     int64  `bson:"set"`
 	Ledger  string `bson:"ledger"`  // ledgerDocument.ID
 	Version int64  `bson:"version"` // the ledger version that the writer read

@@ -12,7 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file implements the queries that package waiting needs, and waiting.go writes the rows.
+// This file reads waiting rows, which store a ledger's long-waiting events outside its document (waiting.go). A
+// ledger's rows form a set, and one key's rows form a lane.
 //
 // A ledger can have millions of rows, so every query must have a limit, and must filter and sort on the fields of a
 // single index (schema.go).
@@ -70,7 +71,7 @@ func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit 
 	return w.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom implements the optional method of [waiting.Source].
+// LanesFrom is like Lanes, but skips the rows whose rank is below the given one.
 func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	firstRows := func(lanes []int64, limit int) mongo.Pipeline {
 		filter := bson.D{{Key: "lane", Value: bson.D{{Key: "$in", Value: lanes}}}, {Key: "set", Value: set}, atLeast("rank", rank)}

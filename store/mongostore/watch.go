@@ -12,7 +12,7 @@ import (
 )
 
 // To deliver events from other processes without waiting for the next poll, the store watches inserts into the log
-// through a change stream and wakes that stream's consumers. Notifications only reduce latency. Consumers keep polling,
+// through a change stream and wakes the affected consumers. Notifications only reduce latency. Consumers keep polling,
 // so no event is missed without them.
 
 // Notify implements [store.Notifier].
@@ -69,7 +69,7 @@ func (m *mongoStore) watchLog(ctx context.Context, failures *storekit.FailureLog
 			return err
 		}
 		m.hubs.Stream(streamOf(change.Commit.Stream)).Hear(change.Commit.Last - change.Commit.First + 1)
-		if changes.RemainingBatchLength() == 0 { // the next batch costs a round trip, so wait for demand
+		if changes.RemainingBatchLength() == 0 { // fetching more costs a round trip, so wait until a consumer needs it
 			m.hubs.WaitUntilNeeded(ctx)
 		}
 	}
