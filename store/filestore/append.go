@@ -61,7 +61,7 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 			err = d.db.checkName(rheo.ErrRefused)
 		}
 		if errors.Is(err, errStoredMeanwhile) {
-			continue // the next attempt compares our event with the stored one
+			continue // the next attempt treats that event as a duplicate
 		}
 		if err != nil {
 			return nil, 0, err
@@ -230,7 +230,7 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 }
 
 func (part *appendPart) encodeEvents(events []rheo.Event) {
-	const perHead = 48 // estimated bytes, not counting the strings
+	const perHead = 48 // estimated encoding overhead per event, in bytes
 	heads := 0
 	payloads := 0
 	for _, i := range part.items {

@@ -314,7 +314,7 @@ func (p *blockPiece) len() int { return len(p.heads) + len(p.payloads) }
 // blockWriter splits one commit's events into blocks, and writes them to a partition's log.
 type blockWriter struct {
 	bucket   *bbolt.Bucket
-	name     []byte // the name of the bucket
+	name     []byte // for the checksum, which covers the bucket's name
 	limit    int    // the maximum block size, in bytes
 	memory   *arena
 	sequence int64 // the sequence number of the last event added

@@ -58,7 +58,7 @@ func (d *directory) compactDatabase(always bool) error {
 	if mostlyFree, err := isMostlyFree(path); !always && (err != nil || !mostlyFree) {
 		return nil //nolint:nilerr // the old file is good
 	}
-	chownRootFiles(d.path) // do this now, in case the process is killed during the long copy
+	chownRootFiles(d.path) // in case the process is killed during the long copy
 	if err := d.copyDatabase(temporary); err != nil {
 		_ = os.Remove(temporary)
 		return d.db.checkWritable()
@@ -77,8 +77,8 @@ func (d *directory) compactDatabase(always bool) error {
 
 func (d *directory) copyDatabase(to string) error {
 	const commitSize = 16 << 20
-	// The lease log has just been emptied and any claims logs removed. Make that durable first, so that a power loss
-	// cannot bring back records that belong to the old file.
+	// The lease log has just been emptied, and older releases' logs removed. Make that durable first, so that a power
+	// loss cannot bring back records that belong to the old file.
 	if err := errors.Join(d.leases.file.Sync(), syncDir(d.path)); err != nil {
 		return err
 	}

@@ -213,8 +213,8 @@ func (p *partition) removeLastLeaf(bucket *bbolt.Bucket) (before []byte, err err
 	return before, bucket.Delete(key)
 }
 
-// removeFromIndex visits the leaves for ids, which belong to events that have just been trimmed, and deletes those
-// leaves whose events all precede first, the partition's new first sequence number.
+// removeFromIndex deletes the leaves that contain ids, which have just been trimmed, unless a leaf still has an event
+// at or after first, the partition's new start.
 func (p *partition) removeFromIndex(bucket *bbolt.Bucket, ids [][]byte, first int64) error {
 	slices.SortFunc(ids, bytes.Compare)
 	for len(ids) > 0 {
@@ -292,7 +292,7 @@ func (l *idLeaf) mergeEntries(add []idEntry, first int64) ([]idEntry, error) {
 	return append(merged, add...), l.entries.checkEnd()
 }
 
-// writeLeaves writes entries as one leaf, or splits them into several of similar size. The final leaf gets the key
+// writeLeaves writes entries as one leaf, or splits them into several of similar size. The final leaf is stored under
 // last, so pass the old leaf's key when rewriting a leaf.
 func (p *partition) writeLeaves(bucket *bbolt.Bucket, before, last []byte, entries []idEntry) error {
 	const perEntry = 6 // estimated bytes for the ID's length and the sequence number

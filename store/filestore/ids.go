@@ -127,7 +127,7 @@ func (p *partition) findStoredIDs(db *database, ids []string) (sequences []int64
 			sequences[i] = sequence
 		case found:
 			check.hasStaged = true
-		case id <= r.greatest && id > string(indexEndKey): // a query may ask for an ID too small to be valid
+		case id <= r.greatest && id > string(indexEndKey): // a query may ask for an invalid ID, such as ""
 			older = append(older, i)
 		}
 	}

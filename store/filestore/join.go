@@ -50,7 +50,7 @@ func Join(dir string, options *Options) *Store {
 type joinedStore struct {
 	local      *fileStore // open only if this process is the owner
 	timeout    time.Duration
-	hasService atomic.Bool // a service (a store from New) has answered, so never open local
+	hasService atomic.Bool // a service has owned the directory, so leave it free for a restart
 	life       storekit.Lifetime
 	releasedAt atomic.Int64 // when releasePages last ran, in Unix nanoseconds
 }

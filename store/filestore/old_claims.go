@@ -23,9 +23,9 @@ import (
 // database's last commit, and a CRC-32C of these fields. All numbers are little endian.
 const (
 	claimsMagic = "RHEOCLMS"
-	// claimsVersion is the latest version of the file format. Version 2 added strikes (crash counts) to a claim's
-	// spans. Version 3 added the cursor, which until then always moved to the claim's last event. Version 4 added the
-	// events that wait behind others with the same key.
+	// claimsVersion is the latest version of the file format. Version 2 added crash counts. Version 3 added the cursor,
+	// which until then always moved to the claim's last event. Version 4 added the events that wait behind others with
+	// the same key.
 	claimsVersion = 4
 	claimsHeader  = 8 + 4 + len(storeID{}) + 8 + 8 + 4
 )

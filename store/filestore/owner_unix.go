@@ -25,7 +25,7 @@ func chownRootFiles(dir string) {
 	for _, name := range []string{lockFile, formatFile, dbFile, dbFile + ".tmp", socketFile, leaseLogFile} {
 		path := filepath.Join(dir, name)
 		var file unix.Stat_t
-		// Skip files with other hard links, which could really be one of root's own files.
+		// Skip hard-linked files, because the link could point at one of root's files elsewhere.
 		if unix.Lstat(path, &file) == nil && file.Uid == 0 && file.Nlink == 1 {
 			_ = os.Lchown(path, int(owner.Uid), int(owner.Gid))
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file is the counterpart of socket_methods.go for [store.LimitKeeper], which limits.go implements.
+// This file forwards [store.LimitKeeper] calls through the socket, as socket_methods.go does for other calls.
 
 type limitRequest struct {
 	store.ReadLimitsRequest

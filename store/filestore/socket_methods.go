@@ -39,8 +39,8 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 	case "Erase":
 		out.Count, err = f.Erase(ctx, r.Erase)
 	case "EnsureGroup":
-		// Only a rheo.Client names an author. It also puts the group's start in the context, which we have to restore
-		// because context values don't cross the socket.
+		// A request with an author comes from a rheo.Client, which passes the group's starting position in the context.
+		// Restore that value, because contexts don't cross the socket.
 		if r.Author.Process != "" {
 			ctx = settings.WithStart(ctx, r.After)
 		}
@@ -224,7 +224,7 @@ func (j *joinedStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 		}
 		out, err = j.callOwner(ctx, &request{Method: "Settle", Settle: r})
 	}
-	if errors.Is(err, rheo.ErrUnsupported) { // an even older owner does not know After
+	if errors.Is(err, rheo.ErrUnsupported) { // an even older owner does not know Settlement.After
 		for i := range r.Settlements {
 			r.Settlements[i].After = 0
 		}

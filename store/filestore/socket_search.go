@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file is the counterpart of socket_methods.go for searches.
+// This file forwards searches through the socket, as socket_methods.go does for other calls.
 
 func (f *fileStore) callSearchLog(ctx context.Context, r *request) (out reply, err error) {
 	l := searchLog{files: f, name: r.Stream, identity: r.StreamID}
@@ -40,7 +40,7 @@ func (j *joinedStore) OpenLog(ctx context.Context, stream string) (rheo.SearchLo
 	return joinedLog{store: j, name: stream, identity: out.StreamID}, err
 }
 
-// joinedLog implements [rheo.SearchLog]. Each method builds the request for its case in callSearchLog.
+// joinedLog implements [rheo.SearchLog] by forwarding calls to the directory's owner.
 type joinedLog struct {
 	store          *joinedStore
 	name, identity string

@@ -129,8 +129,8 @@ func (p *partition) setFirst(sequence int64) {
 	p.first.Store(sequence)
 }
 
-// findPartition returns ErrNoStream if n is out of range, because the client must then be thinking of a deleted stream
-// that had the same name and more partitions.
+// findPartition returns ErrNoStream if n is out of range, which means that the stream was recreated with fewer
+// partitions.
 func (s *stream) findPartition(n int) (*partition, error) {
 	if n >= len(s.partitions) {
 		return nil, storekit.ErrNoStream
