@@ -37,7 +37,7 @@ func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (dupli
 		e := &events[i]
 		p := events[i].Partition
 		if p >= s.Config.Partitions {
-			return 0, storekit.ErrNoStream // the client knew an earlier stream with this name and more partitions
+			return 0, storekit.ErrNoStream // the stream was recreated with fewer partitions
 		}
 		if s.tx.getJSON(s.idKey(p, e.ID), &e.Sequence) {
 			first := s.getEvent(p, e.Sequence)

@@ -13,9 +13,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Package delivery implements fetching and settling for every store that keeps ledgers. This file runs each of its
-// operations in one transaction, which reads the ledgers, lets package delivery plan a change, and writes the result.
-// No other lock is needed, because the transaction is serializable.
+// Package delivery implements fetching and settling on ledgers (a group's progress in one partition). This file runs
+// each of its operations in one transaction, which reads the ledgers, lets package delivery plan a change, and writes
+// the result. No other lock is needed, because the transaction is serializable.
 
 // groupStorage implements [delivery.Locker] and [delivery.WaitingReader], with one transaction per call.
 type groupStorage struct {

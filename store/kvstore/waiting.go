@@ -8,9 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// To stay small, a ledger moves events that have long to wait into separate rows, as package waiting explains. That
-// package looks up rows in three orders, and the database has no secondary indexes, so each row is stored under up to
-// three keys; see rowKeys.
+// To stay small, a ledger moves long-waiting events into separate rows. Package waiting looks up rows in three orders,
+// and the database has no secondary indexes, so each row is stored under up to three keys; see rowKeys.
 
 // rowSource implements [waiting.Source]. If group is set, it reads in that group's transaction; otherwise it uses
 // storage to start its own.
@@ -56,7 +55,7 @@ func (s rowSource) Lanes(ctx context.Context, set int64, lanes []int64, limit in
 	return s.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom implements the optional method described at [waiting.Source].
+// LanesFrom is like Lanes, but skips rows below the given rank.
 func (s rowSource) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	scans := make([]rowScan, len(lanes))
 	for i, lane := range lanes {
