@@ -24,7 +24,7 @@ func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []r
 	}
 	partitions := partitionsOf(events)
 	if len(partitions) > 0 && partitions[len(partitions)-1] >= len(s.partitions) {
-		return nil, 0, storekit.ErrNoStream // the client knew an earlier stream with this name and more partitions
+		return nil, 0, storekit.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	for _, p := range partitions {
 		s.partitions[p].mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// Package delivery implements fetching and settling for every store that keeps ledgers. This file is the simplest way
-// to connect a store to it: lock some partitions' ledgers, let package delivery plan a change, and save the result.
+// Package delivery implements fetching and settling on ledgers (a group's progress in one partition). This file is the
+// simplest way to connect a store to it: lock the ledgers, let package delivery plan a change, and save the result.
 // Read it first if you are writing your own store.
 
 // groupStorage implements [delivery.Locker] and [delivery.WaitingReader].
@@ -57,8 +57,8 @@ func (g *groupStorage) Load(_ context.Context, q *delivery.Query) (delivery.Snap
 	return s, nil
 }
 
-// newRow returns a partition's row, which shares the ledger rather than copying it. The caller must hold the lock on
-// the partition's progress.
+// newRow describes a partition to package delivery, sharing the ledger rather than copying it. The caller must hold the
+// lock on the partition's progress.
 func (g *groupStorage) newRow(partition int) delivery.Row {
 	pr := g.group.progress[partition]
 	v := g.stream.partitions[partition].view()
@@ -103,8 +103,8 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	for _, c := range w.Changes {
 		pr := g.group.progress[c.Partition]
 		if c.Ledger.Rows().Count == 0 && pr.ledger.Rows().Count > 0 {
-			// The new ledger has no waiting rows. Clear them with an empty write, because a seek abandons the old rows
-			// without removing them.
+			// A seek replaces the ledger without removing the events that had overflowed into pr.rows, so clear those
+			// with an empty write.
 			c.Waiting = new(waiting.Write)
 		}
 		pr.ledger = c.Ledger

@@ -16,7 +16,7 @@ func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []r
 		return nil, err
 	}
 	if r.Partition >= len(found.partitions) {
-		return nil, storekit.ErrNoStream // the client knew an earlier stream with this name and more partitions
+		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	v := found.partitions[r.Partition].view()
 	for sequence := max(r.After+1, v.first); sequence <= min(r.After+int64(r.Limit), v.last()); sequence++ {

@@ -33,7 +33,7 @@ func (m *memStore) withLimits(ctx context.Context, name store.LimitGroup, use fu
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.limits) == 0 { // replace an emptied map too, since Go maps never release memory
+	if len(g.limits) == 0 { // replace an emptied map too, since Go maps never shrink
 		g.limits = make(map[int64]store.LimitRecord)
 	}
 	use(g.limits)
