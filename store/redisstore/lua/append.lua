@@ -50,7 +50,7 @@ local function choose_hashes(generation, since, now, window)
     newer = KEYS[3 + newer],
     older = KEYS[4 - newer],
     swaps = swaps,
-    -- IDs only matter for one window, so after two windows without a rotation, both hashes are obsolete.
+    -- IDs are only remembered for one window, so after two windows without a rotation, both hashes are obsolete.
     older_counts = not swaps or now < since + 2 * window,
   }
 end
@@ -121,7 +121,7 @@ local function is_late_batch(batch)
     return false
   elseif lowest <= batch.top_in_hashes then -- a hash may contain one of the IDs
     return false
-  -- Late batches are dropped once their IDs are two windows old, which would be less than a window from now.
+  -- Late batches are dropped once their IDs are two windows old, so this batch's IDs would be forgotten too soon.
   elseif uuid_time(lowest) < batch.now - batch.window then
     return false
   end
@@ -247,8 +247,7 @@ local function track_id(batch, id)
   end
   batch.hashed[#batch.hashed + 1] = id
   batch.hashed[#batch.hashed + 1] = batch.last
-  -- A UUIDv7 needs the field even if its value is empty, because an entry without mi claims that its own ID is the
-  -- maximum.
+  -- A UUIDv7's entry needs mi even if the value is empty, because otherwise its own ID would count as the maximum.
   return (time or batch.top_in_log ~= '') and batch.top_in_log or nil
 end
 
@@ -280,7 +279,7 @@ end
 local function append_events(batch, id_tracking)
   local last_index = batch.count -- the batch index of the last event appended
   if id_tracking == ALL_HIGHEST and batch.times_ascend then -- the common case: no entry needs mx or mi
-    -- This fast path matters to BenchmarkStore/append/batch=100.
+    -- Skipping append_event's work per event is measurably faster (BenchmarkStore/append/batch=100).
     local base = batch.last_before
     for i = 1, batch.count do
       call('XADD', log, base + i, 'e', argv[OPTIONS + i])
@@ -347,7 +346,7 @@ local function run()
     return {batch.last_before, duplicates}
   elseif has_other_content(duplicates) then
     return {batch.last_before, duplicates, 1}
-  elseif #duplicates == batch.count then -- checked first, so that retrying a successful append isn't a conflict
+  elseif #duplicates == batch.count then -- before the expectation, so that retrying an append isn't a conflict
     return {batch.last_before, duplicates}
   elseif batch.expectation ~= '' and not is_as_expected(batch) then
     return {batch.last_before, false}

@@ -30,7 +30,7 @@ if not stored_position then
 end
 local position = tonumber(stored_position) -- fetches treat the events after this sequence as new
 local cursor = tonumber(stored_cursor)     -- the highest sequence reached; above position after a replay
-local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
+local lanes = lanes_of(ranks, group.lane_keys) -- the index of waiting events, or nil (lanes.lua)
 
 -- After a replay has moved the position back, the replayed events are unfinished but not in the pending list.
 -- make_replayed_pending adds them, up to last, so that give_up can find them.
@@ -41,7 +41,7 @@ local function make_replayed_pending(last)
   call('HSET', group.state, 'position', last, 'waits', AT_ONCE)
 end
 
--- make_due applies wake or retry_now to the rows, and returns how many it changed.
+-- make_due applies wake or retry_now, and returns how many rows it changed.
 local function make_due(rows)
   return end_waits(group, lanes, now, describe_waiting(group, lanes, rows), function(event, is_held)
     local is_in_backoff = event.failures > 0 and is_delayed(event, now)
@@ -50,15 +50,15 @@ local function make_due(rows)
 end
 
 -- mark_given_up replaces the token of a valid lease, and returns false if the event had already been given up. The
--- event stays leased, because the next event with its key must not start while the handler is running. If the lease
--- expires, GIVEN_UP_STRIKES gets the event dead-lettered.
+-- event stays leased, because the next event with its key must not start while the handler is running. It also gets the
+-- maximum crash count, so that it is dead-lettered if the lease expires.
 local function mark_given_up(row, expires)
   local sequence = sequence_of(row[ID])
   if count_strikes(call('HGET', group.strikes, sequence)) == GIVEN_UP_STRIKES then
     return false
   end
   call('HSET', group.strikes, sequence, GIVEN_UP_STRIKES)
-  -- Drop the fetch's batch, or settle.lua would acknowledge this lease without checking its token.
+  -- Drop the cached range of this fetch's leases, or settle.lua would acknowledge this one without checking its token.
   call('HDEL', group.batches, format_integer(token_of(row)))
   local count = given_up_token(token_of(row)) * ATTEMPTS + attempt_of(row)
   set_pending(group.log, group.name, row[OWNER], {sequence}, expires, count)

@@ -18,7 +18,7 @@ local position, old_order, lapses, old_attempts, old_digest = unpack(
 if not position then
   return missing_key('LOSTGROUP', state)
 end
--- A "+" before the stored attempts means that the filter digest is current. Older releases update neither.
+-- Older releases change the filter without updating its digest. They also omit the "+" before the attempts.
 local is_digest_current = old_digest and string.sub(old_attempts, 1, 1) == '+'
 if changes_filter ~= '1' and is_digest_current then
   filter_digest = old_digest
@@ -27,8 +27,7 @@ if changes_order ~= '1' then
   order = old_order
 end
 
--- request_parking sets the "parked" flag in the field lapses, and forces a scan. The following fetches then park the
--- waiting events a page at a time, reading their keys as they go.
+-- request_parking makes the next fetches index ("park") the waiting events by key, a page at a time (lanes.lua).
 local function request_parking()
   local next_expiry = parse_lapses(lapses)
   call('HSET', state, 'waits', AT_ONCE, 'lapses', format_lapses(next_expiry, true))

@@ -28,7 +28,7 @@ if failure and string.find(failure, '^BUSYGROUP') then -- left over from an earl
 elseif failure then
   return reply
 end
-set_position(log, group, position) -- CREATE didn't set the counter that Redis derives the lag from
+set_position(log, group, position) -- CREATE leaves ENTRIESREAD unset, which Redis needs to report lag
 
 call('HSET', state, 'position', position, 'cursor', position, 'floor', position,
   'waits', NEVER, 'lapses', NEVER, 'suspects', NEVER, -- nothing is pending, so there is nothing to scan for

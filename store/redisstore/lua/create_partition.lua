@@ -18,7 +18,7 @@ local function find_last_entry()
   return entry
 end
 
--- read_log recovers what it can of the metadata from the log.
+-- read_log recovers the metadata as far as possible.
 local function read_log()
   local last_entry = find_last_entry()
   if not last_entry then

@@ -24,6 +24,6 @@ if group ~= '' and call('EXISTS', log) == 1 then
   end
   call('XGROUP', 'DESTROY', log, group)
 end
-call('HSET', mark, 'done', 1) -- not earlier, because an out-of-memory server refuses HSET as a script's first write
+call('HSET', mark, 'done', 1) -- last, because an out-of-memory server refuses HSET as a script's first write
 call('PEXPIRE', mark, MARK_TIME)
 return 1

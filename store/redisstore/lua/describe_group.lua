@@ -5,8 +5,8 @@
 -- Returns the list at the end of this file. parseDescription in describe.go reads it by position, so change both
 -- together.
 --
--- The script's work must not grow with the backlog. For parked events, it therefore estimates from the counters in
--- "parked" and the lanes' due times in "turns" (lanes.lua).
+-- The script's work must not grow with the backlog. A large backlog is "parked" in a queue per key, called a lane
+-- (lanes.lua), so the script estimates from the lanes' counters and due times.
 --
 -- For example, if the log ends at 12, the group has reached 9 and only 7 is unfinished, then high is 12, position and
 -- cursor are 9, and the frontier is 6.
@@ -32,9 +32,9 @@ if not seen then
   redis.pcall('HSET', state, 'seen', now)
 end
 
--- count_parked_due estimates how many parked events are due. Each due lane has at least one. If more than MOST_WAITING
--- lanes are due, or any lane is overdue, the consumers aren't keeping up, so all the events count as due. Lanes with a
--- negative score are due too, but their score isn't a time.
+-- count_parked_due estimates how many parked events are due, assuming one for each key's queue (lane) that is due. If
+-- more than MOST_WAITING lanes are due, or any is overdue, the consumers aren't keeping up, so all the events count as
+-- due. A negative score means due, but isn't a time.
 local function count_parked_due(count)
   local OVERDUE = 10000 -- ms; must match splitWaiting in storekit/group.go
   local due_lanes = call('ZCOUNT', turns, '-inf', now)
@@ -58,9 +58,9 @@ local function add_parked(waiting, count)
   waiting.parked_due = due
 end
 
--- count_idle_lanes samples the front of the round-robin queue, and counts the lanes that have no event in flight. It
--- checks only one of each key's recently leased events (fetch_keys_stored.lua), so the result is meaningful only under
--- per-key ordering.
+-- count_idle_lanes samples the keys at the front of the round-robin queue, and counts those with no event in flight. It
+-- checks only one leased event per key (fetch_keys_stored.lua), so the result is meaningful only under per-key
+-- ordering.
 local function count_idle_lanes()
   local SAMPLE = 32
   local idle = 0
@@ -89,14 +89,14 @@ end
 -- count_waiting takes {name, number of events} for each owner, and counts the events that have no lease.
 local function count_waiting(owners)
   local waiting = {total = 0, by_cause = {[FAILED] = 0, [PUT_OFF] = 0, [IN_LINE] = 0}, for_time = 0, parked_for_key = 0, parked_due = 0}
-  local rows_left = PAGE -- few waiting events are unparked, so one page is enough
+  local rows_left = PAGE -- a large backlog gets parked, so one page is enough
   for _, pair in ipairs(owners) do
     local owner, count = pair[1], tonumber(pair[2])
     if is_waiting(owner) then
       waiting.total = waiting.total + count
       if owner == PARKED then
         add_parked(waiting, count)
-      elseif owner ~= SUSPECT and rows_left > 0 then -- suspects count only towards the total
+      elseif owner ~= SUSPECT and rows_left > 0 then -- possible poison messages only add to the total
         local rows = call('XPENDING', log, group, '-', '+', rows_left, owner)
         rows_left = rows_left - #rows
         add_unparked(waiting, rows)
@@ -152,7 +152,7 @@ return {
   waiting.total,             -- pending events without a lease
   expired,                   -- expired leases
   counted_through,           -- the last sequence checked for expiry, or 0 if all were
-  call('ZCARD', dead),       -- dead letters
+  call('ZCARD', dead),
   missed,                    -- events that were removed before the group read them
   now - (seen or now),       -- ms since a process last reported running the group's consumers
   waiting.by_cause[IN_LINE], -- events that never failed, but are queued behind others

@@ -1,8 +1,9 @@
 -- Makes waiting events due now, for the repairs RetryNow and Wake. change_waiting.lua and wake_keys.lua list the events
 -- and choose among them.
 --
--- An event's due time is normally in its row of the pending list (pending.lua), but a parked event's is in the lanes
--- (lanes.lua). Any change must handle both cases, which storetest's "held" tests cover.
+-- An event's due time is normally in its row of the pending list (pending.lua). If many events are waiting, they are
+-- "parked" in a queue per key, or lane, which then has the due time (lanes.lua). Any change must handle both cases,
+-- which storetest's "held" tests cover.
 --
 -- An event that a circuit breaker deferred is "held", and has the mark 'held <due time>' in the strikes hash
 -- (strikes.lua). end_waits changes that mark to 'woken'. The next fetch reports the mark, which tells the breaker that

@@ -77,9 +77,9 @@ local function erase_range(first, last)
   end
 end
 
--- finish_pending removes a range of events from a group's pending list and lanes.
+-- finish_pending removes a range of events from a group's pending list and its index of waiting events.
 local function finish_pending(group, first, last)
-  local lanes = lanes_of(call('HGET', group.state, 'ranks'), group.lane_keys) -- nil unless events are parked
+  local lanes = lanes_of(call('HGET', group.state, 'ranks'), group.lane_keys) -- nil without an index (lanes.lua)
   local sequences = list_pending(group, first, last, PAGE)
   while #sequences > 0 do
     remove_pending(log, group.name, sequences)

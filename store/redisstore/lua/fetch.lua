@@ -1,19 +1,20 @@
 -- Atomically leases events from one partition to a consumer. The script first takes pending events whose retry is due
 -- or whose lease has expired, and then new events from the log. The function run, at the end, calls these phases:
 --
---   1. choose_pending picks the events to redeliver fetch_due, fetch_due_keys, fetch_parking, fetch_turns
---   2. write_pending leases or dead-letters them fetch_write
---   3. report_suspects or lease_suspect, on request fetch_suspects
---   4. lease_new adds new events to the batch fetch_new, fetch_selected
---   5. tidy_up saves the per-key state fetch_keys_stored, fetch_parking
---   6. save_progress writes the group's hash fetch_progress
+--   choose_pending    picks the events to redeliver (fetch_due, fetch_due_keys, fetch_parking, fetch_turns)
+--   write_pending     leases or dead-letters them (fetch_write)
+--   report_suspects   or, on request, lease_suspect (fetch_suspects)
+--   lease_new         adds new events to the batch (fetch_new, fetch_selected)
+--   tidy_up           saves the per-key state (fetch_keys_stored, fetch_parking)
+--   save_progress     writes the group's hash (fetch_progress)
 --
 -- The order matters, because a new event must not overtake a due one, and save_progress writes what the other phases
 -- recorded. The table "fetch" is the request (fetch_state.lua), to which run adds the mutable state. Each part of that
 -- state is changed only by the file that creates it.
 --
--- A fetch with wants_suspect leases one suspect (a possible poison message) and nothing else. Otherwise, three settings
--- determine the path:
+-- When many events are waiting, they are "parked" in a queue per key, called a lane (lanes.lua). A fetch with
+-- wants_suspect leases one suspect (a possible poison message) and nothing else. Otherwise, three settings determine
+-- the path:
 --
 --   progress.is_ordered    the whole partition is handled in order
 --   progress.has_key_rule  events may have to wait for others with the same key
@@ -43,7 +44,7 @@ local function choose_pending(fetch)
   end
   if fetch.round_robin and progress.position < progress.last and not fetch.must_park_more then
     local is_parked = park_new(fetch)
-    if not is_parked then -- lease nothing until the caller has applied the filter, so that new keys get a turn too
+    if not is_parked then -- lease nothing until the new events are filtered, so that their keys get a share too
       Batch.limit_room(batch, 0)
       Batch.ask_for_selection(batch, progress.position)
     end
@@ -56,7 +57,7 @@ local function choose_pending(fetch)
     took_all = take_due_events(fetch, scan, take_event)
   end
 
-  -- A call with a selection is the second of two, and the first call has already served the lanes.
+  -- A filtered fetch takes two calls, and the first has already leased the parked events' share of the batch.
   local were_lanes_served = fetch.selection and not fetch.round_robin
   if fetch.lanes and took_all and not fetch.wants_suspect and not were_lanes_served then
     take_from_lanes(fetch)
@@ -73,7 +74,7 @@ local function may_lease_new(fetch, took_all)
   elseif not took_all and (progress.is_ordered or progress.has_key_rule) then
     return false -- a new event could overtake one that is due
   end
-  -- The end of lease_new explains why the cursor matters.
+  -- Even at the end of the log, lease_new may have to restore the position after a replay.
   return progress.position < progress.last or progress.position < progress.cursor
 end
 
@@ -96,8 +97,8 @@ local function lease_new(fetch)
   return new
 end
 
--- save_batches updates the hash of untouched batches, which maps a fetch's token to its range of new events for as long
--- as none of their leases has changed. settle.lua can acknowledge such a range without checking each lease.
+-- save_batches records the range of new events that this fetch leased, so that settle.lua can acknowledge them without
+-- checking each lease. It also drops the ranges of earlier fetches whose leases have expired.
 local function save_batches(fetch, new)
   for token in pairs(fetch.decisions.ended_tokens) do
     call('HDEL', fetch.batches, format_integer(token))
@@ -108,7 +109,7 @@ local function save_batches(fetch, new)
   end
 end
 
--- tidy_up returns the earliest time at which a parked event may be due, or nil if the fetch had no lanes.
+-- tidy_up returns the earliest time at which a parked event may be due, or nil if nothing was parked.
 local function tidy_up(fetch, new)
   local batch = fetch.batch
   save_batches(fetch, new)

@@ -11,9 +11,9 @@ function Batch.new(max_events, max_bytes)
     skipped = 0,         -- events that the fetch skipped or finished without leasing them
     missed = 0,          -- events that retention removed before the group read them
     deleted = 0,         -- events that were deleted outside Rheo
-    stale = 0,           -- lane members whose event was no longer parked
+    stale = 0,           -- outdated entries found in the index of waiting events (lanes.lua)
     key_waits = false,   -- an event is waiting for its key, so the consumer must fetch again after settling one
-    parked_so_far = 0,   -- how many events this fetch parked, if there are more left to park
+    parked_so_far = 0,   -- waiting events that this fetch indexed, if more are left (fetch_parking.lua)
     compare_after = nil, -- the caller must apply the filter to the events after this sequence
   }
 end

@@ -105,14 +105,14 @@ local function take_event(fetch, row)
     return nil
   elseif not is_waiting(owner) then -- the owner is a process, so the row is an expired lease
     return take_expired(fetch, row, false)
-  -- Suspects are leased by fetch_suspects.lua, and parked events by fetch_turns.lua.
+  -- Other phases lease the suspects (fetch_suspects.lua) and the indexed backlog (fetch_turns.lua).
   elseif fetch.wants_suspect or owner == SUSPECT or owner == PARKED then
     return nil
   end
   return redeliver(fetch, sequence_of(row[ID]), attempt_of(row) + 1)
 end
 
--- choose_scan returns which unparked rows may be due: 'all', only 'retries', or nil for none.
+-- choose_scan returns which pending rows to scan for due events: 'all', only 'retries', or nil for none.
 local function choose_scan(fetch)
   local progress = fetch.progress
   if progress.next_expiry <= fetch.now then
@@ -130,7 +130,7 @@ local function list_due(fetch, scan, from, count, within)
   local min_idle = TEN_YEARS + fetch.server_now - fetch.now - within
   if scan == 'retries' then
     return read_pending(fetch, 'IDLE', min_idle, from, '+', count, WAITING)
-  elseif fetch.lanes then -- list only leases, because a full scan would walk the whole parked backlog
+  elseif fetch.lanes then -- list only leases, because a full scan would walk the whole backlog of waiting events
     local rows = list_leases(fetch.log, fetch.group, min_idle, from, count)
     return rows, server_time()
   end

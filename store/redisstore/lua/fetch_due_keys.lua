@@ -26,7 +26,7 @@ local function take_by_key(fetch, row)
   if not may_redeliver(fetch, key, sequence) then
     Batch.note_busy_key(fetch.batch)
     Keys.note_due(keys, key, sequence, nil)
-    -- Move a retry behind its key, or every scan would find it due again. An expired lease is left as it is.
+    -- Make a blocked retry wait for its key, or every scan would find it due again. An expired lease stays as it is.
     if row[OWNER] == WAITING then
       Keys.put_behind(keys, key, sequence, row[FAILURES])
     end
@@ -75,8 +75,8 @@ local function list_behind(fetch, has_scan)
 end
 
 -- take_due_by_key merges the two lists, and returns whether it reached the end of both. scan is the result of
--- choose_scan. While events are parked, those that wait for their key are in the lanes, and fetch_turns.lua takes them
--- instead.
+-- choose_scan. If the backlog has been indexed (fetch.lanes), fetch_turns.lua takes the events that are waiting for
+-- their key instead.
 local function take_due_by_key(fetch, scan)
   local behind, next_index = {}, 1
   if fetch.progress.has_behind and not fetch.wants_suspect and not fetch.lanes then

@@ -21,7 +21,7 @@ function Keys.new(in_order, max_in_flight)
     max_in_flight = max_in_flight, -- 1 if in_order
     -- These tables are indexed by key. A table per key would cost the server more, since most keys have no blockers.
     is_loaded = {},
-    has_lane = {}, -- the key has parked events; set only if in_order
+    has_lane = {}, -- the key has queued events in lanes.lua's index; set only if in_order
     blockers = {}, -- see ensure_blockers
     leased = {},   -- the sequences that this fetch leases; see join_sequences
     behind = {},   -- an event list (pending.lua) of the events that will wait for the key
@@ -36,7 +36,7 @@ local function ensure_blockers(keys, key)
     idle = {},           -- sequences that are waiting for a retry or whose lease has expired, latest first
     expired = {},        -- sequence → row, for expired leases that this fetch hasn't ended
     first_left = NEVER,  -- the first due event that this fetch left waiting
-    has_suspect = false, -- this fetch made one of the key's events a suspect
+    has_suspect = false, -- this fetch found a possible poison message with this key
   }
   return keys.blockers[key]
 end
@@ -103,8 +103,8 @@ function Keys.find_first_waiting(keys, key)
   return min(blockers.idle[#blockers.idle] or NEVER, blockers.first_left)
 end
 
--- Keys.may_lease applies the key rule to an event. The caller must make sure that no earlier event with the key is
--- parked.
+-- Keys.may_lease applies the key rule to an event. The caller must check that the key has no earlier event in the index
+-- of waiting events (lanes.lua).
 function Keys.may_lease(keys, key, sequence)
   if not keys.blockers[key] then -- the common case
     return true
@@ -149,7 +149,6 @@ function Keys.note_due(keys, key, sequence, outcome)
   end
 end
 
--- Keys.put_behind makes an event wait until its key is free.
 function Keys.put_behind(keys, key, sequence, failures)
   keys.behind[key] = keys.behind[key] or new_event_list()
   add_event(keys.behind[key], sequence, failures)
@@ -169,7 +168,7 @@ end
 -- Results that the fetch has to store.
 
 -- Keys.take_later_expired returns the rows of the remaining expired leases on each key for which this fetch leased an
--- event or found a suspect. Each row is returned only once.
+-- event or found a possible poison message. Each row is returned only once.
 function Keys.take_later_expired(keys)
   local rows = {}
   for key, blockers in pairs(keys.blockers) do
@@ -203,7 +202,6 @@ function Keys.list_leased(keys)
   return fields
 end
 
--- Keys.list_behind returns an event list per key, with the events passed to Keys.put_behind.
 function Keys.list_behind(keys)
   return keys.behind
 end

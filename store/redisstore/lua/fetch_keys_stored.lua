@@ -5,7 +5,8 @@
 -- sequence counts only if it is still pending. The format is stored, and configure_group.lua writes it too.
 -- Includes: fetch_state.lua, fetch_progress.lua, fetch_keys.lua, lanes.lua
 
--- find_first_unparked returns a sequence before which every event is finished or parked.
+-- find_first_unparked returns a sequence before which every event is either finished or parked, that is, moved to its
+-- key's queue (lanes.lua).
 local function find_first_unparked(fetch)
   if not fetch.lanes then
     return find_frontier(fetch.log, fetch.group, fetch.progress.position) + 1
@@ -39,7 +40,7 @@ local function find_pending(fetch, key, field)
       rows, listed_at = read_pending(fetch, sequence, sequence, 1)
     end
     local row = rows[1]
-    -- Skip events that are queued behind the key or parked, because list_behind or the lane already orders them.
+    -- Skip events that are queued for their key, because list_behind or lanes.lua already keeps them in order.
     local is_queued = row and (row[OWNER] == BEHIND .. key or row[OWNER] == PARKED)
     if row and not is_queued then
       if is_waiting(row[OWNER]) then
@@ -67,7 +68,7 @@ local function load_keys(fetch, list)
   local keys, first_unparked = fetch.keys, fetch.first_unparked
   for_each_page(Keys.begin_loading(keys, list), function(page)
     if fetch.lanes and fetch.progress.orders_keys then
-      for i, score in ipairs(call('ZMSCORE', fetch.lanes.turns, unpack(page))) do -- every lane has a score in turns
+      for i, score in ipairs(call('ZMSCORE', fetch.lanes.turns, unpack(page))) do -- only keys with a queue have a score
         if score then
           Keys.set_lane(keys, page[i], true)
         end
@@ -89,7 +90,7 @@ end
 -- may_redeliver reports whether the key rule allows leasing a pending, unparked event. It loads the key if necessary.
 local function may_redeliver(fetch, key, sequence)
   load_keys(fetch, {key})
-  if Keys.has_lane(fetch.keys, key) then -- the event must precede all the key's parked events
+  if Keys.has_lane(fetch.keys, key) then -- the event must precede everything in its key's queue
     local head = sequence <= fetch.progress.position and read_lane(fetch.lanes, key, 1)[1]
     if not head or parse_member(fetch.lanes, head) < sequence then
       return false
@@ -110,7 +111,6 @@ local function forget_keys(fetch, count)
   call_in_pages('HDEL', fetch.last_leased, finished)
 end
 
--- save_leased stores the result of Keys.list_leased.
 local function save_leased(fetch, fields)
   local MAX_KEYS = 10000 -- above this size, stale keys are evicted so that the hash doesn't grow without bound
   call_in_pages('HSET', fetch.last_leased, fields)
@@ -119,8 +119,8 @@ local function save_leased(fetch, fields)
   end
 end
 
--- save_behind stores the result of Keys.list_behind when there are no lanes. Later fetches find these events through
--- list_behind in fetch_due_keys.lua.
+-- save_behind stores the events that must wait for their key, when the backlog is too small to be indexed. Later
+-- fetches find them through list_behind in fetch_due_keys.lua.
 local function save_behind(fetch, behind)
   for key, events in pairs(behind) do
     set_waiting(fetch.log, fetch.group, BEHIND .. key, events, NEVER, 'FORCE')

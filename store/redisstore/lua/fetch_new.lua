@@ -77,7 +77,7 @@ local function note_busy_event(search, keys, key)
   -- would let the few free keys run far ahead, and then stall until the others catch up. BenchmarkJoinAndKill shows
   -- such stalls, and TestFetchStopsAtManyBusyKeys checks the rule.
   local MOST_BUSY_KEYS = 16
-  local is_only_parked = Keys.has_lane(keys, key) and not Keys.is_full(keys, key) -- no other fetch holds the key
+  local is_only_parked = Keys.has_lane(keys, key) and not Keys.is_full(keys, key) -- queued, but not leased elsewhere
   if not search.is_busy[key] and not is_only_parked then
     search.busy_keys = search.busy_keys + 1
   end
@@ -98,7 +98,7 @@ local function choose_from_page(fetch, search, entries)
     local id, fields = entries[i][1], entries[i][2]
     if has_no_gap or move_before(fetch, id) then
       local sequence = progress.position + 1
-      local event = fields[1] == 'e' and fields[2] or '' -- event_of, inlined
+      local event = fields[1] == 'e' and fields[2] or '' -- event_of, inlined for speed
       local key = entry_keys and entry_keys[i]
       local is_chosen = not key or Keys.take_new(fetch.keys, key, sequence)
       Progress.advance(fetch, sequence)

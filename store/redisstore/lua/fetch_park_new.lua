@@ -1,7 +1,7 @@
 -- The part of the fetch script that handles new events when keys are served round-robin (fetch.round_robin). In log
--- order, a key with many events would starve the others. The fetch therefore parks new events instead of leasing them,
--- and fetch_turns.lua then leases a share of each key's lane. With a filter, only the events in the caller's selection
--- are parked (fetch_selected.lua).
+-- order, a key with many events would starve the others. The fetch therefore "parks" new events in a queue per key
+-- (lanes.lua), and fetch_turns.lua then leases a share of each queue. With a filter, only the matching events are
+-- parked (fetch_selected.lua).
 --
 -- No later fetch revisits the events up to the position, so each of them must be parked, unless the filter rejects it
 -- or it is missing from the log. TestEverybodyGetsATurn checks the shares, and storetest's model checks that nothing is
@@ -47,8 +47,7 @@ local function park_new(fetch)
   if not needs_selection(fetch) then
     events = read_new_to_park(fetch)
   elseif is_selection_valid(fetch) then
-    -- If an event has disappeared from the log since the selection, '' stands in for it, and park_events reports it as
-    -- missing.
+    -- If an event has left the log since it was filtered, '' stands in for it, and park_events reports it as missing.
     for _, sequence in ipairs(fetch.selection.sequences) do
       if sequence > before then
         events[#events + 1] = new_parked(sequence, event_at(fetch, sequence) or '')

@@ -18,7 +18,7 @@
 -- TestWaitingIsFree checks the cost.
 -- Includes: fetch_state.lua, fetch_batch.lua, fetch_progress.lua, lanes.lua
 
--- load_lanes initializes the two fields of fetch that only this file sets.
+-- Only this file sets these two fields.
 local function load_lanes(fetch)
   fetch.lanes = nil            -- the index of parked events, or nil if there are none
   fetch.must_park_more = false -- true if the backlog is too large for one fetch to park
@@ -45,8 +45,8 @@ local function park_events(fetch, events)
   for _, event in ipairs(events) do
     add_event(list, event.sequence, event.failures)
   end
-  -- All parked events are due AT_ONCE in the pending list. Redis 8 sorts that list by time, and with their real due
-  -- times it would have to walk past them to insert each lease.
+  -- The pending list records every parked event as due AT_ONCE. Redis 8 sorts that list by time, so with their real due
+  -- times, it would have to walk past them all to insert each lease.
   local is_missing = {} -- events that are no longer in the log
   for _, sequence in ipairs(set_waiting(fetch.log, fetch.group, PARKED, list, AT_ONCE, 'FORCE')) do
     Batch.note_missing(fetch.batch, sequence)
@@ -208,7 +208,7 @@ local function begin_parking(fetch)
   if fetch.must_park_more and fetch.progress.orders_keys then
     Batch.limit_room(batch, 0) -- a key's first event is unknown until all events are in the lanes
   elseif fetch.must_park_more then
-    -- Parking has to outpace leasing, because Redis 8 walks past all the unparked events for each event that is parked
+    -- Parking has to outpace leasing, because Redis 8 walks past all the unparked events each time it parks one
     -- (TestParkingKeepsUp).
     Batch.limit_room(batch, PAGE / 2)
   end
@@ -233,13 +233,13 @@ local function finish_parking(fetch, behind, has_leased_new)
     Batch.note_partly_parked(batch, PAGE)
   end
 
-  -- The events in decisions.returned had their expired lease ended by this fetch, and now belong to WAITING.
+  -- Events whose expired lease this fetch ended (decisions.returned) are now waiting, but aren't parked yet.
   local may_wait_outside_lanes = fetch.must_park_more or #fetch.decisions.returned.sequences > 0 or progress.is_ordered
   if may_wait_outside_lanes then
     return AT_ONCE
   end
   local first_score = tonumber(call('ZRANGE', fetch.lanes.turns, 0, 0, 'WITHSCORES')[2]) or NEVER
-  return max(AT_ONCE, math.ceil(first_score)) -- a negative score means due now, and a blocked key's has a fraction
+  return max(AT_ONCE, math.ceil(first_score)) -- negative means due now; a rate-limited key's score ends in .5
 end
 
 -- end_parking removes the index once no events are parked.

@@ -47,21 +47,21 @@ local function read_progress(fetch)
     is_ordered = stored.ordered == '1', -- the whole partition is handled in order
     orders_keys = orders_keys,          -- each key's events are handled in order
     max_per_key = max_per_key or NEVER, -- the most leases that one key may have
-    -- Without a key rule, the fetch doesn't read keys at all. However, events may still be waiting for their key after
-    -- a cap has been removed.
+    -- Without per-key ordering or a cap, the fetch doesn't read keys at all, unless events are still waiting for their
+    -- key because a cap was removed.
     has_key_rule = max_per_key ~= nil or stored.behind == '1',
-    had_parked = had_parked,            -- events were parked when the fetch started
-    lane_order = stored.ranks,          -- how lanes are sorted: 'sequence', 'due', or false if not built yet
-    rebuilt_through = stored.sorted and tonumber(stored.sorted), -- the progress of an unfinished lane rebuild
+    had_parked = had_parked,            -- the waiting events were indexed (lanes.lua) when the fetch started
+    lane_order = stored.ranks,          -- the index's sort order: 'sequence', 'due', or false if not built yet
+    rebuilt_through = stored.sorted and tonumber(stored.sorted), -- how far an index rebuild has got
     lanes_get_extra = stored.odd == '1',                         -- see Progress.note_lanes_served
-    next_suspect_report = tonumber(stored.suspects or NEVER),    -- when to next tell a process about suspects
+    next_suspect_report = tonumber(stored.suspects or NEVER),    -- when to next report poison messages
     ordering = stored.ordered, limits = stored.limits,           -- unparsed, for the reply
-    fence = tonumber(stored.fence or 0), -- changes with settings, seeks and replays, which invalidate a selection
+    fence = tonumber(stored.fence or 0), -- changes on reconfiguration, seek or replay, to force refiltering
     -- A seek in progress also pauses the group.
     is_paused = is_paused(stored.paused_until, fetch.now) or is_paused(stored.seeks_until, fetch.now),
     is_filter_confirmed = is_digest_current and is_same_filter,
-    -- A different digest means that the process has cached an outdated filter. The fetch then asks for a selection,
-    -- which makes the caller reload the group.
+    -- A different digest means that the process has cached an outdated filter. The fetch then asks the caller to filter
+    -- the events, which makes it reload the group.
     has_filter = fetch.knows_filter or (is_digest_current and not is_same_filter),
 
     -- Mutable fields.
@@ -95,7 +95,7 @@ function Progress.note_behind(fetch, has_any)
   change_field(fetch, 'behind', has_any and 1 or 0)
 end
 
--- Progress.note_all_parked records that every event that is waiting for its key is now in the lanes.
+-- Progress.note_all_parked records that all events that are waiting for their key have moved to the index (lanes.lua).
 function Progress.note_all_parked(fetch)
   local progress = fetch.progress
   if progress.has_behind then
@@ -105,8 +105,8 @@ function Progress.note_all_parked(fetch)
   end
 end
 
--- Parked events and new events each get half of a batch. If the batch size is odd, the two sides take turns getting the
--- extra event: once a side has been served, the extra event goes to the other.
+-- The indexed backlog (lanes.lua) and new events each get half of a batch. If the batch size is odd, the extra event
+-- goes to the side that wasn't served last.
 
 function Progress.note_lanes_served(fetch)
   if fetch.progress.lanes_get_extra then
@@ -148,8 +148,8 @@ local function remove_gone_consumers(fetch)
   end
 end
 
--- save_progress writes the group's hash. next_parked is the earliest time at which a parked event may be due, or nil
--- without lanes. It overrides next_retry, because scans don't see parked events.
+-- save_progress writes the group's hash. next_parked is the earliest due time in the index of waiting events
+-- (lanes.lua), or nil without an index. It overrides next_retry, because scans don't see indexed events.
 local function save_progress(fetch, has_leased, has_scanned, next_parked, next_suspect_report)
   local CLEANUP_INTERVAL = 3600 * 1000 -- ms between calls of remove_gone_consumers
   local batch, progress, stored = fetch.batch, fetch.progress, fetch.progress.stored

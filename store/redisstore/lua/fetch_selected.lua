@@ -41,7 +41,7 @@ local function is_selection_valid(fetch)
   local selection, progress = fetch.selection, fetch.progress
   if not selection or selection.fence ~= progress.fence then
     return false
-  elseif #fetch.decisions.redeliveries > 0 then -- they use part of the byte limit, but the selection assumed all of it
+  elseif #fetch.decisions.redeliveries > 0 then -- the selection's byte limit didn't allow for redeliveries
     return false
   elseif selection.through <= progress.position or selection.through > progress.last then
     return false

@@ -18,11 +18,11 @@ local function read_selection(first_argument)
     sequences[#sequences + 1] = tonumber(ARGV[i])
   end
   return {
-    after = tonumber(after), through = tonumber(through), -- the range that was filtered
-    sequences = sequences,                                -- the matching events
-    gaps = gaps,                                          -- ranges missing from the log, as "first:last"
-    last = tonumber(last), beginning = beginning,         -- the last sequence read (or 0), and that event's first bytes
-    fence = tonumber(fence),                              -- the group's fencing token before filtering
+    after = tonumber(after), through = tonumber(through),
+    sequences = sequences,
+    gaps = gaps,
+    last = tonumber(last), beginning = beginning,
+    fence = tonumber(fence),
   }
 end
 
@@ -33,7 +33,7 @@ local function read_round_robin(text)
   end
   local new_events, per_key = string.match(text, '^(%d+) (%d+)')
   return {
-    new_events = tonumber(new_events), -- how many new events to park, so that their keys can take turns
+    new_events = tonumber(new_events), -- how many new events to add to their keys' queues
     per_key = tonumber(per_key),       -- how many events the fetch may lease per key; may be 0
     closed_keys = text,                -- contains "digest:ms" for each key that is rate-limited or paused until then
   }

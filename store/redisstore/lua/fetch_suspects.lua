@@ -18,8 +18,8 @@ local function has_earlier_waiting(fetch, key, sequence)
   if #call('XPENDING', fetch.log, fetch.group, '-', sequence - 1, 1, BEHIND .. key) > 0 then
     return true
   end
-  -- A replayed event is due at once, so there can't be one unless a retry may be due. And if events are parked,
-  -- may_redeliver has already checked the key's lane.
+  -- The scan can be skipped in two cases. If no retry is due, there are no replayed events, since those are due at
+  -- once. If the backlog is indexed (fetch.lanes), may_redeliver has already checked the key's queue.
   if fetch.progress.next_retry > fetch.now or fetch.lanes then
     return false
   end
@@ -60,7 +60,7 @@ end
 
 -- find_suspect returns the row of the next suspect that may be leased (or nil), and whether any suspects exist.
 local function find_suspect(fetch)
-  local count = fetch.progress.has_key_rule and PAGE or 1 -- without a key rule, only the first suspect can be next
+  local count = fetch.progress.has_key_rule and PAGE or 1 -- otherwise, only the first suspect can be next
   local from = '-'
   while true do
     local rows = call('XPENDING', fetch.log, fetch.group, from, '+', count, SUSPECT)
@@ -107,7 +107,7 @@ local function lease_alone(fetch, row)
     Keys.note_leased(fetch.keys, key, sequence)
   end
   local again = write_redeliveries(fetch)
-  if #again > 0 then -- with the suffix ALONE, an expiry of this lease adds four strikes instead of one
+  if #again > 0 then -- marks the lease as isolated, so that its expiry counts as four crashes instead of one
     call('HSET', fetch.strikes, sequence, count_strikes(call('HGET', fetch.strikes, sequence)) .. ALONE)
   end
   return again
@@ -120,7 +120,7 @@ local function lease_suspect(fetch)
     return {}, NEVER
   end
   local row, has_any = nil, true
-  -- While the lanes are incomplete, they may lack an earlier event with the suspect's key.
+  -- While the index of waiting events is incomplete, it may lack an earlier event with the suspect's key.
   local is_order_unknown = progress.orders_keys and fetch.must_park_more
   if not is_order_unknown then
     row, has_any = find_suspect(fetch)

@@ -1,10 +1,10 @@
--- The part of the fetch script that takes parked events round-robin by key, so that one key's backlog can't starve the
--- others. For example, if 1,000 events are due for key "a" and 2 for "b", and there are no new events, a fetch of 10
--- takes 8 from "a" and both from "b". New events usually get up to half of the batch (reserve_for_new).
+-- The part of the fetch script that takes parked (waiting) events round-robin by key, so that one key's backlog can't
+-- starve the others. For example, if 1,000 events are due for key "a" and 2 for "b", and there are no new events, a
+-- fetch of 10 takes 8 from "a" and both from "b". New events usually get up to half of the batch (reserve_for_new).
 --
--- Each key has a lane (lanes.lua), and keyless events share the lane NO_KEY. In the sorted set lanes.turns, a score of
--- 0 or more is the time at which a lane becomes due. Due lanes have negative scores and form "the queue": the lowest
--- score is served first, and a lane then moves to the back.
+-- Each key's parked events form a lane (lanes.lua), and keyless events share the lane NO_KEY. In the sorted set
+-- lanes.turns, a score of 0 or more is the time at which a lane becomes due. Due lanes have negative scores and form
+-- "the queue": the lowest score is served first, and a lane then moves to the back.
 --
 -- The entry point is take_from_lanes. It removes events from the lanes and passes them to redeliver, so that
 -- fetch_write.lua leases them. If fetch.round_robin is set, it caps the events per key and lists the keys that are
@@ -45,7 +45,7 @@ end
 --   'busy'     the lane's key is busy, so the lane stays in the queue
 --   'removed'  the lane is empty, not due, rate-limited or paused, so visit_lane removed it from the queue
 local function visit_lane(fetch, lane)
-  local CLOSED = 0.5 -- this fraction marks a blocked lane's score, so that new events don't make the lane due
+  local CLOSED = 0.5 -- marks the score of a rate-limited or paused lane, so that new events don't make it due
   local lanes = fetch.lanes
   local head = read_lane(lanes, lane, 1)[1]
   if not head then
@@ -143,7 +143,7 @@ end
 -- event is also due.
 local function take_from_lane(fetch, lane, count, has_room)
   local lanes, key = fetch.lanes, key_of_lane(fetch, lane)
-  local members = list_next(fetch, lane, count + 1) -- the extra member shows when the lane is next due
+  local members = list_next(fetch, lane, count + 1) -- the extra event shows when the lane is next due
   local taken, have_all_failed = {}, true
   local next_due -- the due time of the first event left in the lane, if any
   for i, member in ipairs(members) do
@@ -162,7 +162,7 @@ local function take_from_lane(fetch, lane, count, has_room)
   end
 
   call('ZREM', lanes.members, unpack(members, 1, #taken))
-  if not have_all_failed then -- failed events aren't counted, so the lookup is only needed if there were others
+  if not have_all_failed then -- the per-cause counters exclude failed events, which saves this lookup
     count_causes(lanes, find_parked(lanes, taken), -1)
   end
   call('HDEL', lanes.parked, unpack(taken))
@@ -198,7 +198,7 @@ local function take_from_lanes(fetch)
   local reserved_events = reserve_for_new(fetch)
   local reserved_bytes = reserved_events > 0 and batch.bytes_left / 2 or 0
   local left_before = batch.events_left
-  local function has_room() -- stale lane members don't fill the batch but still cost time, so they have their own limit
+  local function has_room() -- stale index entries cost time without filling the batch, so they have their own limit
     return batch.events_left > reserved_events and batch.bytes_left > reserved_bytes and batch.stale < PAGE
   end
 

@@ -71,8 +71,8 @@ local function write_redeliveries(fetch)
   return reply
 end
 
--- hide_suspects assigns the new suspects from first_index onwards to the owner SUSPECT, so that ordinary fetches skip
--- them. It returns the sequences that are no longer in the log.
+-- hide_suspects assigns the possible poison messages from first_index onwards to the owner SUSPECT, so that ordinary
+-- fetches skip them. It returns the sequences that are no longer in the log.
 local function hide_suspects(fetch, first_index)
   local suspected, hidden = fetch.decisions.suspected, new_event_list()
   for i = first_index, #suspected.sequences do
@@ -81,9 +81,9 @@ local function hide_suspects(fetch, first_index)
   return set_waiting(fetch.log, fetch.group, SUSPECT, hidden, NEVER)
 end
 
--- end_later_leases preserves per-key ordering. When this fetch leases an event or makes it a suspect, it must also end
--- the expired leases on the key's later events. Otherwise their previous holder could still renew or finish them, ahead
--- of the earlier event.
+-- end_later_leases preserves per-key ordering. When this fetch leases an event or sets it aside as a possible poison
+-- message, it must also end the expired leases on the key's later events. Otherwise their previous holder could still
+-- renew or finish them, ahead of the earlier event.
 local function end_later_leases(fetch)
   local decisions = fetch.decisions
   local may_have_expired = fetch.progress.next_expiry <= fetch.now
@@ -102,10 +102,9 @@ local function save_strikes(fetch)
   call_in_pages('HSET', fetch.strikes, Decisions.take_strikes(fetch.decisions))
 end
 
--- write_pending returns the reply's "dead" and "again" lists.
 local function write_pending(fetch)
   local decisions, dead, again = fetch.decisions, {}, {}
-  end_later_leases(fetch) -- first, because it can add dead letters and strikes
+  end_later_leases(fetch) -- first, because it can add dead letters and crash counts
   if #decisions.dead > 0 then
     dead = write_dead_letters(fetch)
   end

@@ -20,7 +20,7 @@ local function is_any_due(log, group, waits, lapses)
   local next_expiry, has_parked = parse_lapses(lapses)
   if min(tonumber(waits), next_expiry) > now then
     return false
-  elseif has_parked or has_many_waiting(log, group) then -- parked events have their due times in the lanes instead
+  elseif has_parked or has_many_waiting(log, group) then -- XPENDING lacks the due times of indexed events
     return true
   end
   local rows = redis.pcall('XPENDING', log, group, 'IDLE', TEN_YEARS + server_now - now, '-', '+', 1)

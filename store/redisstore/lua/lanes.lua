@@ -99,7 +99,7 @@ local function count_causes(lanes, events, sign)
   for _, event in pairs(events) do
     counts[event.cause] = (counts[event.cause] or 0) + sign
   end
-  counts[FAILED] = nil -- nothing reads this count, and without it, fetching retries needs one lookup less
+  counts[FAILED] = nil -- nothing reads this count, and omitting it saves a lookup when fetching retries
   for cause, count in pairs(counts) do
     call('HINCRBY', lanes.parked, cause, count)
   end

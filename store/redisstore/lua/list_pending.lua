@@ -33,9 +33,9 @@ local function describe_row(row, sequence)
   local owner, attempts = row[OWNER], attempt_of(row)
   if owner == WAITING then -- waiting for a retry
     return attempts, due_time_of(row, listed_at), ''
-  elseif owner == SUSPECT then -- suspects have no due time of their own, so use the time of their next report
+  elseif owner == SUSPECT then -- a possible poison message waits until a fetch next reports it
     return attempts, tonumber(next_suspect_report or NEVER), ''
-  elseif owner == PARKED and parked_events[sequence] then -- the due time is in the lanes
+  elseif owner == PARKED and parked_events[sequence] then -- the due time is in the index (lanes.lua)
     return attempts, parked_events[sequence].due, ''
   elseif is_behind(owner) then -- waiting for its key rather than for a time
     return attempts, AT_ONCE, ''

@@ -31,7 +31,7 @@ end
 local next_retry, next_expiry = tonumber(waits), parse_lapses(lapses)
 local next_suspect_report = tonumber(suspects or NEVER) -- NEVER if there are no suspects
 local may_fetch
-if wants_suspect then -- this fetch needn't wait for the report's time, and an expired lease may produce a suspect
+if wants_suspect then -- only existing suspects matter, and expired leases, which may become suspects
   may_fetch = next_suspect_report < NEVER or next_expiry <= now
 else
   local has_new = position < tonumber(high)

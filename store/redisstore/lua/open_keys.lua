@@ -20,7 +20,7 @@ local position, ranks = unpack(call('HMGET', group.state, 'position', 'ranks'))
 if not position then
   return missing_key('LOSTGROUP', group.state)
 end
-local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
+local lanes = lanes_of(ranks, group.lane_keys) -- the per-key queues, or nil if there are none
 if not lanes then
   return {0, DONE}
 end

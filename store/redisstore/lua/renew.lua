@@ -8,8 +8,8 @@
 -- indexes, counted across all runs.
 --
 -- A lease is renewed only if its pending row still has the caller's token, which stops a consumer from taking back an
--- event that has passed to another consumer. The exception is a given-up event, whose row has the next token and whose
--- strikes are marked. is_given_up checks both, because the next token could also belong to another fetch.
+-- event that has passed to another consumer. The exception is a given-up event, whose row has the next token and which
+-- is marked in the hash "strikes". is_given_up checks both, because the next token could also belong to another fetch.
 --
 -- Fetches assume that no lease expires before the group's field "lapses", so the script lowers that field if necessary.
 -- Includes: group_state.lua, given_up.lua
@@ -44,8 +44,8 @@ local function find_leases(result, run, first, last)
   return rows
 end
 
--- end_alone removes the suffix ALONE from the events' strikes, because their process is handling other events again. If
--- a lease expires now, it costs one strike instead of four.
+-- end_alone records that the events are no longer being handled in isolation. If a lease expires now, it counts as one
+-- crash (strike) instead of four.
 local function end_alone(sequences)
   for sequence, field in pairs(load_fields(strikes, sequences)) do
     call('HSET', strikes, sequence, count_strikes(field))
@@ -82,7 +82,7 @@ for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
   lease_count = lease_count + run.last - run.first + 1
 end
 
-local next_expiry, has_parked = parse_lapses(lapses) -- the "parked" flag must be preserved when writing the field
+local next_expiry, has_parked = parse_lapses(lapses) -- the field also has a flag, which must be preserved
 if #result.lost == lease_count then
   require_master(state) -- a demoted master doesn't know the new master's leases, and must not report them as lost
 elseif expires < next_expiry then

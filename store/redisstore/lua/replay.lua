@@ -28,9 +28,9 @@ if not stored_position then
 end
 local oldest = tonumber(stored_first or 1)
 local last_had = min(tonumber(stored_cursor), tonumber(stored_high)) -- the last event that can be replayed
-local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
+local lanes = lanes_of(ranks, group.lane_keys) -- the index of waiting events, or nil (lanes.lua)
 
--- new_replay returns the script's only mutable state, which is passed to each function.
+-- new_replay returns the script's only mutable state.
 local function new_replay()
   return {
     position = tonumber(stored_position),
@@ -88,7 +88,8 @@ local function list_last(first, last, count)
   return sequences
 end
 
--- reopen makes a range's events pending and due at once. Its result has the same meaning as rewind's.
+-- reopen makes a range's events pending and due at once. If it has to leave the earlier ones to another call, it
+-- returns the lowest sequence that it handled.
 local function reopen(replay, first, last)
   local sequences = list_last(first, last, MAX_CHANGED - replay.reopened)
   if #sequences == 0 then
@@ -106,10 +107,10 @@ local function reopen(replay, first, last)
   return replay.reopened == MAX_CHANGED and lowest or nil
 end
 
--- list_ranges returns the {first, last} of each range, in descending order. The log can have entries before "oldest",
--- which retention kept because some group still needs them (trim.lua), and a rewind must not reach those. A range that
--- starts before "oldest" is therefore split there. The earlier part is for reopen, and is clipped to lie between the
--- group's first pending event and its position.
+-- list_ranges returns the {first, last} of each range, in descending order. A rewind must not reach the trimmed entries
+-- before "oldest", which remain only because some group needs them (trim.lua). A range that starts earlier is therefore
+-- split at "oldest". Its first part goes to reopen, clipped to lie between the group's first pending event and its
+-- position.
 local function list_ranges(position)
   local first_kept = list_pending(group, '-', oldest - 1, 1)[1] or oldest
   local ranges = {}
@@ -150,10 +151,10 @@ if replay.count > 0 then
   call('UNLINK', group.batches) -- otherwise settle.lua would accept a replayed event's old lease unchecked
   call('HSET', group.state, 'position', replay.position, 'floor', find_frontier(group.log, group.name, replay.position))
 end
-if not dead_only then -- the replay relies on the current filter for the events that the group hasn't reached
+if not dead_only then -- the replay assumes that unread events will get the current filter
   call('HINCRBY', group.state, 'fence', 1) -- fetches in progress must reapply the filter (fetch_selected.lua)
 end
-if replay.reopened > 0 or lanes then -- reopened events are due, and a rewind may have changed a lane's head
+if replay.reopened > 0 or lanes then -- reopened events are due, and a rewind may have unblocked a key
   request_scan(group)
 end
 return {replay.count, 1, first_done - 1}

@@ -37,7 +37,7 @@ if not stored_position then
 end
 local max_attempts = tonumber(stored_attempts) -- 0 means no limit
 
--- new_result returns the script's only mutable state, which is passed to each function.
+-- new_result returns the script's only mutable state.
 local function new_result()
   return {
     lost = {},    -- the indexes of lost leases
@@ -49,7 +49,6 @@ local function new_result()
   }
 end
 
--- read_run parses the run whose arguments start at ARGV[i].
 local function read_run(i, leases_before)
   local token, first, last, outcome, delay, held, reason, afters = unpack(ARGV, i, i + RUN_ARGUMENTS - 1)
   return {
@@ -202,8 +201,8 @@ local function await_retry(result, run, events)
   return set_waiting(log, group, WAITING, events, due)
 end
 
--- mark_held records the "held" mark for events that a circuit breaker is deferring. The mark shares a hash field with
--- the event's strikes, so strike_fields supplies the counts to preserve.
+-- mark_held marks the events that a circuit breaker is deferring. The mark shares a hash field with the event's crash
+-- count (strikes.lua), so strike_fields supplies the counts to preserve.
 local function mark_held(result, run, sequences, missing, strike_fields)
   if not run.is_held or run.delay <= 0 then
     return
@@ -243,7 +242,7 @@ local function retry_events(result, run, events)
   end
   reject_events(exhausted, run.reason)
   local missing = await_retry(result, run, waiting)
-  mark_held(result, run, waiting.sequences, missing, {}) -- settle_run has already cleared the strikes
+  mark_held(result, run, waiting.sequences, missing, {}) -- settle_run has already cleared the crash counts
   save_reason(waiting.sequences, run.reason)
   remove_fields(reasons, missing)
 end
@@ -316,7 +315,7 @@ end
 local function save_result(result, lease_count)
   call_in_pages('HSET', strikes, result.marks)
   if result.has_retried and result.next_retry > now and has_many_waiting(log, group) then
-    result.next_retry = AT_ONCE -- makes the next fetch park the waiting events (lanes.lua)
+    result.next_retry = AT_ONCE -- makes the next fetch index the waiting events (lanes.lua)
   end
   local may_have_changed = #result.lost + #result.early < lease_count
   if may_have_changed then

@@ -23,7 +23,7 @@ local position, ranks, behind = unpack(call('HMGET', group.state, 'position', 'r
 if not position then
   return missing_key('LOSTGROUP', group.state)
 end
-local lanes = lanes_of(ranks, group.lane_keys) -- nil unless events are parked
+local lanes = lanes_of(ranks, group.lane_keys) -- the per-key queues, or nil if there are none
 local has_behind = behind == '1' -- events may be waiting for their key
 
 local is_wanted = {}
@@ -31,7 +31,7 @@ for _, digest in ipairs(digests) do
   is_wanted[digest] = true
 end
 
--- choose_held is for events that are already known to have a wanted key.
+-- choose_held skips the key check, for events that are already known to have a wanted key.
 local function choose_held(_, is_held)
   return is_held
 end
@@ -98,7 +98,7 @@ local function wake_lanes(after)
   return count, nil
 end
 
-local is_in_lanes = #cursor > #NO_KEY -- a lane member is longer than a lane's 16-character name, and a sequence isn't
+local is_in_lanes = #cursor > #NO_KEY -- a lane member is longer than 16 characters, and a sequence isn't
 local count, next_cursor = 0, nil
 if not is_in_lanes then
   count, next_cursor = wake_unparked(tonumber(cursor))
