@@ -51,7 +51,6 @@ func (rs *redisStore) askMasters(
 	})
 }
 
-// adviseOn returns the advice for one server, with prefix before each message.
 func adviseOn(ctx context.Context, c *redis.Client, prefix string) (advice []string, err error) {
 	text, err := c.Info(ctx).Result()
 	if err != nil {

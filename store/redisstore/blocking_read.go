@@ -75,7 +75,8 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 	const (
 		// The pause between reads, since a busy stream doesn't need a notification for every event.
 		notifyDelay = 5 * time.Millisecond
-		// The pause after another program's entry, which XREAD keeps returning until the next append.
+		// The pause after reading an entry that another program added, since XREAD keeps returning it until the next
+		// append.
 		foreignDelay = time.Second
 	)
 	timer := time.NewTimer(0)

@@ -50,7 +50,7 @@ func (rs *redisStore) DeleteStream(ctx context.Context, name string) error {
 	}
 }
 
-// noteDeletion adds a stream to the hash that continueDeletions checks.
+// noteDeletion lets continueDeletions find the stream.
 func (rs *redisStore) noteDeletion(ctx context.Context, name string) (int64, error) {
 	return runCommands(ctx, rs, housekeeping, func() (int64, error) { return rs.client.HSet(ctx, rs.deletionsKey(), name, 1).Result() })
 }

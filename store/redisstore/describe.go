@@ -116,7 +116,6 @@ func parseDescription(reply any) (d description, ok bool) {
 	return d, ok
 }
 
-// readDescription builds a GroupInfo from the replies to newDescribeCalls.
 func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime string, calls []*call) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{
 		Stream: g.stream.name, Name: g.name, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(), ID: g.identity,
@@ -204,7 +203,8 @@ func (d *description) estimateIdleBacklog(g *rheo.GroupInfo, inFlight int64) int
 	const eventsPerSlot = 100 // must match count_idle_backlog.sql in pgstore
 	c := &g.Config
 	hasKeyRule := c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0
-	// If some keys are rate-limited, the keys that look idle will hit their limit too as soon as a fetch serves them.
+	// While some keys are rate-limited, assume that the idle ones will also hit their limit as soon as they are
+	// fetched.
 	isRateBound := c.RatePerKey.Events > 0 && d.queuedLanes < d.lanes
 	if d.queuedLanes == 0 || isRateBound || c.Ordering == rheo.OrderingPartition || !hasKeyRule && !g.HasLimits {
 		return 0

@@ -79,8 +79,8 @@ type fetch struct {
 	deliveries  []*rheo.Delivery
 	bytes       int // the events' encoded size
 	report      store.FetchReport
-	positions   int64 // the sum of the group's positions in the finished partitions, for NoteCursors
-	unreachable error // the error from a partition that this fetch postponed
+	positions   int64 // the sum of the group's positions in the partitions visited so far
+	unreachable error // the error from an unreachable partition that this fetch skipped
 	left        leftOver
 }
 
@@ -96,7 +96,7 @@ func (f *fetch) isFull() bool {
 // bytesLeft returns how much of the byte limit remains, or 0 if there is no limit. The fetch must not be full.
 func (f *fetch) bytesLeft() int { return max(0, f.request.MaxBytes-f.bytes) }
 
-// run fetches from the partitions in the given order. Postponed partitions (see unreachable.go) are tried only if the
+// run fetches from the partitions in the given order. Partitions that were recently unreachable are tried only if the
 // others yield nothing.
 func (f *fetch) run(ctx context.Context, order []int) error {
 	first, postponed := f.splitPostponed(order)
@@ -145,7 +145,6 @@ func (f *fetch) releaseUnreturned(ctx context.Context, partitions []int) ([]int,
 	return reachable, nil
 }
 
-// fetchFrom fetches from each partition in turn until the fetch is full.
 func (f *fetch) fetchFrom(ctx context.Context, partitions []int) error {
 	for _, p := range partitions {
 		if f.isFull() {
@@ -175,8 +174,8 @@ func (f *fetch) fetchPartition(ctx context.Context, partition int) error {
 }
 
 // leaseEvents runs fetch.lua on one partition. For a filtered group, selected holds the new events that match the
-// filter. If the script needs a selection, because there is none yet or another process has overtaken it, leaseEvents
-// returns the range of events to filter.
+// filter. If selected is nil, or out of date because another process got there first, leaseEvents returns the range of
+// events that still need filtering.
 func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *selection) (next *newRange, err error) {
 	r := &f.request
 	args := []any{ // the order must match read_request in fetch_state.lua
@@ -257,7 +256,7 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 			continue
 		}
 		position, _ := c.reply.(int64)
-		if c.err != nil || position < 0 { // negative means MAY_FETCH; after an error, let the fetch explain it
+		if c.err != nil || position < 0 { // negative means "may have events"; after an error, the fetch will report it
 			found = append(found, partitions[i])
 		} else {
 			f.positions += position
@@ -267,7 +266,8 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 	return found, nil
 }
 
-// formatTurns encodes [store.Turns] for fetch.lua: New, PerKey, and then "digest:ms" for each closed key.
+// formatTurns encodes [store.Turns] for fetch.lua: New, PerKey, and then "digest:ms" for each rate-limited or paused
+// key.
 func formatTurns(r *store.FetchRequest) string {
 	if r.Turns == nil || r.Alone {
 		return ""

@@ -27,9 +27,9 @@ type fetchReply struct {
 	expires  int64  // the leases' expiry in Unix ms
 	ordering string // the field "ordered" of the group's hash
 
-	again []any // the attempt, last error, sequence, event and mark of each redelivered event
-	// new holds the new events, unless the script was given a selection. If their sequences are consecutive, first is
-	// the lowest. Otherwise, sequences lists them all.
+	again []any // the redeliveries, five values each: attempt, last error, sequence, event, circuit breaker mark
+	// new holds the new events, unless we have already read them to apply a filter. If their sequences are consecutive,
+	// first is the lowest. Otherwise, sequences lists them all.
 	new       []any
 	first     int64
 	sequences []int64
@@ -39,7 +39,7 @@ type fetchReply struct {
 	suspectDue, keyWaits     bool
 	skipped, missed, deleted int64
 
-	// parkedSoFar is how many events the script parked (see lanes.lua), if it left more for the next fetch to park.
+	// parkedSoFar is how many waiting events the script indexed (lanes.lua), if it left more for the next fetch.
 	parkedSoFar int64
 
 	// compare is set if the script needs us to filter new events. It holds the sequence to start after, the group's
@@ -166,7 +166,7 @@ func (f *fetch) addToReport(partition int, r *fetchReply) {
 		f.report.Ordering = stricterOrdering(f.report.Ordering, r.ordering)
 	}
 	f.report.SuspectDue = f.report.SuspectDue || r.suspectDue
-	f.report.Skipped += r.skipped + r.parkedSoFar // counting parked events makes the consumer fetch again at once
+	f.report.Skipped += r.skipped + r.parkedSoFar // a nonzero count makes the consumer fetch again at once
 	f.report.Missed += r.missed
 	f.report.Deleted += r.deleted
 	f.report.KeyWaits = f.report.KeyWaits || r.keyWaits
@@ -196,7 +196,6 @@ func appendDead(ranges []store.DeadRange, next store.DeadRange) []store.DeadRang
 	return ranges
 }
 
-// partitionDeliveries builds the deliveries from one partition's reply.
 type partitionDeliveries struct {
 	partition int
 	request   *store.FetchRequest

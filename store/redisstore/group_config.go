@@ -28,8 +28,8 @@ import (
 
 var configureScript = loadScript("configure_group")
 
-// changedFields records whether any attempt of a call has changed the filter or the ordering. If not, the partitions
-// keep their current value.
+// changedFields records whether the call has changed the filter or the ordering in any of its attempts. If not, the
+// partitions keep their stored value.
 type changedFields struct{ filter, order bool }
 
 // EnsureGroup implements [rheo.Store].
@@ -219,7 +219,6 @@ func stricterOrdering(known, field string) string {
 	return string(rheo.OrderingNone)
 }
 
-// formatLimits encodes the field "limits" of the group's hash.
 func formatLimits(config *settings.Group) string {
 	if limits := config.Limits(); limits != (store.Limits{}) {
 		return string(rheo.JSON(limits))

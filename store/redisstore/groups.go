@@ -47,7 +47,7 @@ type group struct {
 // fetchMemory is what a process remembers between a group's fetches. It survives reloading the group.
 type fetchMemory struct {
 	count      atomic.Uint64 // determines the next fetch's first partition
-	eventBytes atomic.Int64  // the largest per-page average event size in the last selection (select.go)
+	eventBytes atomic.Int64  // the estimated size of an event, for sizing pages in select.go
 	partitions []partitionMemory
 }
 
@@ -227,7 +227,6 @@ func (rs *redisStore) groupArgs(g *group, position int64) []any {
 	}
 }
 
-// openRecord decodes a record and calls openGroup.
 func (rs *redisStore) openRecord(ctx context.Context, s *stream, name, encoded string) (*group, error) {
 	record, err := rs.decodeGroupRecord(ctx, s, encoded)
 	if err != nil {

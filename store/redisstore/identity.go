@@ -18,8 +18,8 @@ import (
 //	the record doesn't have the cached ID   the cache was stale, and the caller gets an error
 //	the record has the cached ID            the partition is wrong, so correctID fixes it and the caller retries
 
-// identityOf returns a stream's or group's ID. The ID can't have a random part, because older releases would drop that
-// field from the record.
+// identityOf derives a stream's or group's ID from its creation time. A random part would need a new field in the
+// record, which older releases would drop.
 func identityOf(createdAt int64) string { return storekit.Identity(time.UnixMicro(createdAt), "") }
 
 // correctID overwrites the ID in the hash that an OTHERID error names with the registered ID. The two can differ if two

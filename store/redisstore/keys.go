@@ -73,10 +73,10 @@ type groupKeys struct {
 	state   string // hash: progress and settings (group_state.lua)
 	reasons string // hash: sequence → an unfinished event's last error
 	dead    string // sorted set: dead letters by sequence
-	batches string // hash: token → the range of an untouched batch (settle.lua)
-	strikes string // hash: sequence → strikes and circuit breaker mark (strikes.lua)
+	batches string // hash: a fetch's token → the range of new events that it leased (settle.lua)
+	strikes string // hash: sequence → crash count and circuit breaker mark (strikes.lua)
 	keys    string // hash: key digest → recently leased sequences; last_leased in fetch_keys_stored.lua
-	// The index of parked events (lanes.lua).
+	// The index that queues waiting events by key (lanes.lua).
 	parked, lanes, turns string
 }
 
@@ -122,8 +122,8 @@ func (rs *redisStore) limitKeysOfNoGroup() []string {
 	return []string{base + "limits", base + "expiries"}
 }
 
-// timeMarksKey names the sorted set for read_marks.lua. Older releases leave this key behind when they delete a stream,
-// so the name includes the stream's ID to keep a new stream from inheriting it.
+// timeMarksKey names the sorted set that speeds up searches by time (read_marks.lua). Older releases leave this key
+// behind when they delete a stream, so the name includes the stream's ID to keep a new stream from inheriting it.
 func (s *stream) timeMarksKey(partition int) string {
 	return s.partitions[partition].base + "times:" + s.identity
 }

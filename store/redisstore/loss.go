@@ -52,7 +52,6 @@ func (rs *redisStore) runOnGroup(
 	return succeeded, rs.explainLoss(ctx, g.stream, g.name, err)
 }
 
-// restoreGroup recreates a partition's destroyed Redis consumer group.
 func (rs *redisStore) restoreGroup(ctx context.Context, g *group, partition int) error {
 	keys := &g.keys[partition]
 	reply, err := rs.runScript(ctx, mayChange, restoreGroupScript, keys.all(), g.name)

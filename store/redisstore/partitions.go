@@ -39,7 +39,6 @@ type partitionEnds struct {
 	fence       int64 // see fenceTrims
 }
 
-// readLast returns each partition's last sequence.
 func (rs *redisStore) readLast(ctx context.Context, parts []part) ([]int64, error) {
 	ends, err := rs.readEnds(ctx, parts)
 	if err != nil {
@@ -52,7 +51,6 @@ func (rs *redisStore) readLast(ctx context.Context, parts []part) ([]int64, erro
 	return last, nil
 }
 
-// readEnds returns where each partition starts and ends.
 func (rs *redisStore) readEnds(ctx context.Context, parts []part) ([]partitionEnds, error) {
 	replies, err := rs.readEachMeta(ctx, parts)
 	if err != nil {

@@ -102,7 +102,6 @@ func (rs *redisStore) newRepairCall(g *group, partition int, action store.Repair
 	return nil, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, action)
 }
 
-// appendRanges appends each range's first and last sequence to args.
 func appendRanges(ranges []store.Range, args ...any) []any {
 	for _, r := range ranges {
 		args = append(args, formatInt(min(r.From, maxSequence)), formatInt(min(r.To, maxSequence-1)))

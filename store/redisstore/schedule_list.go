@@ -57,13 +57,12 @@ func (rs *redisStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 	}
 }
 
-// readMembers returns the page of index members that follows the sort key in after.
+// readMembers returns the next page of the index, starting after the given sort key.
 func (rs *redisStore) readMembers(ctx context.Context, s *stream, r store.ScheduledRequest, after string) ([]scheduledMember, error) {
 	// Read slightly more than an equal share from each partition, since a full page from each would be mostly wasted.
 	share := min(r.Limit, r.Limit/len(s.partitions)*5/4+10)
 	_, before := storekit.PlacesOf(r)
-	// In a member, the sort key is followed by a zero byte, so appending \x01 excludes the member whose sort key is
-	// after.
+	// A member's sort key is followed by a zero byte, so appending \x01 makes the lower bound exclusive.
 	between := &redis.ZRangeBy{Min: "[" + after + "\x01", Max: "(" + before, Count: int64(share)}
 	lists, err := runPipeline(ctx, rs, len(s.partitions), func(pipeline redis.Pipeliner, p int) *redis.StringSliceCmd {
 		return pipeline.ZRangeByLex(ctx, s.partitions[p].scheduledByTime(), between)

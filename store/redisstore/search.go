@@ -89,7 +89,6 @@ func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks [
 	return marks, nil
 }
 
-// decodeMark parses the result of read_marks.lua for one block.
 func decodeMark(b store.Block, reply any) (mark store.TimeMark, ok bool) {
 	// A saved mark is "first last oldest newest". Any other reply is just an upper bound.
 	const memberFields = 4

@@ -45,7 +45,6 @@ type selection struct {
 	beginning string
 }
 
-// appendTo appends the selection to the arguments for fetch.lua.
 func (s *selection) appendTo(args []any) []any {
 	args = append(args, formatInt(s.after), formatInt(s.through), formatInt(s.last), s.beginning, string(s.gaps), formatInt(s.fence))
 	for _, sequence := range s.sequences {
@@ -68,7 +67,6 @@ func (s *selection) add(sequence int64, text string) {
 	s.bytes += len(text)
 }
 
-// noteGapBefore records any gap between the last event read and sequence.
 func (s *selection) noteGapBefore(sequence int64) {
 	first := max(s.after, s.last) + 1
 	if first < sequence {
@@ -76,7 +74,6 @@ func (s *selection) noteGapBefore(sequence int64) {
 	}
 }
 
-// findTexts returns the encoded events for the given sequences.
 func (s *selection) findTexts(sequences []int64) []any {
 	texts := make([]any, len(sequences))
 	for i, sequence := range sequences {
@@ -100,9 +97,8 @@ func (f *fetch) confirmFilter(ctx context.Context) error {
 	return nil
 }
 
-// countAhead returns how many extra matches to select after other fetches have overtaken the previous selection. They
-// will probably advance as far again, so without a margin this fetch would keep losing the race for the same few
-// events.
+// countAhead returns how many extra matches to select when other fetches have leased the previous selection first. They
+// will probably advance as far again, so without a margin this fetch would keep losing the race.
 func countAhead(last *selection, next *newRange) int {
 	const most = 1000
 	if last == nil {

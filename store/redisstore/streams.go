@@ -178,7 +178,6 @@ func (rs *redisStore) loadStream(ctx context.Context, name, id string) (*stream,
 	return rs.cacheStream(s), storekit.CheckStreamID(id, s.identity)
 }
 
-// forgetStream drops this process's cached state for a deleted stream.
 func (rs *redisStore) forgetStream(name string) {
 	rs.streams.Delete(name)
 	rs.groups.DeleteFunc(func(key any) bool { return key.(groupName).stream == name })

@@ -65,7 +65,7 @@ func (rs *redisStore) wakeKeys(ctx context.Context, g *group, keys []string) (co
 	return count, nil
 }
 
-// openKeys implements [store.OpenKeys]. If keys is empty, it opens all keys.
+// openKeys implements [store.OpenKeys]. If keys is empty, it unblocks all keys.
 func (rs *redisStore) openKeys(ctx context.Context, g *group, keys []string) (count int64, err error) {
 	const done = -1 // the script returns this instead of the next offset
 	defer rs.hubs.Stream(g.stream.name).Wake()
