@@ -125,7 +125,7 @@ func (a *appendCall) run(ctx context.Context, tx *transaction) error {
 }
 
 // checkPartition fails if the partition is full or doesn't end at the expected sequence. A mismatch is tolerated if no
-// later event has OnlyKey, or if all of the rows are duplicates.
+// later event has the request's OnlyKey as its key, or if all of the rows are duplicates.
 func (a *appendCall) checkPartition(ctx context.Context, tx *transaction, p *partitionRows) (err error) {
 	if p.ends, err = tx.loadPartition(ctx, a.stream, p.number); err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 // step renames the stream or group, which hides it from every call. Later steps remove its rows, 250 at a time. If they
 // are interrupted, any later deletion or Trim resumes the work.
 
-// DeleteStream implements [rheo.Store]. The first step frees the name and removes the partitions and ledgers, which are
-// small and whose absence every call notices. Later steps remove the events and dead letters.
+// DeleteStream implements [rheo.Store]. The first step frees the name and removes the few rows for partitions and group
+// progress, so that calls with a cached stream fail too. Later steps remove the events and dead letters.
 func (s *sqliteStore) DeleteStream(ctx context.Context, name string) error {
 	st, err := s.readStream(ctx, name)
 	return s.deleteInSteps(ctx, name, err, func(ctx context.Context, tx *transaction) error {
@@ -48,7 +48,7 @@ func (s *sqliteStore) DeleteGroup(ctx context.Context, stream, name string) erro
 	})
 }
 
-// deleteGroup frees the group's name and removes its ledgers.
+// deleteGroup frees the group's name and removes its progress.
 func (t *transaction) deleteGroup(ctx context.Context, g *group) error {
 	deleted, err := t.write(ctx, "delete-group", g.id)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Package delivery decides what fetches, renewals and settlements do, and this file is its SQLite storage. There is one
-// ledger row per group and partition, which changes inside a write transaction. An idle consumer only reads which
-// partitions are due, so it never takes the write lock.
+// Package delivery has the rules for fetching, renewing and settling, and this file is its SQLite storage. A group's
+// progress in a partition is one row, the ledger, which changes inside a write transaction. An idle consumer only reads
+// which partitions are due, so it never takes the write lock.
 
 // groupStorage is a [delivery.Locker] whose lock is the write transaction. A fetch reads its events after the commit,
 // so as not to hold up other writers.

@@ -30,7 +30,7 @@ type group struct {
 
 	openDelivery sync.Once
 	delivery     *delivery.Group
-	outdated     atomic.Bool // the group was deleted
+	outdated     atomic.Bool // the cached group must be reread, for example because it was deleted
 }
 
 // EnsureGroup implements [rheo.Store].
@@ -52,7 +52,8 @@ func (s *sqliteStore) EnsureGroup(ctx context.Context, stream, name string, want
 			return err
 		}
 	}
-	return s.write(ctx, func(txCtx context.Context, tx *transaction) error { // txCtx lacks the values of ctx
+	// The settings need the values of ctx, which txCtx lacks.
+	return s.write(ctx, func(txCtx context.Context, tx *transaction) error {
 		existing, err := findGroup(txCtx, tx.session, st, name)
 		if err != nil {
 			return err

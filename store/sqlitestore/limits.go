@@ -77,7 +77,6 @@ func (s *sqliteStore) SwapLimits(ctx context.Context, name store.LimitGroup, swa
 	return stored, nil
 }
 
-// checkLimitGroup returns an error if the group was deleted.
 func checkLimitGroup(ctx context.Context, tx *transaction, g *group) error {
 	if g.id == storeparts.NoGroup {
 		return nil

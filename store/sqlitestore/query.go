@@ -176,7 +176,6 @@ func (s *source) queryByTime(ctx context.Context, plan *storekit.QueryPlan) (eve
 	}
 }
 
-// limitPartitions restricts the condition to the plan's partitions and sequences.
 func (s *source) limitPartitions(plan *storekit.QueryPlan) {
 	if len(plan.Partitions) < s.stream.config.Partitions {
 		logs := make([]any, len(plan.Partitions))

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file lets Rheo search a long log by time; see store.TimeMarks. A query that only sorts by time needs no marks,
-// because this store has a timestamp index.
+// A search by time skips blocks of events by their marks: each block's oldest and newest timestamp (see
+// store.TimeMarks). A query that only sorts by time uses the timestamp index instead.
 
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {

@@ -238,8 +238,8 @@ type sqliteStore struct {
 	catalog atomic.Pointer[catalog] // nil until the schema has been checked
 }
 
-// catalog caches the streams that the store has used. Appends and the calls of package delivery rely on it, and notice
-// if another process has deleted a stream. Most other calls reread the stream's row.
+// catalog caches the streams that the store has used. Appends, fetches and settlements rely on it, and notice if
+// another process has deleted a stream. Most other calls reread the stream's row.
 type catalog struct {
 	file    string           // the database's path, or "" if it is in memory
 	streams storeparts.Cache // name → *stream
@@ -280,7 +280,7 @@ func (s *sqliteStore) checkUsable(ctx context.Context) error {
 	return s.life.Begin(ctx)
 }
 
-// loadCatalog is the first step of every call. On first use, it checks the database's schema.
+// loadCatalog is the first step of almost every call. On first use, it checks the database's schema.
 func (s *sqliteStore) loadCatalog(ctx context.Context) (*catalog, error) {
 	if err := s.checkUsable(ctx); err != nil {
 		return nil, err

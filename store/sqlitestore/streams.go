@@ -27,7 +27,7 @@ type stream struct {
 	createdAt time.Time
 
 	groups   sync.Map    // name → *group, for the groups that this process has used
-	outdated atomic.Bool // the stream was deleted
+	outdated atomic.Bool // the cached stream must be reread, because it was deleted or recreated
 }
 
 const (
@@ -71,7 +71,8 @@ func (s *sqliteStore) EnsureStream(ctx context.Context, name string, wanted rheo
 			return err
 		}
 	}
-	return s.write(ctx, func(txCtx context.Context, tx *transaction) error { // txCtx lacks the values of ctx
+	// The settings need the values of ctx, which txCtx lacks.
+	return s.write(ctx, func(txCtx context.Context, tx *transaction) error {
 		existing, err := findStream(txCtx, tx.session, name)
 		if err != nil {
 			return err
@@ -162,8 +163,8 @@ func (s *sqliteStore) readSameStream(ctx context.Context, name, id string) (*str
 	return found, storekit.CheckStreamID(id, found.identity())
 }
 
-// stream returns a stream, from the cache if possible. If it has since been deleted, the transaction finds out when it
-// loads a partition or a ledger.
+// stream returns a stream, from the cache if possible. If it has since been deleted, the caller finds out when its
+// transaction loads a partition or a group's progress.
 func (s *sqliteStore) stream(ctx context.Context, name string) (*stream, error) {
 	catalog, err := s.loadCatalog(ctx)
 	if err != nil {
@@ -204,7 +205,8 @@ func (s *sqliteStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 	return infos, nil
 }
 
-// readNamed runs the statement one for each name in sorted order, or the statement all if there are no names.
+// readNamed reads the named rows in sorted order, or every row if names is empty. The arguments one and all name the
+// statements for these two cases.
 func readNamed[T any](names []string, read func(statement string, args ...any) ([]T, error), all, one string) ([]T, error) {
 	if len(names) == 0 {
 		return read(all)

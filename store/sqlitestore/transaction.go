@@ -9,8 +9,8 @@ import (
 )
 
 // If 100 appends share a transaction, each advances the end of the same partition, and writing that row 100 times would
-// be wasteful. A transaction therefore keeps its partitions and ledgers in memory, and writes each once before the
-// commit.
+// be wasteful. A transaction therefore keeps its partitions and ledgers (a group's progress in one partition) in
+// memory, and writes each once before the commit.
 
 // transaction is a write transaction in which several calls may run, one after another.
 type transaction struct {
@@ -33,8 +33,8 @@ func newTransaction(s *session, cache ledgerCache) *transaction {
 type partition struct {
 	first, last int64
 	changed     bool
-	// checkedFor is the stream for which the row was verified, since a stale cached stream may refer to a log number
-	// that now belongs to another stream.
+	// checkedFor is the stream that the row is known to belong to. A stale cached stream may refer to a row that
+	// another stream now owns.
 	checkedFor *stream
 }
 
@@ -130,7 +130,6 @@ func (t *transaction) markChanged(l *openLedger) {
 	t.changes++
 }
 
-// write runs a statement and counts it as a change.
 func (t *transaction) write(ctx context.Context, name string, args ...any) (int64, error) {
 	t.changes++
 	return t.exec(ctx, name, args...)

@@ -7,8 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file stores the rows of package waiting, in one table for all groups. They change in the same transaction as
-// their ledger.
+// When many of a group's events are waiting, package waiting moves them out of the group's progress row (its ledger)
+// into rows of their own. This file stores those rows in one table, and changes them in the same transaction as the
+// ledger.
 
 // Waiting implements [delivery.WaitingReader].
 func (s eventSource) Waiting(int) waiting.Source { return waitingRows{s.session} }
@@ -31,7 +32,7 @@ func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit 
 	return w.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom is the optional method of [waiting.Source].
+// LanesFrom is like Lanes, but starts each key's queue at the given rank.
 func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	list, _ := json.Marshal(lanes) // can't fail for numbers
 	return w.readRows(ctx, "waiting-lanes", string(list), set, rank, limit)

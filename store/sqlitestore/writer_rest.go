@@ -9,7 +9,7 @@ import "time"
 const (
 	// workPerRest leaves the lock free for a sixth of the time.
 	workPerRest = 5
-	// allowedDebt lets a burst of 100 ms run without a rest.
+	// allowedDebt is how much rest may be postponed, so that a burst of 100 ms runs uninterrupted.
 	allowedDebt = 20 * time.Millisecond
 	// shortestRest avoids setting a timer after most short transactions.
 	shortestRest = 2 * time.Millisecond

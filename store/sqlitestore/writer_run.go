@@ -172,7 +172,7 @@ func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 // written, because a repeated append would find its events in the lost file and report success.
 func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) error {
 	if committed {
-		return w.files.check(ctx, s, rheo.ErrAmbiguous) // someone may put the file back
+		return w.files.check(ctx, s, rheo.ErrAmbiguous) // the commit counts if someone puts the file back
 	}
 	return w.files.check(ctx, s, rheo.ErrRefused)
 }
@@ -185,8 +185,9 @@ func (w *writer) yieldLock(ctx context.Context) {
 	}
 }
 
-// noteWork counts a transaction towards the next rest. The application controls its own append rate, so a transaction
-// that touches no ledger counts only while another connection is known to be writing.
+// noteWork records how long a transaction held the lock, which determines the writer's next pause. The application
+// controls its own append rate, so a transaction that touches no group's progress counts only while another connection
+// is known to be writing.
 func (w *writer) noteWork(tx *transaction, start time.Time) {
 	const conflictWindow = time.Second // how long after a lock conflict another writer is assumed to be active
 	if len(tx.ledgers) > 0 || start.Sub(w.lockedAt) < conflictWindow {
