@@ -57,7 +57,8 @@ type State struct {
 	// FormatTime formats the times that appear in messages. Default: a format like 2026-05-17 09:30:00Z.
 	FormatTime func(time.Time) string
 
-	seen         []rheo.Sample       // samples from a History
+	// seen holds earlier readings from a History.
+	seen         []rheo.Sample
 	laterPending []rheo.PendingEvent // a sample of the pending events beyond Pending
 	missing      []string            // the parts that a Reader could not read
 }
@@ -247,16 +248,16 @@ type diagnosis struct {
 	// Only newDiagnosis sets the following fields. Each may depend on the fields that were set before it.
 	samples      []rheo.Sample   // oldest first; the last sample is the present
 	calls        activity.Report // summed over all processes
-	hasEvidence  bool            // the group has processes, and all report call statistics
+	hasEvidence  bool            // the group has processes, and all of them report call statistics
 	callLimit    time.Duration
 	lastProgress time.Time
 	failed       int64         // unfinished events that have failed
-	longestStay  time.Duration // an upper bound on how long an event has been unfinished
-	likelyStay   time.Duration // an estimate of that time
+	longestStay  time.Duration // the longest that any event can have been unfinished
+	likelyStay   time.Duration // a best guess at how long the oldest event has been unfinished
 	work         work
 	isRising     bool
 	badProcesses []rheo.ProcessInfo
-	rejected     []rheo.DeadLetter // set if nearly all events are becoming dead letters
+	rejected     []rheo.DeadLetter // recent dead letters, set only if nearly all events are being rejected
 
 	verdict   Severity
 	findings  []Finding
@@ -297,7 +298,7 @@ func (d *diagnosis) addObstacle(f Finding) {
 }
 
 // addFor adds a finding that affects the given number of events. If they make up at least half of the backlog, the
-// finding counts as an obstacle, which means a main cause. The first obstacle takes on the verdict's severity.
+// finding is recorded as a main cause, or obstacle. The first obstacle takes on the verdict's severity.
 func (d *diagnosis) addFor(events int64, f Finding) {
 	if events > 0 && 2*events >= d.work.backlogNotReached+d.work.backlogRetrying {
 		d.addObstacle(f)
@@ -334,8 +335,8 @@ func (d *diagnosis) noteMissingEvidence() {
 	}
 }
 
-// addLimit adds a finding about a limit. A limit can slow a group down but cannot stop it, so it is never blamed for a
-// critical verdict.
+// addLimit is addFor for a finding about a rate, concurrency or pool limit. A limit can slow a group down but cannot
+// stop it, so it is never blamed for a critical verdict.
 func (d *diagnosis) addLimit(events int64, f Finding) {
 	if d.verdict == Critical {
 		events = 0

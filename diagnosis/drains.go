@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/internal/timeline"
 )
 
-// A group that is run by a periodic Drain job has no consumer most of the time, and its events wait for the next run.
-// Rheo is not told the job's schedule, so this file infers it from recent runs.
+// If a scheduled job runs a group with Consumer.Drain, the group has no consumer most of the time, and its events wait
+// for the next run. Rheo is not told the job's schedule, so this file infers it from recent runs.
 
 func (d *diagnosis) lastDrain() rheo.DrainRun {
 	if runs := d.Timeline.Drains; len(runs) > 0 {
@@ -68,21 +68,22 @@ func (d *diagnosis) hasFruitlessDrain() bool {
 	last := d.lastDrain()
 	hasTried := last.Failed > last.Done || last.Done == 0 && (d.failed > 0 || d.waitsAgain())
 	left := d.countLeftByDrain()
-	// Count only what this run added, because the events of one failing key pile up over many runs.
+	// Count only the unfinished events that this run added, because those of a single failing key pile up over many
+	// runs.
 	if runs := d.Timeline.Drains; last.Done > 0 && len(runs) > 1 {
 		left = min(left, last.Left-runs[len(runs)-2].Left)
 	}
 	return d.isRunByDrains() && hasTried && left > nextToNone*last.Done
 }
 
-// mayLastDrainBeRunning treats a run as over once it has missed a sample, because a killed run never records its end.
+// mayLastDrainBeRunning checks that the run is still recording samples, because a killed run never records its end.
 func (d *diagnosis) mayLastDrainBeRunning() bool {
 	last := d.lastDrain()
 	return last.WasRunning && d.hasConsumer() && d.Now.Sub(last.Ended) < 2*timeline.Interval
 }
 
-// doDrainsFallBehind reports whether every run for 15 minutes, and at least the last two, left more events unfinished
-// than the run before. If the stored runs cover less than 15 minutes, the samples must confirm the growth.
+// doDrainsFallBehind reports whether each recent run left more events unfinished than the run before. This must hold
+// for at least two runs and 15 minutes. If the stored runs cover less time, the samples must confirm the growth.
 func (d *diagnosis) doDrainsFallBehind() bool {
 	runs := d.Timeline.Drains
 	if d.mayLastDrainBeRunning() {

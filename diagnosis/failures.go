@@ -13,8 +13,8 @@ import (
 )
 
 func (d *diagnosis) adviseRetry(f *Finding) {
-	// Under StrictOrder, an event whose handler has misused its transaction gets the longest possible delay, because a
-	// retry could repeat its effect.
+	// Under StrictOrder, an event whose handler misused its transaction is parked with the maximum delay until an
+	// operator decides, because a retry could repeat its effect.
 	isStopped := func(e rheo.PendingEvent) bool { return e.Attempts > 0 && e.Until.Sub(d.Now) > store.MaxDelay/2 }
 	f.Advice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
 	f.Command = d.command("retry-now")
@@ -29,7 +29,8 @@ func (d *diagnosis) adviseRetry(f *Finding) {
 	}
 }
 
-// areOthersSucceeding ignores successes from before the circuit breaker opened.
+// areOthersSucceeding reports whether some events still succeed. Successes from before a circuit breaker opened don't
+// count.
 func (d *diagnosis) areOthersSucceeding() bool {
 	if holds := d.listHolds(); len(holds) > 0 && d.lastProgress.Sub(reasons.MergeHolds(holds).Since()) < time.Second && d.hasEvidence {
 		return false
@@ -44,8 +45,8 @@ func (d *diagnosis) mayGiveUp() bool {
 	return d.areOthersSucceeding() || len(d.g.Holds) == 0 && d.failed <= fewEvents && d.verdict != Critical
 }
 
-// listHolds omits circuit breakers that are open for slow calls or in a failing process, because they don't show that a
-// key or type is at fault.
+// listHolds returns the open circuit breakers that point to a failing key or type. It omits those that opened because
+// calls were slow or because one process is broken.
 func (d *diagnosis) listHolds() []rheo.Hold {
 	return slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool {
 		return h.Slow || slices.ContainsFunc(d.badProcesses, func(p rheo.ProcessInfo) bool { return p.Name == h.Consumer })
@@ -122,8 +123,8 @@ func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
 	})
 }
 
-// checkRetries reports failing events that no earlier finding covers. Under StrictOrder it also includes events behind
-// an open circuit breaker, because they never become dead letters and would block their keys indefinitely.
+// checkRetries reports failing events that no earlier finding covers. Under StrictOrder it also reports events whose
+// circuit breaker is open, because they never become dead letters and would block their keys indefinitely.
 func (d *diagnosis) checkRetries() {
 	omitsHeld := d.hasFinding(SomeFailing) && !d.g.Config.StrictOrder
 	failing := d.listFailing()
@@ -235,7 +236,7 @@ func (d *diagnosis) checkDeadLetters() {
 	if d.g.DeadLetters == 0 {
 		return
 	}
-	total := max(d.g.DeadLetters, int64(len(d.DeadLetters))) // the list is newer than the count
+	total := max(d.g.DeadLetters, int64(len(d.DeadLetters))) // the list was read after the count, so it may be longer
 	f := Finding{
 		Cause: DeadLetters, Severity: Info, Summary: "has " + wording.Count(total, "dead letter"),
 		Advice: "Fix the cause, then redrive or discard them. To see them:", Command: d.command("dead-letters"),

@@ -22,8 +22,8 @@ type lowPoint struct {
 	backlog int64
 }
 
-// countBacklog estimates a sample's backlog, without the events that were waiting on purpose. Samples don't record
-// those events, so we assume that their share was the same as it is now.
+// countBacklog estimates a sample's backlog, excluding paused and postponed events. Samples don't count those
+// separately, so we assume that their share was the same as it is now.
 func (d *diagnosis) countBacklog(s *rheo.Sample) int64 {
 	if s.IsPaused {
 		return 0
@@ -32,7 +32,8 @@ func (d *diagnosis) countBacklog(s *rheo.Sample) int64 {
 	return takeShare(notReached, d.work.backlogNotReached, d.g.NotReached) + takeShare(s.Retrying, d.work.backlogRetrying, d.g.Retrying)
 }
 
-// listLowPoints returns the low points, newest first. The present doesn't count, because the backlog may still fall.
+// listLowPoints returns the low points, newest first. The current sample is excluded, because the backlog may still
+// fall.
 func (d *diagnosis) listLowPoints() (points []lowPoint) {
 	present := len(d.samples) - 1
 	lowest := d.countBacklog(&d.samples[present])
@@ -53,7 +54,7 @@ func (d *diagnosis) doLowPointsRise() bool {
 	if len(points) == 0 || d.work.age < stuckAge {
 		return false
 	}
-	// A backlog that takes the group less than a minute may have been cleared between two samples.
+	// If the group can clear this backlog in under a minute, it may have dropped to zero between two samples.
 	trend := d.trendOver(risingTime)
 	if d.work.age < overdueAge && float64(points[0].backlog) < trend.perSecond(trend.Finished)*time.Minute.Seconds() {
 		return false
@@ -69,8 +70,8 @@ func (d *diagnosis) doLowPointsRise() bool {
 	return false
 }
 
-// risesSinceCreation reports whether the group's creation can serve as an extra low point with a backlog of 0. The
-// backlog that a new group starts with is not growth, so the real low points must be rising too.
+// risesSinceCreation reports whether the group's creation can serve as an extra low point with a backlog of 0. The real
+// low points must be rising too, because a new group's initial backlog is not growth.
 func (d *diagnosis) risesSinceCreation(points []lowPoint) bool {
 	last := points[0]
 	first := points[len(points)-1]

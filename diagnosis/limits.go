@@ -61,7 +61,7 @@ func (d *diagnosis) checkThrottles() {
 	if !slices.ContainsFunc(throttles, d.isNoticeable) {
 		return
 	}
-	first := &throttles[0] // the group's own throttle, or else the longest
+	first := &throttles[0] // the group-wide throttle if there is one, or else the longest
 	f := Finding{
 		Cause: Throttled, Severity: Info, Summary: reasons.DescribeLimits(throttles, &d.g.Config),
 		Detail: "A handler has asked to wait until " + d.formatTime(first.Until) + ".",
@@ -132,8 +132,8 @@ func (d *diagnosis) checkRates() {
 }
 
 // countKeyWaits returns how many events are waiting for their key. A store may count a key's whole queue as ready once
-// the key's next event is due. If handlers are idle, the ready events can't be waiting for a handler, so they are
-// included.
+// its first event is due. We therefore include the ready events while handlers are idle, since they can't be waiting
+// for a handler.
 func (d *diagnosis) countKeyWaits() int64 {
 	if d.hasEvidence && d.countHandlers() > 0 && !d.usesSlots(d.countHandlers()) {
 		return d.g.WaitingForKey + d.g.Ready
@@ -164,8 +164,8 @@ func (d *diagnosis) checkConcurrency() {
 	d.addLimit(d.countQueued(), f)
 }
 
-// measureRateUse returns the throughput as a fraction of the rate limit. isKnown is false if the trend is too short for
-// the limit to allow more than a few events.
+// measureRateUse returns the throughput as a fraction of the rate limit. isKnown is false if the limit allows too few
+// events in the measured period to tell.
 func (d *diagnosis) measureRateUse(rate rheo.Rate) (share float64, isKnown bool) {
 	if rate.Events <= 0 || rate.Per <= 0 {
 		return 0, true
@@ -192,7 +192,7 @@ func (d *diagnosis) isAtRate() bool {
 		return false
 	case isKnown:
 		return d.hasBacklog() && share >= usedShare
-	case d.isDrainStarting(): // the first burst of a job always hits the limit
+	case d.isDrainStarting(): // a Drain job always hits the limit when it starts
 		return false
 	}
 	return slices.ContainsFunc(d.selectLimits(rheo.LimitRate), func(l rheo.Limit) bool { return l.Key == "" && d.isNoticeable(l) })

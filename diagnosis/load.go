@@ -37,8 +37,8 @@ func (d *diagnosis) measureBusyHandlers() (busy float64) {
 			continue
 		}
 		calls := a.BusyPerSecond.Seconds()
-		// Estimate from the call times for older releases, which don't report their busy time, and for receivers, where
-		// every event takes a concurrency slot.
+		// Older releases don't report their busy time, so estimate it from the call times. Do the same for receivers,
+		// where every event takes a concurrency slot.
 		if calls == 0 || p.Concurrency == 0 {
 			worked := float64(a.CountResults())*a.HandlerTime.Seconds() + float64(a.Running)*a.OldestCall.Seconds()/2
 			calls = worked / a.Span.Seconds()
@@ -53,8 +53,8 @@ func (d *diagnosis) usesSlots(slots int) bool {
 	return slots > 0 && d.hasEvidence && d.measureBusyHandlers() >= usedShare*float64(slots)
 }
 
-// measureThroughput returns the successful calls per second. We prefer the trend, which is fresher than the heartbeats,
-// unless it would mislead: it misses the steps of long jobs and includes events that a filter skips.
+// measureThroughput returns the successful calls per second. The store's counts are fresher than the heartbeats, so we
+// prefer them unless the group has long jobs, whose steps they miss, or a filter, whose skipped events they include.
 func (d *diagnosis) measureThroughput() float64 {
 	if d.hasEvidence && d.calls.Span > 0 && (d.hasFilter() || d.calls.Continued > 0) {
 		return float64(d.calls.Succeeded+d.calls.Continued) / d.calls.Span.Seconds()

@@ -59,7 +59,7 @@ func (d *diagnosis) hasProgressWithin(span time.Duration) bool {
 }
 
 // isNextToNone reports whether recent successes are negligible compared with the failures and the growth of the
-// backlog. Handlers that are merely slow never meet this condition.
+// backlog. It is never true for handlers that are merely slow.
 func (d *diagnosis) isNextToNone() bool {
 	recent := d.trendOver(quietTime - time.Minute)
 	growth := recent.Arrived - recent.Finished
@@ -94,17 +94,18 @@ func (d *diagnosis) hasProgressingCall() bool {
 	return d.outlastsSetbacks() && !slices.ContainsFunc(d.g.Processes, isSilent)
 }
 
-// outlastsSetbacks reports whether we can still expect a running call to succeed. If calls keep failing or releasing
-// their events, the oldest call must have run clearly longer than they did. Each process applies the same rule to its
-// own failures, but in a large group some processes have not seen a failure yet.
+// outlastsSetbacks reports whether a running call may still succeed. If recent calls kept failing or releasing their
+// events, the oldest running call must have lasted clearly longer than those calls. Each process checks this for
+// itself, but in a large group some have not seen a failure yet.
 func (d *diagnosis) outlastsSetbacks() bool {
 	earlier := d.findEarlierFailureTime()
 	hasSetbacks := d.calls.FailedInRow >= activity.SeveralFailures || d.waitsAgain() || earlier > 0
 	return !hasSetbacks || d.calls.OldestCall > 2*cmp.Or(d.calls.HandlerTime, earlier)+time.Second
 }
 
-// findEarlierFailureTime returns how long calls took to fail before the processes were restarted, or 0. New processes
-// know nothing about an ongoing outage, but the timeline shows it as calls that ended long after the last success.
+// findEarlierFailureTime returns how long failing calls took before the processes were restarted, or 0. Restarted
+// processes know nothing about an ongoing outage, so we search the timeline for calls that ended long after the last
+// success.
 func (d *diagnosis) findEarlierFailureTime() time.Duration {
 	if !d.calls.LastProgress.IsZero() || d.failed < activity.SeveralFailures {
 		return 0
@@ -159,7 +160,7 @@ func (d *diagnosis) waitsAgain() bool {
 // hasConsumer also counts leases, because a process can fetch events before its first heartbeat reaches the store.
 func (d *diagnosis) hasConsumer() bool { return d.g.HasConsumers || d.g.InFlight > 0 }
 
-// areConsumersGone is false for a new group whose first consumer has yet to start.
+// areConsumersGone reports whether the group has lost its consumers. A new group doesn't count.
 func (d *diagnosis) areConsumersGone() bool {
 	hadSome := len(d.Timeline.Samples) > 0 || d.Now.Add(-d.g.Idle).Sub(d.g.CreatedAt) > backlogAge
 	return !d.hasConsumer() && hadSome

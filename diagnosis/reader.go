@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// detailedGroups is the number of groups for which one call of Read loads each kind of detail; see budget.
+	// detailedGroups limits the number of groups for which one Read loads each kind of detail; see budget.
 	detailedGroups = 12
-	// maxPending limits how many pending events we list per group, and pendingReads limits the log reads that load
-	// their contents. laterReads limits the log reads for each list in readLaterPending.
+	// maxPending limits how many pending events we list per group, and pendingReads limits the store calls that load
+	// their contents. laterReads is the same limit for readLaterPending.
 	maxPending   = 1000
 	pendingReads = 5
 	laterReads   = 2
-	// sampledEvents is the sample size for unreached events, and for pending events if none has failed. The unreached
-	// events are taken from sampledPositions positions in the log.
+	// sampledEvents is how many events we sample from those that the group has not read yet, spread over
+	// sampledPositions positions in the log. It is also the sample size for pending events if none has failed.
 	sampledEvents    = 100
 	sampledPositions = 7
 	// A group's LastFailedAt is exact only if it has at most exactLetters dead letters. The value must equal
@@ -209,7 +209,7 @@ func (b *budget) allowsLetters(s *State) bool {
 	if s.mayHaveRecentLetters() {
 		return take(&b.newLetters)
 	}
-	// With this many dead letters, LastFailedAt can miss an early event that recently failed again.
+	// With this many dead letters, LastFailedAt is approximate and can miss an old event that failed again recently.
 	return s.Group.DeadLetters > exactLetters && take(&b.oldLetters)
 }
 
@@ -220,7 +220,7 @@ func (s *State) mayHaveRecentLetters() bool {
 
 var samplePending = storehook.SamplePending.(func(*rheo.Group, context.Context, store.PendingRequest, int) ([]rheo.PendingEvent, error))
 
-// isUnread reports whether the event was listed with only its position and state, without reading it from the log.
+// isUnread reports whether only the event's position and state were loaded, and not its content.
 func isUnread(e rheo.PendingEvent) bool { return e.ID == "" }
 
 // readPending samples up to limit pending events, and keeps a partial sample if time runs out. With needsLater, it also
@@ -239,8 +239,8 @@ func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int, n
 	return s.readLaterPending(ctx, group, events[limit-1])
 }
 
-// readLaterPending samples more pending events, because a paused key's old events could otherwise hide all others. It
-// reads near the end of the partition in which the first sample ended, and continues into the next partition.
+// readLaterPending samples beyond the first page of pending events, which a single paused key could fill. It reads near
+// the end of the partition in which that page ended, and continues into the next partition.
 func (s *State) readLaterPending(ctx context.Context, group *rheo.Group, last rheo.PendingEvent) error {
 	p := &s.Group.Partitions[min(last.Partition, len(s.Group.Partitions)-1)]
 	for _, distance := range []int64{maxPending, sampledEvents, 0} {
@@ -256,7 +256,7 @@ func (s *State) readLaterPending(ctx context.Context, group *rheo.Group, last rh
 	return nil
 }
 
-// readNotReached reads the first event that the group has not reached or, with isSample, a sample spread evenly over
+// readNotReached loads the first event that the group has not read yet or, with isSample, a sample spread evenly over
 // all such events.
 func (s *State) readNotReached(ctx context.Context, stream *rheo.Stream, isSample bool) error {
 	if s.Group.NotReached == 0 {

@@ -73,11 +73,11 @@ func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 	}
 	count := int64(len(letters))
 	began := letters[len(letters)-1].FailedAt
-	if d.MoreDeadLetters && 2*len(letters) >= len(d.DeadLetters) { // the rejections began before the sample
+	if d.MoreDeadLetters && 2*len(letters) >= len(d.DeadLetters) { // the rejections predate the sample
 		count = d.g.DeadLetters
 		began = timing.Later(since, d.g.CreatedAt)
 	}
-	if hasRareSuccesses && !d.hasFilter() { // heartbeats cover less than five minutes
+	if hasRareSuccesses && !d.hasFilter() { // heartbeats don't cover the full five minutes
 		done = max(done, d.trendOver(overdueAge).Finished-count)
 	}
 	if d.Now.Sub(began) < overdueAge || hasRareSuccesses && count <= nextToNone*done {
@@ -86,10 +86,9 @@ func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 	return letters
 }
 
-// listRejectedSince returns the dead letters that handlers have caused since the given time, leaving out the events
-// that an operator gave up on. The reason doesn't always identify those, because an event that has failed keeps its
-// error. We also recognize them by timing: no handler was rejecting events then, or the number of waiting events
-// dropped by about as many.
+// listRejectedSince returns the dead letters that handlers have caused since the given time. It leaves out events that
+// an operator gave up on, which can carry a handler's error as their reason. We recognize those by timing: either no
+// handler was rejecting events then, or the number of waiting events dropped by a similar amount.
 func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 	perSample := make(map[int]int64)
 	for i := range d.DeadLetters {
@@ -111,9 +110,8 @@ func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 	})
 }
 
-// findLastRejection returns the latest time at which a handler may have rejected an event. If a retry was reported
-// recently, we know that the processes distinguish retries from rejections. Otherwise any call may have been a
-// rejection.
+// findLastRejection returns the latest time at which a handler may have rejected an event. A recently reported retry
+// proves that the processes report retries and rejections separately. Without one, any call may have been a rejection.
 func (d *diagnosis) findLastRejection(since time.Time) time.Time {
 	if timing.Later(d.Timeline.LastRetry, d.calls.LastRetry).Before(since.Add(-time.Second)) {
 		return d.lastCall()

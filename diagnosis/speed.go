@@ -49,13 +49,13 @@ func (d *diagnosis) hasBacklog() bool {
 	if d.isQuicklyFinished(queued) || d.work.age < backlogAge || d.isBetweenDrains() {
 		return false
 	}
-	// With only a few queued events, make sure that they are the old ones. They may have just arrived, while d.age
-	// belongs to an event that is waiting for something else.
+	// With only a few queued events, make sure that they are really old. They may have just arrived, while d.age comes
+	// from an event that is waiting for something else, such as a retry.
 	return queued >= fewEvents || d.age >= normalAge && queued > d.Trend.Arrived && queued == d.g.Unfinished-d.g.InFlight
 }
 
-// isQuicklyFinished reports whether the group can finish the queued events within backlogAge. The trend includes events
-// that a filter skips, so for events that have already passed the filter we use the handlers' throughput.
+// isQuicklyFinished reports whether the group can finish the queued events within backlogAge. Events that a filter
+// skips inflate the trend, so we use the handlers' throughput for events that have already matched the filter.
 func (d *diagnosis) isQuicklyFinished(queued int64) bool {
 	reached := queued - d.work.backlogNotReached
 	if d.hasFilter() && reached >= fewEvents && float64(reached) > d.measureThroughput()*backlogAge.Seconds() {
@@ -107,8 +107,8 @@ func (d *diagnosis) checkStore() {
 	})
 }
 
-// checkSpeed describes a backlog. If an earlier check has found the main cause, advice about speed would mislead, so we
-// only add the finding if it is a warning or can name the key that dominates the backlog.
+// checkSpeed reports a backlog. If an earlier check has found the main cause, advice about speed would mislead, so we
+// report the backlog only if it deserves a warning or is dominated by one key.
 func (d *diagnosis) checkSpeed() {
 	if !d.hasBacklog() && !d.isRising && d.describeSlowHolds() == "" {
 		return
@@ -154,7 +154,8 @@ func (d *diagnosis) checkSpeed() {
 	d.add(f)
 }
 
-// limitCauses are the findings that become a warning when the backlog grows, so that FallingBehind need not be one too.
+// A finding with one of limitCauses already becomes a warning when the backlog grows, so FallingBehind stays
+// informational.
 var limitCauses = []Cause{RateLimited, ConcurrencyLimited, Throttled, PoolFull}
 
 // chooseRemedy returns advice for clearing the backlog, or "" if no measurement identifies the bottleneck.
@@ -215,7 +216,7 @@ func (d *diagnosis) estimateKeyShares() map[string]float64 {
 }
 
 // canLimitKeys reports whether MaxPerKey is worth suggesting: the group must be unordered, and have no limit that
-// already makes keys take turns.
+// already schedules keys round-robin.
 func (d *diagnosis) canLimitKeys() bool {
 	c := &d.g.Config
 	return c.Ordering == rheo.OrderingNone && max(c.MaxPerKey, c.MaxConcurrent, c.Rate.Events, c.RatePerKey.Events) <= 0

@@ -34,7 +34,7 @@ func (t Trend) grows() bool { return t.Arrived-t.Finished > t.noise() }
 
 func (t Trend) shrinks() bool { return t.Finished-t.Arrived > t.noise() }
 
-// timeFor requires a shrinking trend.
+// timeFor returns how long a backlog of this size takes to clear. The trend must be shrinking.
 func (t Trend) timeFor(events int64) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
 	seconds := float64(events) / t.perSecond(t.Finished-t.Arrived)

@@ -84,9 +84,10 @@ func (d *diagnosis) countsShowRetries() bool {
 	return d.Pending == nil && d.failed > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
 }
 
-// findBadProcesses blames processes only if over 90% of calls succeed in the others.
+// findBadProcesses returns the processes whose calls keep failing, provided that over 90% of calls succeed in the
+// others.
 func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
-	// No process has managed to finish these events, so we can't blame a particular one.
+	// Many events have been failing for minutes in every process that tried them, so no single process is to blame.
 	if d.work.failedFor >= overdueAge && len(d.listFailing()) > fewEvents {
 		return nil
 	}
@@ -105,8 +106,8 @@ func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
 	if done <= 9*others.Failed || others.FailedInRow >= activity.SeveralFailures {
 		return nil
 	}
-	// When an outage starts, some processes only look healthy because their last heartbeat predates it. We therefore
-	// require a success elsewhere well after the failing process's last success.
+	// At the start of an outage, a process can look healthy only because its last heartbeat is older. To blame a
+	// process, we require a success elsewhere well after its own last success.
 	return slices.DeleteFunc(bad, func(p rheo.ProcessInfo) bool {
 		return p.Activity.FailedInRow > fewEvents && others.LastProgress.Sub(p.Activity.LastProgress) < backlogAge
 	})

@@ -19,7 +19,7 @@ const (
 	forHandler waitKind = iota
 	afterFailure
 	onPurpose
-	// lingering is like onPurpose, but the event is too old to have been postponed only once. Age alone doesn't prove
+	// lingering means that the event is postponed, but too old for this to be the first time. Age alone doesn't prove
 	// that it is stuck, so it counts toward the backlog but is not overdue.
 	lingering
 	// deferredAgain means that handlers keep postponing the event without making progress.
@@ -35,7 +35,7 @@ type work struct {
 
 	age       time.Duration // age of the oldest event in the backlog, by its timestamp
 	waited    time.Duration // how long the oldest due event has waited
-	failedFor time.Duration // how long the oldest afterFailure event has waited
+	failedFor time.Duration // how long the oldest event delayed by a failure has waited
 	late      time.Duration // how long a scheduled event has been due
 }
 
@@ -82,7 +82,7 @@ func (d *diagnosis) measureWork() (w work) {
 
 	w.age = d.age
 	w.waited = d.age
-	if w.due < unfinished && d.Pending != nil { // the oldest event may not be due
+	if w.due < unfinished && d.Pending != nil { // the oldest event may be waiting on purpose
 		w.waited = max(classified.ages[forHandler], classified.ages[afterFailure], classified.ages[deferredAgain], d.measureNotReachedAge())
 		if d.MorePending && w.due > fewEvents {
 			w.waited = max(w.waited, d.calls.OldestCall, min(d.age, d.calls.LastCall().Sub(d.lastProgress)))
@@ -108,9 +108,9 @@ func (d *diagnosis) addNotReached(w *work, classified *classifiedEvents) {
 	}
 }
 
-// countLikelySkipped returns how many unreached events the group's type filter will probably skip. A store may skip
-// such events only once per second, so even a healthy group always has some. We don't count them as work as long as the
-// group's cursor keeps up.
+// countLikelySkipped returns how many unread events the group's type filter will probably skip. A store may skip them
+// only once per second, so even a healthy group always has some. They don't count as work as long as the group's cursor
+// keeps up.
 func (d *diagnosis) countLikelySkipped() int64 {
 	keepsUp := float64(d.g.NotReached) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds()
 	if len(d.g.Config.Filter.Types) == 0 || !d.hasConsumer() || !keepsUp {
@@ -136,9 +136,9 @@ func (d *diagnosis) measureLongestStay() time.Duration {
 	return d.age
 }
 
-// estimateOldestStay estimates from its position how long ago the oldest unfinished event was appended, assuming that
-// each partition gets a constant share of the events. The estimate can be far too low for a partition that no longer
-// gets events, so it must not decide whether work is overdue.
+// estimateOldestStay estimates how long ago the oldest unfinished event was appended, from its sequence number. It
+// assumes that each partition gets a constant share of the events, so the result can be far too low for an idle
+// partition and must not decide whether work is overdue.
 func (d *diagnosis) estimateOldestStay() time.Duration {
 	appended := d.samples[len(d.samples)-1].Appended
 	before := appended // the stream's length when that event was appended
@@ -192,7 +192,7 @@ func (d *diagnosis) classifyPending() classifiedEvents {
 		if !isBehind {
 			kind = d.classifyEvent(e, limits[e.Key])
 		}
-		// The later sample has gaps, so this event may be queued behind one that we didn't read.
+		// d.laterPending has gaps, so this event may be queued behind an event that we didn't read.
 		if !isBehind && i >= len(d.Pending) && kind == forHandler && e.Consumer == "" {
 			kind = d.guessBehind()
 		}
@@ -235,8 +235,8 @@ func (d *diagnosis) isThrottled() bool {
 // classifyWait classifies an event of the given age that a handler has postponed with a release or a throttle.
 func (d *diagnosis) classifyWait(age time.Duration) waitKind {
 	longest := d.Timeline.LongestWait
-	// A process that exits before its next sample leaves no record of the delays it requested, so allow for a long
-	// delay.
+	// If a process exits before recording a sample, the delays that its handlers requested are unknown, so assume a
+	// long delay.
 	if !d.hasEvidence || longest == 0 && len(d.g.Holds) == 0 {
 		longest = max(longest, oldAge)
 	}
@@ -308,7 +308,7 @@ func (d *diagnosis) splitRetrying(classified *classifiedEvents) (counts [waitKin
 	}
 	left := rest
 	for kind, n := range classified.counts {
-		// Don't extrapolate from a few events, or one failure among 50,000 paused events would be counted as 50.
+		// Don't extrapolate from small counts, or a single failure among 50,000 paused events would be scaled up to 50.
 		if n > fewEvents {
 			n = takeShare(rest, n, classified.total)
 		}
@@ -336,7 +336,7 @@ func (d *diagnosis) classifyNotReached(p *rheo.PartitionInfo, classified *classi
 func (d *diagnosis) listFailed() (failed []*rheo.PendingEvent) {
 	for i := range d.Pending {
 		e := &d.Pending[i]
-		// A long job that has saved progress and is still running failed in an earlier step, which no longer counts.
+		// A multi-step job that has saved progress and is still running has recovered from its earlier failure.
 		hasContinued := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now))
 		if e.Attempts > 0 && !hasContinued {
 			failed = append(failed, e)
