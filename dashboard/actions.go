@@ -24,7 +24,7 @@ import (
 type action struct {
 	Name string // used in URLs and in the log
 	Verb string // as in "Redrive 12 events"
-	When string // follows the number: " now"
+	When string // follows the count, as in "Retry 12 events now"
 	Past string // as in "12 events will be delivered again"
 	// Thing is the noun for what the action applies to: "event" or "dead letter". It is empty for the whole group.
 	Thing string
@@ -32,7 +32,7 @@ type action struct {
 	Explain string
 	// IsFinal is true if the action can't be undone.
 	IsFinal bool
-	// concerns loads the failures from which the selection chooses. It is nil if the action needs no list.
+	// concerns loads the candidates that a selection is applied to. It is nil if the action needs no list of events.
 	concerns func(d *Dashboard, ctx context.Context, s *selection) ([]failure, error)
 	run      func(g *rheo.Group, ctx context.Context, failures []failure) (int, error)
 }

@@ -31,7 +31,7 @@ const (
 	recently = 24 * time.Hour
 )
 
-// countFailures returns a histogram of the last two hours, or of the last day if that includes more failures.
+// countFailures returns a histogram of the last two hours, or of the last day if there are older failures in it.
 func countFailures(failures []failure) *bars {
 	const parts = 24
 	b := &bars{Span: 2 * time.Hour, Total: len(failures)}
@@ -112,7 +112,6 @@ func findLargest(points []point, all ...series) float64 {
 	return cmp.Or(most, 1)
 }
 
-// drawSpark returns the SVG path of a sparkline.
 func drawSpark(points []point) string {
 	const (
 		width  = 72

@@ -162,14 +162,14 @@ func (v *view) showDeadLetters(reasons []*reason) []reasonView {
 func (v *view) offerRepairs(s selection, letters []failure) []offer {
 	s.Until = letters[0].At
 	offers := []offer{v.offer(redrive, s, letters...), v.offer(discard, s, letters...)}
-	if !letters[0].isRead() { // this is a sample, so the real count is unknown until the confirmation
+	if !letters[0].isRead() { // these letters are only a sample, so the label can't give a count
 		for i, verb := range []string{"Redrive", "Discard"} {
 			offers[i].Label = verb + " all…"
 			offers[i].Why = verb + " all with this reason"
 		}
 	}
-	// "Try one first" acts without confirmation. A redrive can break the order of an ordered group, so there we only
-	// offer it on the confirmation page, next to the warning.
+	// "Try one first" skips the confirmation. In an ordered group a redrive can break the order, so the button appears
+	// only on the confirmation page, next to the warning.
 	g := v.Progress.findStream(s.Stream).findGroup(s.Group)
 	if v.User == "" || len(letters) == 1 || g == nil || isOrdered(&g.Config) {
 		return offers

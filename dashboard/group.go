@@ -19,8 +19,8 @@ import (
 type groupPage struct {
 	rheo.GroupInfo
 	Title, Text string
-	Warning     string // says what could not be read
-	Sample      string // says what is based on a sample
+	Warning     string // a notice about what could not be read
+	Sample      string // a notice about what is based on a sample
 	Report      diagnosis.Report
 	Problems    []problem
 	Strips      []strip // the partitions that get a large diagram

@@ -16,7 +16,7 @@ import (
 //	| done | retry | 40 done | A | B | 5,000 new |
 //	       ^ the frontier: event 101 keeps failing; consumers A and B have events in flight
 //
-// The runs are derived from the group's pending events, not read from its ledger.
+// The runs are derived from the group's pending events.
 
 // strip is the diagram of a group's progress in one partition.
 type strip struct {
@@ -137,7 +137,7 @@ func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []pendin
 	return joinLastRuns(runs, maxRuns)
 }
 
-// joinLastRuns keeps the first kept runs, and merges the rest into one run per state.
+// joinLastRuns leaves runs[:kept] as they are, and merges the rest into one run per state.
 func joinLastRuns(runs []run, kept int) []run {
 	if len(runs) <= kept {
 		return runs

@@ -11,7 +11,6 @@ import (
 	"github.com/rheo-go/rheo/dashboard/times"
 )
 
-// offerPause returns the Pause button, or the Resume button if the group is paused.
 func (v *view) offerPause(g *rheo.GroupInfo) offer {
 	id := groupID{g.Stream, g.Name}
 	if g.Paused != "" {
@@ -29,7 +28,6 @@ func (v *view) offerPauseAction(a action, id groupID) offer {
 	}
 }
 
-// confirmPause returns the confirmation for pausing or resuming a group.
 func (v *view) confirmPause(ctx context.Context, a action, id groupID) (*confirmPage, error) {
 	g, err := v.findGroup(ctx, id)
 	if err != nil {

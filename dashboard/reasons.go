@@ -47,7 +47,6 @@ type reason struct {
 	Failures []failure // newest first
 }
 
-// maxTypes is how many event types are listed per reason.
 const maxTypes = 5
 
 func (r *reason) First() time.Time { return r.Failures[len(r.Failures)-1].At }
@@ -113,7 +112,7 @@ type reasonView struct {
 type shownFailure struct {
 	*failure
 	URL        string
-	Differs    string // the parts of this error that … stands for in the reason
+	Differs    string // the parts of this error that the reason replaces with …
 	IsSelected bool
 }
 

@@ -37,9 +37,9 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 		page.Search.Since = "1h"
 	}
 	page.Command = v.Command("replay", []string{id.Stream, id.Group}, page.Search.flags()...)
-	// Fix the time range, so that the replay covers the events we counted and not those that arrive while the user
-	// decides. An ordered group needs the newer events too, because the replayed events would otherwise overwrite their
-	// effects.
+	// Pin the time range, so that the replay covers the events we counted and not those that arrive while the user
+	// decides. For an ordered group, leave the end open, because the replayed events would otherwise overwrite the
+	// effects of newer ones.
 	fixed := page.Search.withFixedTimes()
 	if !isOrdered(&g.Config) {
 		fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))
@@ -89,7 +89,7 @@ func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.F
 		if err != nil {
 			return n, false, err
 		}
-		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // later ones need no replay
+		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // already reached
 			n++
 		}
 	}
@@ -100,7 +100,8 @@ func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.F
 	return n + kept, false, err
 }
 
-// countKept counts the retained copies of trimmed events that match the filter and are pending or dead in the group.
+// countKept counts the matching events that retention has trimmed from the log, but that the group still has as pending
+// events or dead letters.
 func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n int64, err error) {
 	isKept := make(map[position]bool)
 	for e, err := range group.Stream().KeptEvents(ctx, filter) {

@@ -174,7 +174,6 @@ func parseTime(text string) (time.Time, error) {
 	return t, nil
 }
 
-// flags returns the equivalent command-line flags.
 func (s *search) flags() []string {
 	var flags []string
 	for _, f := range [][2]string{{"--type", s.Type}, {"--key", s.Key}, {"--reason", s.Error}} {

@@ -83,7 +83,6 @@ func (s selection) isEmpty() bool {
 	return len(s.Events) == 0 && !s.HasReason && !s.IsAll && s.Search.IsEmpty()
 }
 
-// choose loads the failures that the selection applies to.
 func (d *Dashboard) choose(ctx context.Context, a action, s *selection) ([]failure, error) {
 	switch {
 	case s.isEmpty():
@@ -120,7 +119,6 @@ func (s selection) flags() (flags []string, ok bool) {
 	return flags, len(s.Events) == 0 && !s.isEmpty() && (!s.HasReason || s.Reason != "" && s.Search.Error == "")
 }
 
-// returnPage returns the page to go back to after an action.
 func (s selection) returnPage(a action) (name string, q url.Values) {
 	list, _ := url.ParseQuery(s.List)
 	switch {

@@ -30,7 +30,7 @@ type streamPage struct {
 	IsOld     bool   // the user has paged back from the newest events
 	Fields    []string
 	Event     *eventView
-	Tables    []groupTable // always one table
+	Tables    []groupTable // always has exactly one element
 	Parts     []partitionShare
 	Command   string
 	// KeptCommand runs the same search on the retained copies of trimmed events.
