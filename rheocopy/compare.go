@@ -75,7 +75,7 @@ func (c *copier) compareEvents(ctx context.Context) error {
 	readNext := func(p int) (e *rheo.Event, err error) {
 		r := &readers[p]
 		if len(r.page) == 0 {
-			// Keep pages small, because each partition has one in memory.
+			// Keep pages small, because we hold a page in memory for every partition.
 			c.to.pageSize = min(c.to.pageSize, max(16, 4*pageEvents/len(readers)))
 			r.page, err = c.to.readPage(ctx, p, r.after, c.target.Last[p])
 			if err != nil || len(r.page) == 0 {

@@ -177,8 +177,9 @@ func (c *copier) catchUp(ctx context.Context, hasFailed bool) error {
 	if err := c.copyEvents(ctx); err != nil {
 		return err
 	}
-	// Copy erased IDs at most once a minute. When several partitions are being repartitioned, leave the IDs to the
-	// final Copy, because an erased ID could make a later event with the same ID but another key look like a duplicate.
+	// Copy the IDs of erased events at most once a minute. If a multi-partition stream is being repartitioned, leave
+	// them to the final Copy, because an erased ID could make a later event with the same ID but another key look like
+	// a duplicate.
 	from := c.source.Config.Partitions
 	to := c.target.Config.Partitions
 	if from > 1 && from != to || time.Since(c.erasedAt) < time.Minute {
@@ -216,8 +217,8 @@ func (c *copier) copyState(ctx context.Context, s *state) error {
 	if now, err := c.from.readInfo(ctx); err != nil || !slices.Equal(now.Last, c.source.Last) {
 		return cmp.Or(err, ErrSourceChanged)
 	}
-	// Store the step without its Finished digest, so that a resumed copy doesn't mistake our changes to the groups for
-	// someone using the target.
+	// Clear the Finished digest in the stored journal before changing the groups, so that a resumed copy doesn't
+	// mistake our changes for someone using the target.
 	if err := c.journal.write(ctx); err != nil {
 		return err
 	}
@@ -236,8 +237,8 @@ func (c *copier) finish(ctx context.Context) error {
 	config := c.source.Config
 	config.Partitions = c.target.Config.Partitions
 	config.IndexKeys = c.target.Config.IndexKeys
-	// Apply the limits without a revision first, because an operator may have changed them since the last run without
-	// raising the revision.
+	// Apply the limits with revision 0 first, to force the update. An operator may have changed them since the last run
+	// without raising the revision.
 	for _, revision := range []int{0, config.Revision} {
 		config.Revision = revision
 		if err := c.to.store.EnsureStream(ctx, c.to.name, config); err != nil {
@@ -254,7 +255,7 @@ func (c *copier) finish(ctx context.Context) error {
 	return c.releaseSource(ctx, c.target.ID)
 }
 
-// copyEvents copies round after round until it reaches the ends recorded in c.source.
+// copyEvents copies events in rounds until it reaches c.source.Last in every partition.
 func (c *copier) copyEvents(ctx context.Context) error {
 	for step := &c.journal.last; ; c.isRepeated = false {
 		c.reportProgress(step.After)
@@ -321,7 +322,8 @@ func (c *copier) routeEvent(e *rheo.Event) int {
 }
 
 func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
-	// Search for duplicates ourselves, because Redis deduplicates IDs only for a limited time.
+	// An interrupted run may have copied some of these events. Search for them ourselves, because Redis deduplicates
+	// IDs only for a limited time.
 	if c.isRepeated {
 		found, err := c.findInTarget(ctx, page, c.journal.last.Ends, nil)
 		if err != nil {

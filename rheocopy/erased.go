@@ -160,8 +160,8 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 const longestPause = 10 * time.Minute
 
 // pauseGroups pauses the stream's groups so that no consumer receives a stand-in. The pause expires by itself if the
-// process is killed. Even after an error, it returns the groups to resume after the current page. Groups that an
-// earlier run left paused are added to s.leftPaused instead.
+// process is killed. It returns the groups that the caller must resume, even with an error. Groups that an earlier run
+// left paused are added to s.leftPaused instead.
 func (s *side) pauseGroups(ctx context.Context) (paused []string, err error) {
 	const reason = "the IDs of erased events are being added"
 	groups, err := s.store.Groups(ctx, s.name)
@@ -187,8 +187,8 @@ func (s *side) resumeGroups(ctx context.Context, names []string) (err error) {
 	return err
 }
 
-// resumeLeftPaused resumes the groups that an earlier run left paused. Call it only after the last page, because that
-// run's stand-ins may belong to any page.
+// resumeLeftPaused resumes the groups that an interrupted run left paused. Call it only after all erased IDs have been
+// added, because that run may have left a stand-in for any of them.
 func (s *side) resumeLeftPaused(ctx context.Context) error {
 	names := s.leftPaused
 	s.leftPaused = nil

@@ -70,7 +70,7 @@ type exporter struct {
 	result  Result
 
 	streamID   string
-	isSelected func(*rheo.Event) bool // evaluates filter
+	isSelected func(*rheo.Event) bool // filter, compiled to a function
 	leftOut    int64                  // retained copies omitted because their ID was reused
 }
 

@@ -25,7 +25,7 @@ type groupCopier struct {
 	*copier
 	group *rheo.GroupInfo
 	marks []step
-	open  positionSet // unfinished events before the starting start, to be replayed
+	open  positionSet // unfinished events before the group's start position, to be replayed
 }
 
 func (c *copier) copyGroups(ctx context.Context, groups []rheo.GroupInfo) error {
@@ -83,9 +83,9 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	return to.PauseGroup(ctx, stream, name, g.group.Paused, g.group.PausedUntil)
 }
 
-// findPosition returns the position at which the target group starts, beyond which the source group has received no
-// event. Because a copy can interleave partitions, some events before that position may not have been received either,
-// and those are added to g.open.
+// findPosition returns the start position for the target group, such that the source group has received none of the
+// events after it. Because a copy can interleave partitions, some earlier events may be undelivered too, and those are
+// added to g.open.
 func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 	cursors, err := g.from.findCursors(ctx, g.group)
 	if err != nil {
@@ -96,7 +96,7 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 		return nil, ErrSourceChanged
 	}
 	for at+1 < len(g.marks) && slices.Equal(g.marks[at+1].After, g.marks[at].After) {
-		at++ // the two marks differ only by erased IDs
+		at++ // these journal steps differ only in their erased IDs
 	}
 	isSelected, err := g.group.Config.Filter.Matcher()
 	if err != nil {
@@ -212,8 +212,8 @@ func (g *groupCopier) replayEvents(ctx context.Context, positions positionSet) e
 	return nil
 }
 
-// failEvents replays the events in failures, fetches them, and applies their settlements. It deletes each event that it
-// could fetch from the map.
+// failEvents replays the events in failures, fetches them, and applies their settlements. On return, failures contains
+// only the events that could not be fetched.
 func (g *groupCopier) failEvents(ctx context.Context, failures map[position]store.Settlement) error {
 	positions := make(positionSet)
 	for p := range failures {

@@ -24,13 +24,14 @@ type step struct {
 	// Source and Target are stream IDs.
 	Source string `json:"source"`
 	Target string `json:"target"`
-	// Up to its own sequence numbers Ends, the target contains exactly the source's events up to After.
+	// The target's events up to Ends are exactly the source's events up to After. Both have one sequence number per
+	// partition.
 	After []int64 `json:"after"`
 	Ends  []int64 `json:"ends"`
 	// Through is where the next round ends in the source. It equals After if no round is in progress.
 	Through []int64 `json:"through"`
 	// Erased is the digest of the erased IDs that have been copied. While IsErasing is set, the target may have
-	// stand-ins beyond Ends.
+	// stand-ins (see erased.go) beyond Ends.
 	Erased    digest `json:"erased,omitzero"`
 	IsErasing bool   `json:"is_erasing,omitzero"`
 	// Finished is the target's digestProgress when Copy succeeded. It is set only in the final step.
@@ -48,7 +49,7 @@ type journal struct {
 // namePrefix starts the names of journals, and of the groups that protect a source from retention.
 const namePrefix = "rheo-copy-"
 
-// markType is the event type of marks, a sparse subset of the steps that is enough to locate events in the target.
+// markType is the event type of marks: occasional steps that serve as a sparse index from source to target positions.
 const markType = "mark"
 
 // JournalName returns the name of the stream in which a copy to this target records its progress.

@@ -41,7 +41,7 @@ func (s positionSet) sortRanges() map[int][]store.Range {
 }
 
 // findInTarget locates the copies of events from one source partition, and returns their positions keyed by source
-// sequence number. It searches the target only beyond after and, unless through is nil, up to through.
+// sequence number. It searches each target partition p in (after[p], through[p]]. A nil through means no upper bound.
 func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, through []int64) (map[int64]position, error) {
 	byPartition := make(map[int][]rheo.Event)
 	for i := range events {
@@ -71,8 +71,8 @@ func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, t
 	return positions, nil
 }
 
-// findCopies is like findInTarget, but uses the journal's marks to narrow the search, and fails if an event is missing.
-// The events must be sorted by sequence number.
+// findCopies is like findInTarget, but narrows the search with the journal's index (see markType), and fails if an
+// event is missing. The events must be sorted by sequence number.
 func (c *copier) findCopies(ctx context.Context, marks []step, events []rheo.Event) (map[int64]position, error) {
 	if len(events) == 0 {
 		return map[int64]position{}, nil

@@ -29,10 +29,10 @@ type side struct {
 	name      string
 	client    *rheo.Client
 	stream    *rheo.Stream
-	counter   *countingStore // the store as client sees it
+	counter   *countingStore // the wrapped store that client uses
 	logger    *slog.Logger
 	pageSize  int
-	hasWarned bool // about a store that cannot list erased events
+	hasWarned bool // we have logged that the store cannot list erased events
 
 	leftPaused []string // see pauseGroups
 }
