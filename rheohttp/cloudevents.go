@@ -60,7 +60,6 @@ func NewCloudEventsHandler(stream *rheo.Stream, options *CloudEventsOptions) htt
 	return h
 }
 
-// requestError is the status and message with which a request is refused.
 type requestError struct {
 	status int
 	text   string

@@ -154,7 +154,6 @@ func isUTF8Text(contentType string) bool {
 
 var attributeName = regexp.MustCompile(`^[a-zA-Z0-9]+$`)
 
-// toEvent validates the attributes and returns the event to append.
 func (e *cloudEvent) toEvent() (rheo.Event, error) {
 	a := e.attributes
 	for _, name := range []string{"specversion", "id", "source", "type"} {

@@ -41,8 +41,8 @@ func (t *target) hashURL() string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// findLongWait returns the wait stored with the event, and whether it still applies. A redelivery well before nextFind
-// means that an operator has ended the wait.
+// findLongWait returns the wait stored with the event, and whether it still applies. If the event is redelivered well
+// before the next URL lookup (nextFind), an operator must have ended the wait.
 func findLongWait(d *rheo.Delivery, to *target) (w longWait, ok bool) {
 	const clockSkew = 5 * time.Second
 	w, err := parseLongWait(d.Progress)
