@@ -254,7 +254,8 @@ func (o *Observer) observeGroupHolds(to metric.Observer, g *gauges, info *rheo.G
 	for i := range info.Holds {
 		h := &info.Holds[i]
 		counts[processKind{h.Consumer, h.Kind}]++
-		// More counts the breakers that were cut from the end of the list, where those for keys are.
+		// h.More counts the breakers that were truncated from the list. Per-key breakers come last, so count them as
+		// such.
 		counts[processKind{h.Consumer, rheo.HoldKey}] += int64(h.More)
 		age = max(age, time.Since(h.Since))
 	}

@@ -50,7 +50,7 @@ func (o *GaugeOptions) selectByClient(own *rheo.Client) []*selection {
 
 // describeGroups returns the groups that the store could describe, and passes errors to OpenTelemetry's error handler.
 func (s *selection) describeGroups(ctx context.Context) []rheo.GroupInfo {
-	const few = 3 // up to this many, separate calls are cheaper than describing their streams' other groups too
+	const few = 3 // for so few groups, separate calls are cheaper than listing their whole streams
 	if !s.isAll && len(s.groups) <= few {
 		return s.describeEach(ctx)
 	}
@@ -141,7 +141,6 @@ func (s *selection) describeTogether(ctx context.Context) ([]rheo.GroupInfo, err
 	return infos, nil
 }
 
-// listStreams returns the distinct names of the selected streams and of the groups' streams.
 func (s *selection) listStreams(groups []rheo.GroupInfo) []string {
 	names := slices.Clone(s.streams)
 	for i := range groups {

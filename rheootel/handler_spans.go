@@ -19,8 +19,8 @@ import (
 //	└─ the append      writes traceparent into the event
 //	   └─ the handler  reads it, in another process
 
-// startHandlerSpan never uses a span that ctx inherited from Run as the parent, because that span didn't cause the
-// event.
+// startHandlerSpan starts the span for a handler call. Any span that ctx inherited from Run is ignored as a parent,
+// because it didn't cause the event.
 func (o *Observer) startHandlerSpan(ctx context.Context, operation observe.Operation) context.Context {
 	if len(operation.Events) != 1 {
 		return o.startBatchSpan(ctx, operation)

@@ -72,7 +72,7 @@ func newSpanTemplate(kind spanKind) *spanTemplate {
 	return &spanTemplate{name: name, options: options, rootOptions: append(slices.Clip(options), trace.WithNewRoot())}
 }
 
-// setBatchSize records the number of events, which the conventions forbid for a single event.
+// setBatchSize records the number of events in a batch. The conventions forbid this attribute for a single event.
 func setBatchSize(span trace.Span, events int) {
 	if events > 1 && span.IsRecording() {
 		span.SetAttributes(semconv.MessagingBatchMessageCount(events))
