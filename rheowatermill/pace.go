@@ -11,10 +11,9 @@ import (
 // prefetches about 100ms of work: 100 messages if each takes 1ms, and none if each takes a second.
 
 const (
-	// prefetchTime is how much work a subscription prefetches.
 	prefetchTime = 100 * time.Millisecond
-	// surplusTime is the expected wait at which prefetched messages are released, because the subscriber has slowed
-	// down.
+	// surplusTime is the longest that prefetched messages should wait. If the subscriber slows down beyond that, they
+	// are released.
 	surplusTime = time.Second
 )
 
@@ -57,7 +56,6 @@ func (p *pace) waitForRoom(ctx context.Context) int {
 	}
 }
 
-// noteTime adds one message's handling time to the moving average.
 func (p *pace) noteTime(took time.Duration) {
 	const weight = 8
 	average := int64(took)

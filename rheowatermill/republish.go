@@ -70,7 +70,6 @@ func roundID(m *message.Message, from *rheo.Delivery) string {
 	return fmt.Sprintf("again-%x", sum[:16])
 }
 
-// messageUUID returns the original UUID of an event's message.
 func messageUUID(id string, metadata map[string]string) string {
 	if uuid := metadata[MetadataUUID]; uuid != "" {
 		return uuid
