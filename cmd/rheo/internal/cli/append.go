@@ -47,7 +47,7 @@ type appendOptions struct {
 	paths     fieldPaths
 	format    records.Options
 	batchSize int
-	partition int // or routeByKey
+	partition int // a partition number, or routeByKey
 	at        time.Time
 	delay     time.Duration
 }

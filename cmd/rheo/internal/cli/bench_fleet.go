@@ -104,7 +104,7 @@ type fleet struct {
 func (f *fleet) measureThroughput(ctx context.Context) (r benchResult, err error) {
 	name := fmt.Sprintf("%s-%s-%d", f.options.streamPrefix, f.operation, len(f.processes))
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // even after Ctrl-C
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // clean up even after Ctrl-C
 		defer cancel()
 		if len(f.streams) > 0 {
 			// Bypass the client, which would warn about the consumers that have just stopped.

@@ -26,7 +26,7 @@ type measurement struct {
 	began     time.Time
 	elapsed   time.Duration
 	allocs    uint64
-	done      atomic.Int64 // events
+	done      atomic.Int64 // events completed
 	latencies []time.Duration
 }
 
@@ -65,7 +65,6 @@ func (m *measurement) findPercentile(p int) *float64 {
 	return &ms
 }
 
-// measureCall records the duration and allocations of call.
 func (m *measurement) measureCall(call func() error) error {
 	runtime.GC()
 	var before, after runtime.MemStats
@@ -80,7 +79,6 @@ func (m *measurement) measureCall(call func() error) error {
 
 func (m *measurement) isOverdue() bool { return time.Since(m.began) >= m.options.limit }
 
-// runCallers runs call in m.callers goroutines and waits for them.
 func (m *measurement) runCallers(call func(caller int) error) error {
 	errs := make([]error, m.callers)
 	var callers sync.WaitGroup
@@ -147,7 +145,6 @@ func (m *measurement) measureFetch(ctx context.Context) error {
 	})
 }
 
-// fetchBatch fetches and acknowledges one batch, and returns its size.
 func (m *measurement) fetchBatch(ctx context.Context, consumer string) (int, error) {
 	const leaseDuration = 30 * time.Second
 	deliveries, _, err := m.connection.store.Fetch(ctx, store.FetchRequest{

@@ -56,7 +56,6 @@ func (c *consumption) runCommand(ctx context.Context, stdin []byte, environment 
 	return err
 }
 
-// describeDelivery returns the environment variables that describe the event to the command.
 func describeDelivery(d *rheo.Delivery) []string {
 	metadata := d.Metadata
 	if metadata == nil {

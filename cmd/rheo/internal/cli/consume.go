@@ -167,7 +167,7 @@ func (a *app) runConsumer(ctx context.Context, group *rheo.Group, o consumeOptio
 	return c.checkCause(context.Cause(ctx))
 }
 
-// runOrDrain returns an empty result without --drain.
+// runOrDrain runs the consumer. The result is empty unless --drain was given.
 func (c *consumption) runOrDrain(ctx context.Context, consumer *rheo.Consumer) (rheo.DrainResult, error) {
 	if !c.options.drain {
 		return rheo.DrainResult{}, consumer.Run(ctx)

@@ -137,7 +137,7 @@ func listOne(ctx context.Context, group *rheo.Group) func() ([]rheo.GroupInfo, e
 	}
 }
 
-// groupFinding is a finding with its group. Only one finding per group carries the outlook.
+// groupFinding is a finding with its group. The outlook (the backlog forecast) is set on only one finding per group.
 type groupFinding struct {
 	diagnosis.Finding
 	group   *rheo.GroupInfo

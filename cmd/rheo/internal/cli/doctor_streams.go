@@ -64,7 +64,7 @@ func (d *doctor) checkSchema(ctx context.Context, found *database.Findings) (err
 		byStream[g.Stream] = append(byStream[g.Stream], g)
 	}
 	for _, info := range streams {
-		// The list of streams lacks the overdue counts, which only Info returns.
+		// Only Info counts the events that are past the retention limit.
 		if info.Events > 0 && (info.Config.MaxAge > 0 || info.Config.MaxEvents > 0) {
 			info, err = d.conn.Stream(info.Name).Info(ctx)
 			if errors.Is(err, rheo.ErrNotFound) {
@@ -118,8 +118,7 @@ func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) e
 }
 
 // findRetentionBehind returns the streams whose retention is not keeping up. A busy stream always has a few seconds'
-// worth of removable events, so we wait briefly and clear the streams from which retention has removed that many in the
-// meantime.
+// worth of removable events, so we wait briefly and flag a stream only if those events are still not all removed.
 func (d *doctor) findRetentionBehind(ctx context.Context) (map[string]bool, error) {
 	candidates := make(map[string]*streamState)
 	for i := range d.streams {

@@ -77,7 +77,6 @@ type exportResult struct {
 	Erased    int64  `json:"erased,omitzero"`
 }
 
-// writeOutput writes to the named file, or to stdout if name is "-".
 func (a *app) writeOutput(ctx context.Context, name string, compress bool, write func(io.Writer) error) error {
 	if name == "-" {
 		return writeBuffered(a.stdout, compress, write)

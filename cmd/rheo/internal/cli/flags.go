@@ -197,7 +197,6 @@ func (f choiceFlag) Set(s string) error {
 	return nil
 }
 
-// filterHelp explains the flags of addFilter.
 const filterHelp = `An event must match all flags. You can repeat --id, --key and --type to match
 any of several values, and --where to require several conditions. Each condition
 has the form 'FIELD OP VALUE':

@@ -81,7 +81,6 @@ func (a *app) printProcesses(info *rheo.GroupInfo) error {
 	return a.printActivity(info.Processes)
 }
 
-// printActivity shows the recent call statistics of the processes that report any.
 func (a *app) printActivity(processes []rheo.ProcessInfo) error {
 	atWork := slices.DeleteFunc(slices.Clone(processes), func(p rheo.ProcessInfo) bool {
 		return p.Activity == nil || *p.Activity == rheo.Activity{}

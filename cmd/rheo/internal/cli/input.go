@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxPayload = 1 << 20 // matches the limit of rheo.Options.MaxPayload
+	maxPayload = 1 << 20 // the default of rheo.Options.MaxPayload
 	// maxLine bounds the memory for one line of input. It exceeds maxPayload, so that a slightly oversized payload is
 	// still read and the error can give its size.
 	maxLine = 2 * maxPayload
@@ -46,7 +46,6 @@ func inputName(args []string) string {
 	return args[1]
 }
 
-// openInput opens the file, or standard input if the name is "-".
 func (a *app) openInput(name string) (*input, error) {
 	in := &input{name: name, reader: a.stdin, close: func() error { return nil }}
 	if name == "-" {

@@ -56,7 +56,6 @@ func (a *app) newLagCommand() *cobra.Command {
 	return a.addSample(cmd)
 }
 
-// listGroups returns the groups of the stream names[0], or of all streams if names is empty.
 func listGroups(ctx context.Context, c *connection, names []string) ([]rheo.GroupInfo, error) {
 	if len(names) == 0 {
 		return c.Groups(ctx)

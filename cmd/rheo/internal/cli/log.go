@@ -37,7 +37,8 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 		text := formatText(attr.Value.Resolve().String())
 		switch attr.Key {
 		case "stream", "group", "partition", "sequence", "outcome":
-		// This warning is about settings that a program omits, but a command names only the settings that it changes.
+		// Drop the warning about omitted settings. It is meant for programs, whereas a command names only the settings
+		// that it changes.
 		case "only_stored":
 			isForPrograms = true
 		case "reason", "error":

@@ -59,8 +59,8 @@ func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rh
 	}
 }
 
-// respellCondition returns the condition that the user may have meant, and a description that follows countSome's
-// phrase. The description is empty if there is no likely alternative.
+// respellCondition returns the condition that the user may have meant, and a description to print after "3 events
+// have". The description is empty if there is no likely alternative.
 func respellCondition(c rheo.Condition) (other rheo.Condition, description string) {
 	other = c
 	inPayload := strings.HasPrefix(c.Field, "payload")

@@ -259,9 +259,9 @@ func rangesOf(events []rheo.Event) map[int][]store.Range {
 	return ranges
 }
 
-// findDelayed returns the selected events that have failed or are deferred. Only the store knows whether a circuit
-// breaker deferred an event, so we include them all. With no filter or only --key it returns nothing, because RetryNow
-// and RetryKeyNow need no list.
+// findDelayed returns the selected events that have failed or are deferred. It includes all deferred events, because
+// only the store knows which ones a circuit breaker deferred. With no filter or only --key it returns nothing, since
+// RetryNow and RetryKeyNow need no list.
 func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
 	if f.hasOnlyKeys() {
 		return func(func(rheo.Event, error) bool) {}

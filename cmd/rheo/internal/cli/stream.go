@@ -198,8 +198,8 @@ func (a *app) noteOverdue(ctx context.Context, stream *rheo.Stream, info *rheo.S
 	a.printNote("too old, but kept because group %s has not finished them: %s", info.HeldBy, countOf(info.Overdue, "event"))
 }
 
-// isHeldByWaiting reports whether a group blocks retention because too many old events are pending in it, as opposed to
-// not having reached them.
+// isHeldByWaiting reports whether a group blocks retention with old events that it has read but not finished, as
+// opposed to events that it has not read yet.
 func isHeldByWaiting(stream *rheo.StreamInfo, group *rheo.GroupInfo) bool {
 	return group.Retrying > 0 && group.NotReached < stream.Overdue
 }

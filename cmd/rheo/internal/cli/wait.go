@@ -127,7 +127,8 @@ func (r *waitRequest) wait(ctx context.Context, group *rheo.Group) error {
 	return group.Wait(ctx, events...)
 }
 
-// waitWithoutDeadLetters ignores dead letters after the position, because new events may fail at any time.
+// waitWithoutDeadLetters waits for the position, and fails if an event up to it is a dead letter. Later dead letters
+// are ignored, because new events may fail at any time.
 func waitWithoutDeadLetters(ctx context.Context, group *rheo.Group, position rheo.Position) error {
 	through, err := group.Stream().ResolvePosition(ctx, position)
 	if err != nil {
