@@ -27,7 +27,7 @@ func (r *Consumer) newBreaker(o *Options) *breaker.Breaker {
 func (r *Consumer) countCapacity() (handlers, mostSlow int) {
 	handlers = min(r.Concurrency, r.demand.maxInFlight)
 	mostSlow = semaphore.CountForSlow(handlers)
-	if share, ok := r.places.Share(); ok {
+	if share, ok := r.slots.Share(); ok {
 		return min(handlers, share.Places), min(mostSlow, share.ForSlow)
 	}
 	return handlers, mostSlow

@@ -29,7 +29,7 @@ import (
 //
 // Before it ends, it turns to the events that have outlasted an earlier deadline (drain_deadline.go).
 //
-// No rule applies while the run is disturbed: the store fails, suspects are handled, or it has yet to learn its places. Then nobody knows what is due.
+// No rule applies while the run is disturbed: the store fails, suspects are handled, or it has yet to learn its slots. Then nobody knows what is due.
 //
 // For example, of 201 events one fails. The drain finishes 200, the next fetch is empty, and the drain ends.
 

@@ -18,7 +18,7 @@ type drainOwner interface {
 	// retryNow ends the delay of events that have failed.
 	retryNow(ctx context.Context, ranges map[int][]store.Range) error
 	// isDisturbed reports whether the run cannot tell what is due: suspects are handled, its Health has an error, or it
-	// has yet to learn its places. Drain.chooseStep does not end the drain meanwhile.
+	// has yet to learn its slots. Drain.chooseStep does not end the drain meanwhile.
 	isDisturbed() bool
 	hasOwnRate() bool // ConsumerOptions.RateLimit
 	isLimited() bool  // by the limiter
@@ -31,7 +31,7 @@ func (r *Run) isLimited() bool           { return r.limits.IsLimited() }
 func (r *Run) hasIncident() bool         { return r.breaker.HasIncident() }
 
 func (r *Run) isDisturbed() bool {
-	return r.isolation.isBusy() || r.Health.Status(nil).Err != nil || r.places.IsStarting()
+	return r.isolation.isBusy() || r.Health.Status(nil).Err != nil || r.slots.IsStarting()
 }
 
 func (r *Run) readPartitions(ctx context.Context) []PartitionInfo {

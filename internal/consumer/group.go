@@ -44,11 +44,11 @@ type groupState struct {
 // stops first, so the caller must check isStopping.
 func (r *Run) awaitConfig(ctx context.Context) error {
 	for !r.isStopping() {
-		if !r.slots.take(ctx) { // false if the run stops while waiting
+		if !r.idleCalls.take(ctx) { // false if the run stops while waiting
 			return nil
 		}
 		info, err := r.describeGroup(ctx)
-		r.slots.free()
+		r.idleCalls.free()
 		if r.isStopping() {
 			return nil // err may just be the cancellation
 		}
@@ -102,7 +102,7 @@ func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	began := time.Now()
 	info, err := r.Group.Describe(store.AllowPending(ctx))
 	if err == nil {
-		r.places.SetLimit(info.Config.MaxConcurrent, began)
+		r.slots.SetLimit(info.Config.MaxConcurrent, began)
 		r.isPaused.Store(info.Paused != "")
 	}
 	return info, err

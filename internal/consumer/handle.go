@@ -27,7 +27,7 @@ import (
 // rest.
 func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 	for i, l := range leases {
-		if !w.acquirePlace(l) || r.isStopping() || !r.mayBegin(w.own, l) {
+		if !w.acquireSlot(l) || r.isStopping() || !r.mayBegin(w.own, l) {
 			r.leases.ReleaseUnstarted(leases[i:])
 			return
 		}

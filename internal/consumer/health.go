@@ -34,7 +34,7 @@ const (
 	renewCall                  // extends leases
 	pollCall                   // asks whether events are due
 	limitCall                  // reads the group's limits
-	placeCall                  // leases concurrency slots
+	slotCall                   // leases concurrency slots
 	callKinds                  // number of kinds
 )
 

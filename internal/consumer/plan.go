@@ -31,11 +31,11 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor
 	if wait := l.schedule.findWait(); wait != nil {
 		return wait, nil
 	}
-	if l.slots.isNeeded() {
-		if !l.slots.take(ctx) { // the run is stopping
+	if l.idleCalls.isNeeded() {
+		if !l.idleCalls.take(ctx) { // the run is stopping
 			return nil, nil
 		}
-		defer l.slots.free()
+		defer l.idleCalls.free()
 	}
 	size, perKey := l.countDemand()
 	plan, err := l.limits.PlanFetch(ctx, size.Events, perKey) // on error, plan.Max is 0
@@ -43,7 +43,7 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor
 	switch {
 	case l.from.endsRun(err):
 		return nil, err
-	case plan.HasNoPlace: // ask again only when the store has events, so that a quiet group stays quiet
+	case plan.HasNoSlot: // ask again only when the store has events, so that a quiet group stays quiet
 		l.schedule.becomeIdle(time.Now(), reasons.NoSlot)
 		return nil, nil
 	case plan.Max == 0:
@@ -129,7 +129,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, siz
 	if isFair {
 		l.backlogs.noteFetch(began, wanted, &fetched)
 	}
-	l.slots.noteFetch(fetched)
+	l.idleCalls.noteFetch(fetched)
 	l.schedule.beginSpacing(began)
 	if passed := l.breaker.Filter(ctx, fetched.batches, wanted); len(passed) > 0 { // the breaker keeps the rest
 		l.schedule.rate.recordFetch(began, passed)

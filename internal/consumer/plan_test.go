@@ -71,15 +71,15 @@ func TestFailingRunPausesAfterAnEmptyFetch(t *testing.T) {
 	})
 }
 
-func TestBusyRunNeedsNoSlot(t *testing.T) {
+func TestBusyRunDoesNotWaitForIdleCalls(t *testing.T) {
 	t.Parallel()
 	withConsumer(t, GroupConfig{}, func(b *testbed) {
 		b.prepareEvents(1)
 		b.fetch(breaker.AsUsual)
-		for range idleCallSlots {
-			b.slots.take(b.t.Context())
+		for range maxIdleCalls {
+			b.idleCalls.take(b.t.Context())
 		}
-		defer time.AfterFunc(time.Minute, b.slots.free).Stop()
+		defer time.AfterFunc(time.Minute, b.idleCalls.free).Stop()
 		began := time.Now()
 		b.fetch(breaker.AsUsual)
 		if time.Since(began) > 0 {

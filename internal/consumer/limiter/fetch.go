@@ -98,8 +98,8 @@ type Plan struct {
 	// Retry is when to call PlanFetch again if Max is 0. Also call it after each TakeStep, and when [Config].Room is
 	// signalled.
 	Retry timing.Deadline
-	// HasNoPlace is true if the consumer has no concurrency slot. [SemaphoreConfig].Events signals when it gets one.
-	HasNoPlace bool
+	// HasNoSlot is true if the consumer has no concurrency slot. [SemaphoreConfig].Events signals when it gets one.
+	HasNoSlot bool
 	// HasBacklog is true if keys are known to have backlogs; see [Plan.WithRoundRobin].
 	HasBacklog bool
 }
@@ -138,7 +138,7 @@ func (m *Limiter) BeginWithin() (time.Duration, bool) {
 func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, error) {
 	switch {
 	case wanted == 0 && m.hasMaxConcurrent():
-		return m.planWithoutPlace(), m.group.Records.Unsupported
+		return m.planWithoutSlot(), m.group.Records.Unsupported
 	case wanted == 0:
 		return Plan{}, nil
 	case m.hasUnsaved(): // a throttled event would be redelivered until its throttle is stored
@@ -172,13 +172,13 @@ func (m *Limiter) planQueueing() Plan {
 	return Plan{Max: 1, Turns: &store.Turns{New: maxQueuedNew, PerKey: 0}}
 }
 
-// planWithoutPlace is for a consumer that can take no events under MaxConcurrent, but must still notice a changed
+// planWithoutSlot is for a consumer that can take no events under MaxConcurrent, but must still notice a changed
 // limit.
-func (m *Limiter) planWithoutPlace() Plan {
-	if m.lastFetch.hasMore || m.config.Places.isLimitStale() && time.Since(m.lastFetch.at) >= pollInterval {
+func (m *Limiter) planWithoutSlot() Plan {
+	if m.lastFetch.hasMore || m.config.Slots.isLimitStale() && time.Since(m.lastFetch.at) >= pollInterval {
 		return m.planQueueing()
 	}
-	return Plan{Retry: timing.After(pollInterval), HasNoPlace: m.config.Places.lacksShare()}
+	return Plan{Retry: timing.After(pollInterval), HasNoSlot: m.config.Slots.lacksShare()}
 }
 
 // planTurns returns a round-robin fetch that gives each key at most one burst.

@@ -65,7 +65,7 @@ func withLimits(t *testing.T, limits store.Limits, test func(b *testbed)) {
 			Yields:    func() bool { return b.isFailing },
 		})
 		b.Limiter = New(&Config{
-			Leases: b.leases, Places: b.slots, Calls: b, Logger: slog.New(slog.DiscardHandler),
+			Leases: b.leases, Slots: b.slots, Calls: b, Logger: slog.New(slog.DiscardHandler),
 			FetchAfter: func(delay time.Duration) { b.fetchDelays = append(b.fetchDelays, delay) },
 			FetchTime:  func() time.Duration { return b.latency },
 			Yields:     func(context.Context) bool { return b.isFailing },

@@ -48,7 +48,7 @@ type Config struct {
 	Yields func(ctx context.Context) bool
 
 	Leases *lease.Manager
-	Places *Semaphore
+	Slots  *Semaphore
 	Calls  lease.Monitor // monitors the calls that access records
 	Logger *slog.Logger
 	Room   chan<- struct{} // signalled when the fetch loop should call PlanFetch again
@@ -107,7 +107,7 @@ func New(c *Config) *Limiter {
 // Start sets the group and the function that passes events to the handlers. Call Stop after the last fetch.
 func (m *Limiter) Start(g *Group, dispatch func(batches [][]*lease.Lease)) {
 	m.dispatch = dispatch
-	m.config.Places.setRecords(g.Records)
+	m.config.Slots.setRecords(g.Records)
 	m.rule = rates.Rule{Rate: g.Limits.Rate, PerKey: g.Limits.RatePerKey}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -162,10 +162,10 @@ func (m *Limiter) adoptLimits(limits store.Limits, fetchBegan time.Time) {
 // settings, because Redis reports a copy that an earlier release may have rewritten without this field.
 func (m *Limiter) noteMaxConcurrent(limit int, fetchBegan time.Time) {
 	if limit > 0 {
-		m.config.Places.SetLimit(limit, fetchBegan)
+		m.config.Slots.SetLimit(limit, fetchBegan)
 		return
 	}
-	m.isLimitInDoubt = m.config.Places.isLimitStale()
+	m.isLimitInDoubt = m.config.Slots.isLimitStale()
 }
 
 // noteAnnouncedWait applies a WaitsUntil that this process has stored. Any goroutine may call it.
@@ -178,7 +178,7 @@ func (m *Limiter) noteAnnouncedWait(announced rates.Time) {
 // IsLimited reports whether events need a permit. Any goroutine may call it.
 func (m *Limiter) IsLimited() bool { return m.needsRecords() || m.hasMaxConcurrent() }
 
-func (m *Limiter) hasMaxConcurrent() bool { return m.config.Places.Limit() > 0 }
+func (m *Limiter) hasMaxConcurrent() bool { return m.config.Slots.Limit() > 0 }
 
 // needsRecords reports whether events must be checked against the stored limit records.
 func (m *Limiter) needsRecords() bool {

@@ -141,7 +141,7 @@ func (s *Semaphore) wakeFetchLoop() {
 func (s *Semaphore) lacksShare() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.capacity > s.running && s.countPlaces() == 0
+	return s.capacity > s.running && s.countSlots() == 0
 }
 
 // isLimitStale reports whether the consumer could use slots, but no recent store call has confirmed the limit.
@@ -163,7 +163,7 @@ func (s *Semaphore) Ask(capacity int) int {
 		timing.TrySend(s.wake)
 	}
 	s.noteUse()
-	return min(s.countPlaces(), capacity)
+	return min(s.countSlots(), capacity)
 }
 
 // Pin protects one slot from other processes' requests for a few seconds, and reports whether a slot is free. A
@@ -172,7 +172,7 @@ func (s *Semaphore) Pin() (isFree bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.demand.notePin()
-	return s.hasFreePlace()
+	return s.hasFreeSlot()
 }
 
 // IsStarting reports whether the consumer has yet to learn whether a slot is free.
@@ -193,7 +193,7 @@ func (s *Semaphore) Share() (semaphore.Share, bool) {
 func (s *Semaphore) TryAcquire() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.takeFreePlace()
+	return s.takeFreeSlot()
 }
 
 // Acquire waits for a slot. It returns false at the deadline, at shutdown, or if the consumer has no slots at all.
@@ -207,8 +207,8 @@ func (s *Semaphore) Acquire(deadline time.Time) bool {
 	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
 	select {
-	case hasPlace := <-answer:
-		return hasPlace
+	case hasSlot := <-answer:
+		return hasSlot
 	case <-timer.C:
 	case <-s.config.Stopping:
 	}
@@ -260,8 +260,8 @@ func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) 
 	if hasEvents { // they may be waiting for a batch to fill up
 		d.Used = max(d.Used, 1)
 	}
-	needsPlaceForSlow := hasIncident && s.share.ForSlow == 0
-	s.demand.addTo(&d, needsPlaceForSlow, table.Now)
+	needsSlotForSlow := hasIncident && s.share.ForSlow == 0
+	s.demand.addTo(&d, needsSlotForSlow, table.Now)
 
 	share, isChanged = table.Update(&d, table.Now)
 	s.lowerShare(share.Places, share.ForSlow)
@@ -276,7 +276,7 @@ func (s *Semaphore) adoptShare(share semaphore.Share, stored, limit int, validTi
 		return false
 	}
 	s.demand.noteStored(s.stored, stored)
-	if !s.hasAnswer || share.Places > s.countPlaces() || share.ForSlow > s.share.ForSlow {
+	if !s.hasAnswer || share.Places > s.countSlots() || share.ForSlow > s.share.ForSlow {
 		s.wakeFetchLoop()
 	}
 	if stored > max(share.Places, s.running) { // a handler returned during the write
@@ -291,7 +291,7 @@ func (s *Semaphore) adoptShare(share semaphore.Share, stored, limit int, validTi
 	return true
 }
 
-func (s *Semaphore) wantsPlaces() bool {
+func (s *Semaphore) wantsSlots() bool {
 	_, hasIncident := s.config.CountSlow()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -312,18 +312,18 @@ func (s *Semaphore) dropExpired() (isInUse bool) {
 
 // The following methods require s.mu.
 
-// countPlaces checks the clock, because a process that was frozen may get here before the expiry timer fires.
-func (s *Semaphore) countPlaces() int {
+// countSlots checks the clock, because a process that was frozen may get here before the expiry timer fires.
+func (s *Semaphore) countSlots() int {
 	if time.Until(s.validTill) <= 0 {
 		return 0
 	}
 	return s.share.Places
 }
 
-func (s *Semaphore) hasFreePlace() bool { return s.limit == 0 || s.running < s.countPlaces() }
+func (s *Semaphore) hasFreeSlot() bool { return s.limit == 0 || s.running < s.countSlots() }
 
-func (s *Semaphore) takeFreePlace() bool {
-	if !s.hasFreePlace() {
+func (s *Semaphore) takeFreeSlot() bool {
+	if !s.hasFreeSlot() {
 		return false
 	}
 	s.running++
@@ -332,8 +332,8 @@ func (s *Semaphore) takeFreePlace() bool {
 }
 
 func (s *Semaphore) answerWaiters() {
-	for len(s.waiters) > 0 && (s.hasFreePlace() || s.countPlaces() == 0) {
-		s.waiters[0] <- s.takeFreePlace()
+	for len(s.waiters) > 0 && (s.hasFreeSlot() || s.countSlots() == 0) {
+		s.waiters[0] <- s.takeFreeSlot()
 		s.waiters = s.waiters[1:]
 	}
 }

@@ -51,7 +51,7 @@ func (l *leaser) updateRegularly(ctx context.Context, ended <-chan struct{}) {
 	stopping := l.semaphore.config.Stopping
 	for {
 		var due <-chan time.Time
-		if l.isListed || l.failures > 0 || l.semaphore.wantsPlaces() {
+		if l.isListed || l.failures > 0 || l.semaphore.wantsSlots() {
 			l.failures = l.semaphore.config.Calls.Record(ctx, l.update(ctx))
 			due = time.After(l.chooseDelay())
 		}
@@ -113,7 +113,7 @@ func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 	}
 	l.readTime.Add(time.Since(began))
 
-	hadPlace := table.Find(l.semaphore.id).Places > 0
+	hadSlot := table.Find(l.semaphore.id).Places > 0
 	demand, share, isChanged := l.semaphore.planUpdate(table, l.readTime.Estimate)
 	if isChanged || l.isInDoubt { // bumping the version stops a delayed write from being applied
 		timed, end := l.semaphore.config.Calls.WithTimeout(ctx, timeout)
@@ -128,7 +128,7 @@ func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 	entry := table.Find(l.semaphore.id)
 	l.isListed = entry.Places > 0 || table.Request.ID == l.semaphore.id
 	l.isNext = entry.Places == 0 && table.Request.ID == l.semaphore.id
-	l.isGiving = (hadPlace || l.isGiving) && entry.Places == 0 && share.Others < demand.Limit
+	l.isGiving = (hadSlot || l.isGiving) && entry.Places == 0 && share.Others < demand.Limit
 	// Leave the last tenth of the lease for cancelled handlers to return.
 	left := entry.Expires.Sub(table.Now) - demand.Lease/10
 	return l.semaphore.adoptShare(share, entry.Places, demand.Limit, began.Add(left), l.expiry), nil

@@ -21,15 +21,15 @@ func (r *Run) countReceived() int {
 	return len(r.received.leases)
 }
 
-// acquirePlaces takes slots for the leases in order, and returns how many it got through.
-func (r *Run) acquirePlaces(leases []*lease.Lease) int {
+// acquireSlots takes slots for the leases in order, and returns how many it got through.
+func (r *Run) acquireSlots(leases []*lease.Lease) int {
 	r.received.mu.Lock()
 	defer r.received.mu.Unlock()
 	for i, l := range leases {
-		if l.IsDecided() { // no caller will get it, and releasePlaces may already have run for it
+		if l.IsDecided() { // no caller will get it, and releaseSlots may already have run for it
 			continue
 		}
-		if !r.places.TryAcquire() {
+		if !r.slots.TryAcquire() {
 			return i
 		}
 		r.received.leases[l] = true
@@ -37,8 +37,8 @@ func (r *Run) acquirePlaces(leases []*lease.Lease) int {
 	return len(leases)
 }
 
-// releasePlaces frees the slots of leases that have ended.
-func (r *Run) releasePlaces(leases []*lease.Lease) {
+// releaseSlots frees the slots of leases that have ended.
+func (r *Run) releaseSlots(leases []*lease.Lease) {
 	if r.IsConsumer { // a handler keeps its slot until it returns
 		return
 	}
@@ -47,7 +47,7 @@ func (r *Run) releasePlaces(leases []*lease.Lease) {
 	for _, l := range leases {
 		if r.received.leases[l] {
 			delete(r.received.leases, l)
-			r.places.Release()
+			r.slots.Release()
 		}
 	}
 }
