@@ -1,7 +1,7 @@
 -- Appends events to several partitions, which append_lock.sql must have locked, and returns each partition's previous
 -- last sequence. $3 has the number of events for each partition in $2, and $12 numbers the events within their
--- partition. If $4 is true and the stream has staged events, nothing is stored or returned. A duplicate ID must fail on
--- the unique index.
+-- partition. If $4 is true and the stream has events in the pending table, nothing is stored or returned. A duplicate
+-- ID must fail on the unique index.
 -- Callers: queueWrite in append_write.go.
 
 WITH counted AS (

@@ -1,5 +1,5 @@
--- Locks a partition, appends one event, and returns the previous last sequence. If the stream has staged events,
--- nothing is stored or returned. A duplicate ID must fail on the unique index.
+-- Locks a partition, appends one event, and returns the previous last sequence. If events in the pending table must
+-- enter the log first, nothing is stored or returned. A duplicate ID must fail on the unique index.
 --
 -- The last condition is a copy of has_pending, because calling the function would make the statement a fifth slower.
 -- Callers: queueWrite in append_write.go.

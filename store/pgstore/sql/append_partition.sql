@@ -1,6 +1,6 @@
--- Locks a partition, appends $3 events, and returns the previous last sequence. If $4 is true and the stream has staged
--- events, nothing is stored or returned. A key or type that all events share is passed once, in $8 or $10. A duplicate
--- ID must fail on the unique index.
+-- Locks a partition, appends $3 events, and returns the previous last sequence. If $4 is true and the stream has events
+-- in the pending table, nothing is stored or returned. A key or type that all events share is passed once, in $8 or
+-- $10. A duplicate ID must fail on the unique index.
 -- Callers: queueWrite in append_write.go.
 
 WITH counted AS (

@@ -1,5 +1,5 @@
--- Stages one piece of an append that is too large for a single statement, and returns the serials in event order.
--- append_checked.sql and append_unstage.sql follow in the same transaction, so no mover ever sees these rows.
+-- Uploads one piece of a large append to the pending table, and returns the serials in event order. append_checked.sql
+-- and append_unstage.sql follow in the same transaction, so no other transaction sees these rows.
 -- Callers: stageEvents in append_write.go.
 
 WITH staged AS (

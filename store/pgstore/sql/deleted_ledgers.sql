@@ -1,6 +1,6 @@
--- Removes the ledgers of all deleted groups, in the transaction that clears their names, so that no handler can commit
--- afterwards. For a group in rows, the trigger drop_cursor also removes its cursors and leases. The advisory lock is
--- the one in ledger/take.sql, and $1 is the name of the acked table.
+-- Removes the ledgers (progress rows) of all deleted groups, in the transaction that clears their names, so that no
+-- handler can commit afterwards. In the row layout, the trigger drop_cursor also removes cursors and leases. The
+-- advisory lock is the one in ledger/take.sql, and $1 is the name of the acked table.
 -- Callers: queueDisable in deletion.go.
 
 WITH locked AS MATERIALIZED (

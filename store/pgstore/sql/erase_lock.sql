@@ -1,6 +1,6 @@
--- Locks and returns all groups' ledgers in the given partitions, so that an erasure can finish its events in them. It
--- follows trim_await.sql. The stand-in ledgers of groups in rows are locked too, because the trigger finish_erased
--- locks those groups' cursors next.
+-- Locks and returns every group's ledger (progress row) in the given partitions, so that an erasure can mark its events
+-- as finished. It follows trim_await.sql. Groups in the row layout have placeholder ledgers, which must be locked
+-- before the trigger finish_erased locks their cursors.
 -- Callers: Erase in erase.go.
 
 SELECT l.group_id, coalesce(g.config ->> 'ordering', '') = 'partition', l.partition, l.version, l.cursor, l.ledger

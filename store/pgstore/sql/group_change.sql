@@ -1,4 +1,4 @@
--- Replaces a group's document by compare-and-swap, from $2 to $3. Settings, pauses and history all change this way. No
+-- Replaces a group's config by compare-and-swap, from $2 to $3. Settings, pauses and history all change this way. No
 -- row means a conflict. changeConfig also runs stream_change.sql, so both must have the same parameters and result.
 -- Callers: tryEdit in document.go.
 

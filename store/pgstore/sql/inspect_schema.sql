@@ -21,7 +21,7 @@ WITH home AS MATERIALIZED (
     FROM unnest($5::text[]) AS name WHERE name NOT IN (SELECT proname FROM functions)
 )
 
--- An object in a schema that has no streams table can't belong to another store, so the detail moves it back.
+-- An object in a schema without a streams table can't belong to another store, so suggest SQL to move it back.
 SELECT 'missing', string_agg(m.name, ', ' ORDER BY m.name), coalesce(string_agg((
     SELECT format('ALTER %s %s.%I SET SCHEMA %I;', m.kind, s::regnamespace, m.name, home.nspname) FROM unnest(m.schemas) AS s
     WHERE NOT EXISTS (SELECT FROM pg_class c WHERE c.relnamespace = s AND c.relname = ($2::text || 'streams')::name) LIMIT 1
@@ -76,8 +76,8 @@ SELECT 'cached serials', s.seqrelid::regclass::text, s.seqcache::text
 FROM pending JOIN pg_sequence s ON s.seqrelid = pg_get_serial_sequence(pending.oid::regclass::text, 'serial')::regclass
 WHERE s.seqcache > 1
 
--- A function's proacl is null if no privilege has been granted or revoked since a restore. If a user's function calls
--- it, that function's callers may need the privilege. The detail repeats what the migration did.
+-- After a restore without privileges, a function's proacl is null. That is repaired automatically unless a user's
+-- function calls it, whose callers may need the privilege. The last column repeats the migration's grants.
 UNION ALL
 SELECT CASE WHEN f.proacl IS NULL AND NOT EXISTS (
                 SELECT FROM pg_proc caller WHERE strpos(caller.prosrc, f.proname) > 0 AND caller.proname <> ALL ($5::text[]::name[]))

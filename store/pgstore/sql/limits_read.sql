@@ -1,5 +1,5 @@
 -- Returns a group's records with the IDs in $2, each as a store.LimitRecord. It needs no lock, because limits_swap.sql
--- checks the versions. Like find_cursor, each lookup starts at the row's newest version.
+-- checks the versions. Each lookup scans the index backwards to reach the live row before its dead versions.
 -- Callers: ReadLimits in limits.go.
 
 SELECT l.id, l.version, l.expires, l.value

@@ -1,6 +1,6 @@
--- Removes a stream's low-water mark from the moved table if it hides a staged event from the mover. That can happen
--- after the serial sequence has been set back, for example on a logical replica. Removing a mark is always safe. The
--- statement has its own transaction, because it can be slow while an old snapshot is open.
+-- Scans of the pending table start after a stream's low-water mark in the moved table. This removes a mark that hides
+-- an event, which can happen after the serial sequence has been set back, for example on a logical replica. Removing a
+-- mark is always safe. It has its own transaction, because it can be slow while an old snapshot is open.
 -- Callers: KeepAlive in groups.go.
 
 DELETE FROM {moved} m

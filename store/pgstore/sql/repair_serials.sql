@@ -6,5 +6,5 @@
 SELECT setval(name, greatest(nextval(name), (SELECT max(candidate) FROM {moved}), (SELECT max(serial) FROM {pending})) + 1000000)
 FROM pg_get_serial_sequence($n${pending}$n$, 'serial') AS name;
 
--- The low-water marks may be hiding events that already have their serials.
+-- Reset the low-water marks, which may be hiding pending events with low serials.
 DELETE FROM {moved};

@@ -12,7 +12,7 @@ BEGIN
         CREATE TRIGGER {=reset_survivors} AFTER INSERT OR DELETE OR UPDATE OF taken ON {ledgers} FOR EACH ROW EXECUTE FUNCTION {reset_survivors}();
     END IF;
     ALTER TABLE {ledgers} ENABLE TRIGGER {=reset_survivors};
-    -- This brings the survivors up to date.
+    -- Fire reset_survivors for the ledgers that changed while it was off.
     UPDATE {ledgers} l SET taken = l.taken + 1
     WHERE l.stand_in IS NULL
       AND NOT EXISTS (SELECT FROM {survivors} s WHERE (s.group_id, s.partition, s.sequence, s.claim) = (l.group_id, l.partition, 0, l.taken));

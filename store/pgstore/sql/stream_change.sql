@@ -1,4 +1,4 @@
--- Replaces a stream's document by compare-and-swap, from $2 to $3. No row means a conflict. Taking the trim lock in
+-- Replaces a stream's config by compare-and-swap, from $2 to $3. No row means a conflict. Taking the trim lock in
 -- shared mode makes it wait for any trim that has read the old retention settings. changeConfig also runs
 -- group_change.sql, so both must have the same parameters and result.
 -- Callers: EnsureStream in streams.go.

@@ -1,6 +1,6 @@
--- Computes the time marks (store.TimeMark) of the given blocks, with the same parameters and columns as time_marks.sql.
--- A block that extends past the end of the log gets no mark, because a mark that is too narrow would hide events from
--- searches. store.Block.CountsErased explains the 256.
+-- Computes the oldest and newest timestamp (store.TimeMark) of each block, with the same parameters and columns as
+-- time_marks.sql. A block that extends past the end of the log is omitted, because a range that is too narrow would
+-- hide events from searches. store.Block.CountsErased explains the 256.
 -- Callers: MeasureMarks in search.go.
 
 SELECT b.partition, b.first, b.last,

@@ -1,4 +1,4 @@
--- Returns a stream's document and the bounds of each partition, from which Trim decides what to remove. It must follow
+-- Returns a stream's config and the bounds of each partition, from which Trim decides what to remove. It must follow
 -- trim_lock.sql. The caller expects one row per partition in order, and none for a deleted stream.
 -- Callers: queueTrimState in trim.go.
 

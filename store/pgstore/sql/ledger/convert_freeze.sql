@@ -1,4 +1,4 @@
--- Locks the cursors and leases of the group $1 in the partitions $2, and makes its stand-in ledgers writable, for a
+-- Locks the cursors and leases of the group $1 in the partitions $2, and makes its placeholder ledgers writable, for a
 -- switch to ledgers. It must follow convert_lock.sql and lock.sql.
 -- Callers: queueLocks in ledger_convert.go.
 

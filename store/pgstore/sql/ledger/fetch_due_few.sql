@@ -1,5 +1,5 @@
--- Like fetch_due.sql, and must be kept consistent with it, but faster for a few partitions. It looks up each row from
--- the end of its index entries, because that is where the current version is while an old snapshot keeps dead ones.
+-- A faster fetch_due.sql for a few partitions; keep the two consistent. Each lookup scans the index backwards, to reach
+-- the live row before the dead versions that an old snapshot retains.
 -- Callers: queueLoad in ledger_storage.go.
 
 SELECT l.partition, l.version, l.cursor, p.first, p.high, CASE WHEN l.version = ANY ($8::bigint[]) THEN NULL ELSE l.ledger END

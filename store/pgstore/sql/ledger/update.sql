@@ -5,6 +5,6 @@
 UPDATE {ledgers} SET version = $4::bigint, cursor = $5::bigint, frontier = $6::bigint, due = $7::bigint, held = $8::bigint,
                      ledger = $9::bytea, leases = nullif($10::text, '')::int8multirange, tail = NULL
 WHERE version = $3::bigint AND group_id + 0 = $1::bigint AND partition + 0 = $2::integer
-  AND ctid = ( -- from the end of the index; see fetch_due_few
+  AND ctid = ( -- scan the index backwards to skip dead row versions
     SELECT l.ctid FROM {ledgers} l WHERE l.group_id = $1::bigint AND l.partition BETWEEN $2::integer AND $2::integer ORDER BY l.partition DESC LIMIT 1)
 RETURNING partition

@@ -1,11 +1,11 @@
--- Like update.sql, but never waits for a lock. It also checks the caller's assumptions: that the group's document is
--- $11, and that the log reaches the sequence $12. No row means a conflict.
+-- Like update.sql, but never waits for a lock. It also checks the caller's assumptions: that the group's config is $11,
+-- and that the log reaches the sequence $12. No row means a conflict.
 -- Callers: Swap in ledger_write.go.
 
 UPDATE {ledgers} SET version = $4::bigint, cursor = $5::bigint, frontier = $6::bigint, due = $7::bigint, held = $8::bigint,
                      ledger = $9::bytea, leases = nullif($10::text, '')::int8multirange, tail = NULL
 WHERE version = $3::bigint AND group_id + 0 = $1::bigint AND partition + 0 = $2::integer
-  AND ctid = ( -- from the end of the index; see fetch_due_few
+  AND ctid = ( -- scan the index backwards to skip dead row versions
     SELECT l.ctid FROM {ledgers} l
     WHERE l.group_id = $1::bigint AND l.partition BETWEEN $2::integer AND $2::integer AND l.version = $3::bigint
     ORDER BY l.partition DESC LIMIT 1 FOR UPDATE SKIP LOCKED)

@@ -1,6 +1,6 @@
--- Ends leases of the group $1 in the partition $2, and returns only the refusals. $3 is the test time. The arrays have
--- each store.Settlement's sequence, claim, After, outcome, delay, reason and Held, in ascending order of sequence.
--- Unless all are acknowledgements, the commit is asynchronous and confirm.sql must follow.
+-- Ends leases of the group $1 in the partition $2, and returns only the refusals. $3 overrides the clock in tests. The
+-- arrays have each store.Settlement's sequence, fencing token, After, outcome, delay, reason and Held, in ascending
+-- order of sequence. Unless all are acknowledgements, the commit is asynchronous and confirm.sql must follow.
 -- Callers: settle in rows_settle.go.
 
 SELECT * FROM {settle_events}(
