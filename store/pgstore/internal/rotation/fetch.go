@@ -2,10 +2,10 @@ package rotation
 
 import "time"
 
-// This file tracks a member's fetches to find out whether it is doing its share. If no fetch starts soon after a call,
-// whether because of busy handlers, an open circuit breaker or a lost connection, the member forwards the call. The
-// second time, it leaves the rotation, and rejoins only once a fetch has left nothing behind. As a result, no reports
-// are sent while all members are working through a backlog.
+// This file tracks a member's fetches to find out whether it is doing its share. A member is a process, and a call is a
+// wake-up that assigns events to it. If no fetch starts soon after a call, for example because the handlers are busy,
+// the member forwards the call to another. The second time, it leaves the rotation, and rejoins only once a fetch has
+// left no events behind. As a result, members send no reports while all are working through a backlog.
 
 const (
 	// patience is how soon a fetch must start after a call.
@@ -66,7 +66,7 @@ func (m *Member) endFetch(owed int, r Result) {
 	m.reportIfDue()
 }
 
-// awaitFetch makes the member forward its work or leave, unless a fetch starts in time.
+// awaitFetch sets an alarm to forward the call or leave the rotation if no fetch starts in time.
 func (m *Member) awaitFetch() {
 	switch {
 	case m.running > 0:
@@ -110,7 +110,8 @@ func (m *Member) reportIfDue() {
 		m.reportAlarm.ringBy(dueAt)
 		return
 	}
-	// Offer only half, because the handlers may be busy when a call comes. Less would cause needless fetches.
+	// Offer only half of a fetch's size, because the handlers may be busy when a call comes. Offering less would wake
+	// other members needlessly.
 	m.share = max(m.room/2, 1)
 	m.room = 0
 	m.mustReport = false

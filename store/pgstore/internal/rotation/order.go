@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Members are ordered by consistent hashing. Each has a position on a ring, and the ticket decides where to start.
-// Consecutive tickets start far apart, so that a burst doesn't call members that are still busy with the previous
-// ticket.
+// A notification's number, its ticket, decides by consistent hashing which members (processes) wake. Each member has a
+// position on a ring, and the ticket decides where to start. Consecutive tickets start far apart, so that a burst
+// doesn't wake members that are still busy with the previous ticket.
 
 const (
 	goldenRatio = 0x9e3779b97f4a7c15 // as a fraction of the ring
@@ -23,7 +23,7 @@ func (m *Member) sortMembers(ticket uint64) []uint64 {
 	return ids
 }
 
-// measureDistance must be the same in all releases, or their processes would leave work to each other.
+// measureDistance must be the same in all releases, or processes would disagree on the order and each wait for another.
 func measureDistance(ticket, id uint64) uint64 {
 	position := id ^ ticket/ticketsPerRing
 	for range 2 {

@@ -55,7 +55,7 @@ type Member struct {
 	isStopped bool
 
 	share      int // as last reported; 0 if the others don't count on this member
-	room       int // the largest Result.Room since the last report
+	room       int // the largest fetch size since the last report
 	mustReport bool
 	reportedAt time.Time
 
@@ -186,7 +186,7 @@ func (m *Member) Hear(from uint64, r Report) {
 	defer m.mu.Unlock()
 	known := m.peers[from]
 	switch {
-	// Recent calls may have gone to this newcomer, so stop expecting reports from the known peers.
+	// Recent calls may have gone to this new member instead, so the known peers may have nothing to report.
 	case known == nil && r.Share > 0:
 		for _, p := range m.peers {
 			p.dueAt = time.Time{}
