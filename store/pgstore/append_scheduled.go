@@ -36,8 +36,8 @@ func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []
 	return taken, nil
 }
 
-// moveScheduled retries writeScheduled in two rare cases: when staged events must enter the log first, and when the log
-// already has some of the IDs.
+// moveScheduled retries writeScheduled in two rare cases: when events from users' transactions must enter the log
+// first, and when the log already has some of the IDs.
 func (p *pgStore) moveScheduled(ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent, w *logWrite) (int, error) {
 	yields := true
 	var existing []rheo.Event

@@ -27,7 +27,6 @@ const (
 	pieceBytes        = 1 << 20
 )
 
-// logWrite holds the arguments and results of a statement that adds events to the log.
 type logWrite struct {
 	request    store.AppendRequest
 	events     []*newEvent
@@ -35,11 +34,11 @@ type logWrite struct {
 	numbers    []int64 // each event's position among the new events of its partition, from 1
 	partitions []int32 // ascending
 	counts     []int64 // events per partition, parallel to partitions
-	serials    []int64 // each event's serial in the pending table; set only by stageEvents
+	serials    []int64 // each event's ID in the pending table; set only by stageEvents
 
 	// Results, by partition.
 	before map[int32]int64 // the last sequence before the write; empty if the write was refused
-	locked map[int32]int64 // the same, even if it was refused; set only by queueCheckedWrite
+	locked map[int32]int64 // like before, but filled even if the write was refused; set only by queueCheckedWrite
 }
 
 func newLogWrite(events []*newEvent, r store.AppendRequest) *logWrite {

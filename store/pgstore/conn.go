@@ -51,7 +51,7 @@ func borrowFor(ctx context.Context, source connSource, run func(*pgx.Conn) error
 // poolConn runs transactions on the connections of a pool.
 type poolConn struct {
 	connSource
-	transactionSettings string // sql/transaction_begin.sql
+	transactionSettings string
 	// changesEscapes is true if the most recently used connection wasn't in UTF8; see checkEncoding.
 	changesEscapes atomic.Bool
 }

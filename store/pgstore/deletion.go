@@ -84,8 +84,8 @@ func (p *pgStore) deleteGroup(ctx context.Context, s *stream, name string) error
 	return p.finishDeletion(ctx, s.id)
 }
 
-// queueDisable removes the ledgers and partitions of deleted groups and streams. After that, no call can use a cached
-// ID of theirs, and no user transaction that has acknowledged their events can commit.
+// queueDisable removes the ledger and partition rows of deleted groups and streams. After that, their cached IDs stop
+// working, and a user transaction that has acknowledged their events can't commit.
 func (p *pgStore) queueDisable(batch *pgx.Batch) {
 	batch.Queue(p.sql("deleted_groups"))
 	batch.Queue(p.sql("deleted_ledgers"), p.names.quoteName("acked"))
@@ -98,7 +98,7 @@ func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) e
 	var streams, groups []int64
 	var hasScheduled bool
 	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		// Other processes may have created a group or committed staged events while the stream was being deleted.
+		// Other processes may have created a group or committed events while the stream was being deleted.
 		p.queueDisable(batch)
 		batch.Queue(p.sql("deleted_pending"))
 		batch.Queue(p.sql("deleted_find"), stream).QueryRow(func(row pgx.Row) error { return row.Scan(&streams, &groups) })

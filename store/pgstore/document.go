@@ -14,8 +14,8 @@ import (
 // A stream or group keeps its settings in a JSON document, which is replaced by compare-and-swap. After a conflict the
 // document is read again, so an edit function may run several times.
 
-// editDocument atomically edits a group's document, using the store's time. [storeparts.Documents] builds SaveHolds and
-// ChangeHistory on it; fetches don't depend on what those write.
+// editDocument atomically edits a group's document, using the database's time. [storeparts.Documents] uses it for
+// SaveHolds and ChangeHistory, whose changes don't affect fetches.
 func (p *pgStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -75,14 +75,13 @@ func (p *pgStore) tryEdit(ctx context.Context, s *stream, existing storedConfig,
 	return done, err
 }
 
-// storedConfig is a stream's or group's document, as read from the database.
 type storedConfig struct {
 	found   bool
 	id      int64
 	encoded []byte
 }
 
-// changeConfig replaces a document unless it is unchanged. After a conflicting write, done is false.
+// changeConfig stores config if it differs from the existing document. After a conflicting write, done is false.
 func (p *pgStore) changeConfig(ctx context.Context, statement string, existing storedConfig, config string) (done bool, err error) {
 	if config == string(existing.encoded) {
 		return true, nil

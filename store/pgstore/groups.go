@@ -21,10 +21,11 @@ type group struct {
 	identity string
 	stream   *stream
 	name     string
-	// Exactly one of rows and ledgers is set, depending on the layout. After a switch, the group is looked up again.
+	// Exactly one of rows and ledgers is set, depending on how the group stores its progress; see [Layout].
 	rows    *rowsGroup
 	ledgers *delivery.Group
-	// listsLeases is true if this process fills the ledgers' leases column, which only [HandlePgxTx] commits need.
+	// listsLeases is true if this process fills the ledgers table's leases column, which speeds up [HandlePgxTx]
+	// commits.
 	listsLeases atomic.Bool
 }
 

@@ -18,11 +18,11 @@ import (
 
 // This file describes groups for Groups and GroupsOf. sql/groups.sql returns one row per group and partition, and
 // groupCollector merges each group's rows into one GroupInfo. A partition's progress is computed by rows_open.go or
-// ledger_describe.go, depending on the group's layout.
+// ledger_describe.go, depending on the group's [Layout].
 //
 // The statement also looks up OldestUnfinished, the timestamp of the event after the frontier (the committed offset).
-// In a ledger, the stored frontier can be out of date, because acknowledgements from transactions are applied to the
-// ledger only later. For those partitions, correctOldestUnfinished reads the timestamp again in a second round trip.
+// In the ledger layout, the stored frontier can be out of date, because acknowledgements from transactions are applied
+// only later. For those partitions, correctOldestUnfinished reads the timestamp again in a second round trip.
 
 // Groups implements [rheo.Store].
 func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
@@ -115,7 +115,7 @@ type groupRow struct {
 	seenAt    time.Time
 	now       int64 // microseconds since 1970
 
-	ledger           delivery.Row // for a group in rows, only Partition, First and Last are used
+	ledger           delivery.Row // in the row layout, only Partition, First and Last are used
 	oldestUnfinished *time.Time   // based on the stored frontier
 	deadLetters      int64
 	failedAt         *time.Time // when the last dead letter was written

@@ -163,7 +163,7 @@ type handlerEnd struct {
 func (h *handlerEnd) Bind(rheo.Store) (rheo.Store, error) { return h, nil }
 
 // Settle implements [rheo.Store]. If the commit's outcome is unknown, it reports success and records the error in
-// unanswered. That matches an ordinary AckTx, which has already succeeded by the time such a commit fails.
+// h.unanswered, because an ordinary AckTx would also have succeeded before the commit failed.
 func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error, error) {
 	var server *pgconn.PgError
 	err := h.tx.Commit(ctx)

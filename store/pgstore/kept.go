@@ -36,8 +36,8 @@ func (s *Store) CountKept(ctx context.Context, name string) (n int64, err error)
 	return n, err
 }
 
-// removeKept deletes retained copies that are no longer open or dead-lettered in any group. Each call checks one page,
-// continuing where the previous call stopped.
+// removeKept deletes the retained copies that no group still has to handle or has dead-lettered. Each call checks one
+// page, continuing where the previous call stopped.
 func (p *pgStore) removeKept(ctx context.Context, s *stream) error {
 	const limit = store.KeptPerTrim
 	after := beforeAll

@@ -12,14 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file converts a group's progress to the other layout for Store.Switch, once the group is paused and has no
-// leases. The conversion is one transaction, so a crash leaves one layout or the other intact.
+// This file converts a group's progress between [Ledgers] and [Rows] for Store.Switch, once the group is paused and has
+// no leases. The conversion is one transaction, so a crash leaves one layout or the other intact.
 //
 // Copying can take seconds, and every call that waited for it would tie up a connection. The locking is therefore
 // optimistic. ledger_to_rows.go or ledger_from_rows.go first inserts rows that nobody else can see yet. The conversion
 // then locks the group, checks that its progress is unchanged, and replaces the old layout.
 
-// convertPage is how many events one statement converts.
 const convertPage = 2000
 
 // errProgressChanged means that the group changed during a conversion, for example by a replay. The conversion had no
@@ -35,7 +34,7 @@ type conversion struct {
 	// Set by queueState.
 	exists, inRows bool
 	config         rheo.GroupConfig
-	now            int64 // in microseconds since 1970, like all times here
+	now            int64 // in microseconds since 1970
 	ledgers        reply
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file computes a partition's statistics, such as its lag, for a group in ledgers.
+// This file computes a partition's statistics, such as its lag, from a ledger (the group's encoded progress).
 //
-// An event that a transaction has acknowledged must count as finished, even while the acknowledgement is only a note
-// that hasn't reached the ledger (ledger_notes.go). The notes are applied to a private copy of the ledger and nothing
-// is written, because watching a group must not slow it down (TestWatchingWritesNothing).
+// A transaction acknowledges an event by inserting a note, which reaches the ledger only later (ledger_notes.go), but
+// the event must already count as finished. The notes are applied to a private copy of the ledger and nothing is
+// written, because monitoring a group must not slow it down (TestWatchingWritesNothing).
 
 // describeLedger returns the progress in the row's ledger, including its notes. hasStaleFrontier is true if the notes
 // have advanced the frontier, the sequence up to which every event is finished.
@@ -34,7 +34,7 @@ func (r *groupRow) describeLedger() (info rheo.PartitionInfo, hasStaleFrontier b
 	return info, l.Frontier() != storedFrontier, nil
 }
 
-// stalePartition identifies a partition whose OldestUnfinished was looked up with a stale frontier.
+// stalePartition is a partition whose OldestUnfinished was looked up with an outdated frontier (committed offset).
 type stalePartition struct {
 	stream    int64
 	group     int // index into the group descriptions

@@ -14,8 +14,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reads the log for package delivery, which runs the fetches of groups in ledgers (see ledger_storage.go).
-// Nothing here changes a group's progress, although Select may move staged events into the log.
+// This file reads the log for package delivery, which runs the fetches of groups in the [Ledgers] layout. Nothing here
+// changes a group's progress, although Select may move events from users' transactions into the log.
 //
 // If a read doesn't return an event, package delivery may treat the event as deleted and finish it. A read must
 // therefore never miss an existing event, until Receive asks it to stop. Because Trim moves unfinished events from the
@@ -88,7 +88,7 @@ func (g *groupStorage) selectRanges(ctx context.Context, where []store.Predicate
 		first, last := q.Bounds(r.Partition, r.To)
 		spans[i] = span{r.Partition, max(first, r.From), last}
 	}
-	// A filter doesn't need to wait for staged events.
+	// A filter needn't wait for events that aren't in the log yet.
 	found, err := q.readSpans(store.AllowPending(ctx), spans, limit)
 	if err != nil {
 		return nil, err

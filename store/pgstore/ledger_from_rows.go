@@ -12,16 +12,17 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file converts a group's progress from rows back to ledgers, inside the transaction of ledger_convert.go. Each
-// open event becomes available in its partition's ledger, and keeps its attempts and due time. (A delivery.Row is a
-// stored ledger, and is unrelated to the row layout.)
+// This file converts a group's progress from [Rows] back to [Ledgers], inside the transaction of ledger_convert.go.
+// Each open (unfinished) event becomes available in its partition's ledger, and keeps its attempts and due time. A
+// large ledger overflows into rows of the waiting table. (A delivery.Row is a stored ledger, unrelated to the row
+// layout.)
 //
 // Operators do this before rolling back to a release that knows only ledgers, so the result must be what package
-// delivery would have written. The rows are deleted last, once the ledgers have all their events.
+// delivery would have written. The old rows are deleted last, once the ledgers have all their events.
 // TestSwitchKeepsWaitingEvents checks that no event is lost.
 
-// copyToLedgers builds the ledgers, and inserts the waiting rows that they overflow into. The statements that write the
-// ledgers and delete the old layout are queued in last.
+// copyToLedgers builds the ledgers and inserts their overflow rows. The statements that write the ledgers and delete
+// the old layout are queued in last.
 func (c *conversion) copyToLedgers(ctx context.Context, last *pgx.Batch) error {
 	write := &delivery.Write{Ordered: c.config.Ordering == rheo.OrderingPartition}
 	for _, row := range c.ledgers.Rows {
@@ -66,7 +67,7 @@ func (c *conversion) fillLedger(ctx context.Context, row delivery.Row) error {
 	}
 }
 
-// addToLedger adds events to row.Ledger. If the ledger becomes too large, events move to waiting rows.
+// addToLedger adds events to row.Ledger. If the ledger becomes too large, some move to the waiting table.
 func (c *conversion) addToLedger(ctx context.Context, row delivery.Row, events []openEvent, storage waiting.Storage) (err error) {
 	runs := make([]ledger.Run, len(events))
 	for i := range events {
@@ -86,7 +87,7 @@ func (c *conversion) addToLedger(ctx context.Context, row delivery.Row, events [
 
 // describeOpen converts an open event to a run, which is a ledger's entry for a range of events.
 func describeOpen(e *openEvent) ledger.Run {
-	// A ledger uses this strike count to mark an event that an operator has given up; see [ledger.Run.IsGivenUp].
+	// A ledger marks an event that an operator wants dead-lettered with this value; see [ledger.Run.IsGivenUp].
 	const givenUpStrikes = 15
 	run := ledger.Run{From: e.Sequence, To: e.Sequence, State: ledger.Available, Attempt: e.Attempts, Strikes: e.Strikes, Reason: e.Reason}
 	if e.Until > 0 { // both layouts use 0 for "due now"
@@ -99,7 +100,6 @@ func describeOpen(e *openEvent) ledger.Run {
 	return run
 }
 
-// readKeys passes each event's sequence and key hash to receive.
 func (c *conversion) readKeys(ctx context.Context, partition int, ranges []ledger.Range, receive func(int64, uint64)) error {
 	request := delivery.ReadRequest{KeysOnly: true, Receive: func(e *rheo.Event) bool {
 		receive(e.Sequence, storekit.HashKey(e.Key))

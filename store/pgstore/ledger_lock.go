@@ -10,14 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file changes ledgers under a row lock. The first round trip locks and reads them, package delivery decides on
-// the change in Go, and the second round trip writes and commits.
+// This file changes ledgers (a group's encoded progress, one row per partition) under a row lock. The first round trip
+// locks and reads them, package delivery decides on the change in Go, and the second round trip writes and commits.
 //
 // Other processes wait for the lock throughout, so don't add a round trip in between (TestRoundTrips counts them). The
 // only exception is what package delivery reads through the snapshot's Reader.
 //
-// When a query revokes leases (q.TakesLeases), their handlers' uncommitted transactions must fail. ledger_notes.go
-// describes that protocol.
+// When a query revokes leases (q.TakesLeases), their handlers' uncommitted transactions must fail; see ledger_notes.go.
 
 // Lock implements [delivery.Locker].
 func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
@@ -94,11 +93,11 @@ func (g *groupStorage) commitLocked(ctx context.Context, conn *pgx.Conn, q *deli
 	return commitBatch(ctx, conn, batch, writing)
 }
 
-// queueAfterLock reads what a query needs besides its ledgers. The acknowledgement notes must be read after queueTake,
-// which waits for transactions that are in the middle of committing; see ledger_notes.go.
+// queueAfterLock reads what a query needs besides its ledgers. Acknowledgements from transactions (notes) must be read
+// after queueTake, which waits for transactions that are committing; see ledger_notes.go.
 func (g *groupStorage) queueAfterLock(batch *pgx.Batch, q *delivery.Query, r *reply) {
 	if q.WithConfig {
-		g.queueGroup(batch, r, new(bool)) // ignore staged events, which the next Load moves into the log
+		g.queueGroup(batch, r, new(bool)) // ignore events that aren't in the log yet; the next Load moves them
 	}
 	if q.TakesLeases {
 		g.queueTake(batch, g.group.id, q.Partitions)
@@ -121,8 +120,8 @@ func (g *groupStorage) queueAfterLock(batch *pgx.Batch, q *delivery.Query, r *re
 }
 
 // queueWarmUp makes a new connection prepare the write statements before it takes a lock, because preparing costs a
-// round trip that other processes would have to wait for. This matters for transactional handlers, whose pools are so
-// large that most locks after a deploy are their connection's first. See TestNewConnectionPreparesBeforeItLocks.
+// round trip that other processes would have to wait for. Transactional handlers use large pools, so after a deploy
+// most locks are taken on new connections. See TestNewConnectionPreparesBeforeItLocks.
 //
 // It runs a no-op write instead of calling Prepare, because the pool's query mode may forbid prepared statements.
 func (g *groupStorage) queueWarmUp(batch *pgx.Batch, conn *pgx.Conn) {
@@ -136,7 +135,7 @@ func (g *groupStorage) queueWarmUp(batch *pgx.Batch, conn *pgx.Conn) {
 		return
 	}
 	connData[warmKey] = true
-	// Include a note and a leased event, so that their statements are prepared too.
+	// Include an acknowledgement and a leased event, so that their statements are prepared too.
 	row := delivery.Row{Partition: noPartition, Ledger: ledger.New(0), Last: 1, Notes: []delivery.Note{{Location: anyLocation}}}
 	w := &delivery.Write{Changes: []*delivery.Change{{Row: row}}}
 	w.Leased.Ranges = []delivery.Range{{Partition: noPartition, From: 1, To: 1}}

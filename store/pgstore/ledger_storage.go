@@ -11,12 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// For groups in ledgers, package delivery decides what fetches, renewals and settlements do, and this package only
-// provides its storage. This file reads ledgers without a lock, ledger_lock.go locks them, and ledger_write.go writes
-// them.
+// A ledger is a group's progress in one partition, encoded in one row. Package delivery decides how fetches, renewals
+// and settlements change it, and this package only stores it. This file reads ledgers without a lock, ledger_lock.go
+// locks them, and ledger_write.go writes them.
 //
-// Besides the encoded progress, a ledger's row has its version, cursor and next due time, so that SQL can find the
-// partitions with work without decoding anything. Earlier releases read and write the same rows.
+// The row also has the ledger's version, cursor and next due time, so that SQL can find the partitions with work
+// without decoding anything. Earlier releases read and write the same rows.
 
 // groupStorage is one group's [delivery.Locker] and [delivery.Swapper]. Lock takes two round trips, and the other
 // methods take one. A write also reads the events that it leases.
@@ -67,11 +67,11 @@ func hasFewPartitions(q *delivery.Query) bool {
 	return q.Due != nil && len(q.Partitions) <= few
 }
 
-// queueLoad reads ledgers without locking them. A query with Due is a fetch. If the stream has staged events, it sets
-// *hasStaged, and readLog may then move them into the log and repeat the batch.
+// queueLoad reads ledgers without locking them. A query with Due is a fetch. If users' transactions have committed
+// events that aren't in the log yet, it sets *hasStaged, and readLog may then move them and repeat the batch.
 //
-// Notes must be read before the ledgers, so that an acknowledgement whose note has just been removed is found in its
-// ledger.
+// Notes (acknowledgements from transactions) must be read before the ledgers, so that a note that is applied and
+// removed in between is found in its ledger.
 func (g *groupStorage) queueLoad(batch *pgx.Batch, q *delivery.Query, r *reply, hasStaged *bool) {
 	g.queueGroup(batch, r, hasStaged)
 	switch {
@@ -117,7 +117,7 @@ func (r *reply) finishSnapshot() (delivery.Snapshot, error) {
 	return r.Snapshot, nil
 }
 
-// queueGroup reads the database's time, the group's settings, and whether the stream has staged events.
+// queueGroup reads the database's time, the group's settings, and whether events are waiting to enter the log.
 func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, hasStaged *bool) {
 	sent := time.Now()
 	var micros int64

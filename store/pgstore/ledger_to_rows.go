@@ -47,7 +47,7 @@ type queuedRun struct {
 	Last      int64  `json:"last"`
 	Due       int64  `json:"due"`
 	Attempts  int    `json:"attempts"`
-	Strikes   int    `json:"strikes"`     // added when leases expire, to find poison messages
+	Strikes   int    `json:"strikes"`     // grows when leases expire, to detect poison messages
 	IsHeld    bool   `json:"is_held"`     // deferred by the circuit breaker
 	IsGivenUp bool   `json:"is_given_up"` // an operator has asked to dead-letter the events
 	Reason    string `json:"reason"`
@@ -92,8 +92,8 @@ func (c *conversion) copyWaitingRows(ctx context.Context, partition int, l *ledg
 	}
 }
 
-// copyRuns sends runs to the SQL function queue_runs, page by page. Even without runs it sends one statement, to store
-// missed.
+// copyRuns sends runs to the SQL function queue_runs, page by page. It always sends at least one statement, to store
+// the count of missed events.
 func (c *conversion) copyRuns(ctx context.Context, partition int, missed int64, runs []ledger.Run) error {
 	for {
 		page, remaining := cutPage(runs)

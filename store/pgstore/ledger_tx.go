@@ -15,12 +15,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events inside the user's transaction, for groups in ledgers.
+// This file acknowledges events inside the user's transaction, for groups in the [Ledgers] layout.
 //
-// Changing or locking a ledger would stall the whole partition until the user commits. AckTx therefore inserts a note
-// for each event, which is applied to the ledger later. It then reads the ledger without a lock, and checks in Go that
-// the lease still exists. That check only provides an early error, and commitWithNote skips it. The actual fencing is
-// done by a trigger at commit; see ledger_notes.go.
+// Changing or locking a ledger would stall the whole partition until the user commits. AckTx therefore inserts a small
+// row for each event, a note, which is applied to the ledger later. It then reads the ledger without a lock, and checks
+// in Go that the lease still exists. That check only provides an early error, and commitWithNote skips it. The actual
+// fencing is done by a trigger at commit; see ledger_notes.go.
 
 // txAck is the parameter of tx_ack.sql.
 type txAck struct {
@@ -134,14 +134,14 @@ func notesOf(leases []leaseKey, partition int) (notes []delivery.Note) {
 	return notes
 }
 
-// commitWithNote returns the SQL with which HandlePgxTx inserts a note and commits. Unless after is 0, it is the
-// sequence of an event that must be finished first.
+// commitWithNote returns the SQL with which HandlePgxTx inserts a note and commits. A nonzero after is the sequence of
+// an event that must be finished first.
 func (p *pgStore) commitWithNote(g *group, key leaseKey, after int64) string {
 	const unchecked = -2      // tells the trigger check_acked that the lease hasn't been checked yet
-	g.listsLeases.Store(true) // this process's future writes make that check fast; see listLeases
+	g.listsLeases.Store(true) // speeds up the trigger's check; see listLeases
 	event := fmt.Sprintf("%d, %d, %d", g.id, key.Partition, key.Sequence)
 	claim := strconv.FormatInt(key.Claim, 10)
-	// If that event is still unfinished, use claim 0, which matches no lease and so fails the commit.
+	// If the earlier event is unfinished, use fencing token 0, which matches no lease and so fails the commit.
 	if after != 0 {
 		claim = fmt.Sprintf("CASE WHEN %s(%s, %s, %d) THEN 0 ELSE %[3]s END", p.names.quoteName("is_early"), event, claim, after)
 	}

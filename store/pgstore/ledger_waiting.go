@@ -9,15 +9,15 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// When a ledger has too many waiting events, they overflow into rows of the waiting table. Package waiting has the
-// rules, and this file only runs its statements.
+// When a ledger (a group's encoded progress in one partition) has too many waiting events, they overflow into rows of
+// the waiting table. Package waiting has the rules, and this file only runs its statements.
 //
 // Each row is a range of events, and all rows of one ledger form a set with a random ID. The rows of one key form a
 // queue called a lane, ordered by Rank. A lane's first row is its head, whose Turn is the time from which a fetch may
 // serve the lane.
 //
-// The rows must stay consistent with their ledger. They therefore change in the same transaction, and only if the
-// ledger's compare-and-swap succeeded.
+// The rows must stay consistent with their ledger, so they change in the same transaction, and only if the ledger's
+// compare-and-swap succeeded.
 
 // Waiting implements [delivery.WaitingReader]. It ignores the partition, because each read names its set.
 func (g *groupStorage) Waiting(int) waiting.Source { return waitingRows{g.pgStore, g.sendRead} }
@@ -45,7 +45,7 @@ func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit 
 	return w.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom is the optional method of [waiting.Source].
+// LanesFrom is like Lanes, but skips the rows below the given rank.
 func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	return w.readRows(ctx, w.store.sql("ledger/waiting_lanes"), set, lanes, rank, limit)
 }
@@ -89,7 +89,7 @@ func (p *pgStore) queueWaiting(batch *pgx.Batch, group int64, c *delivery.Change
 	batch.Queue(p.sql("ledger/waiting_change"), group, c.Partition, c.NewVersion, w.Set, removed, first, last, lanes, ranks, turns, dues, attempts, reasons)
 }
 
-// seekLedgers is Seek for a group in ledgers. Replacing the ledgers orphans their waiting rows, which it then removes.
+// seekLedgers is Seek for the [Ledgers] layout. It also removes the waiting rows of the ledgers that it replaces.
 func (p *pgStore) seekLedgers(ctx context.Context, stream, group string, after []int64) error {
 	err := p.ledgers.Seek(ctx, stream, group, after)
 	if err == nil {

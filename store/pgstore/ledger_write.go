@@ -9,9 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file writes the ledgers that package delivery has changed. Each write is a compare-and-swap on the row's
-// version, and sets Change.Written if it succeeds. Layout switches also use queueWrite, and erasures build their own
-// write from the same parts (queueFinish).
+// This file writes the ledgers (a group's encoded progress, one row per partition) that package delivery has changed.
+// Each write is a compare-and-swap on the row's version, and sets Change.Written if it succeeds. Layout switches also
+// use queueWrite, and erasures build their own write from the same parts (queueFinish).
 //
 // All statements of a write are sent together, before the result of the swap is known. Any statement for another table
 // must therefore either check the ledger's new version itself, or run only while the ledger is locked.
@@ -35,7 +35,6 @@ func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 	}
 }
 
-// The statements that write a ledger.
 const (
 	// updatePlain checks only the version.
 	updatePlain = "ledger/update"
@@ -53,7 +52,7 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement
 	if isUnlocked || w.FlushLater || leasesEvents {
 		g.queueSettings(batch, txSettings{commitsAsync: w.FlushLater, usesGenericPlans: isUnlocked})
 	}
-	// By partition. Each flag is set before the rows with that partition's events arrive.
+	// Whether each partition's swap succeeded, which is known before its events arrive.
 	written := make(map[int]*bool, len(w.Changes))
 	for _, c := range w.Changes {
 		written[c.Partition] = &c.Written
@@ -80,8 +79,8 @@ func listUpdateArguments(group int64, c *delivery.Change, isOrdered bool, leases
 }
 
 // queueBesideLedger updates the other tables that a change affects. It must follow the ledger's write, because the
-// statements for waiting rows and new dead letters check the new version. Removing notes or dead letters (c.Revived)
-// needs no such check, because it happens only while the ledger is locked.
+// statements for waiting rows and new dead letters check the new version. Acknowledgements (c.Notes) and dead letters
+// (c.Revived) are removed without that check, because the ledger is then locked.
 func (p *pgStore) queueBesideLedger(batch *pgx.Batch, group int64, c *delivery.Change) {
 	p.queueRemoveNotes(batch, group, c.Partition, c.Notes)
 	p.queueWaiting(batch, group, c)

@@ -10,15 +10,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// On a busy stream, user transactions don't send notifications (see tx_append.go), so some process has to poll for
-// their staged events and move them into the log. One process is enough. The stream's movers therefore form a rotation
-// with a constant ticket, which always picks the same member. That process is also the first to learn of the events, so
-// its own consumers get them without a notification.
+// Users' transactions stage their events in the pending table, and a mover puts them into the log after the commit. On
+// a busy stream, those transactions send no notifications (see tx_append.go), so one process has to poll. Package
+// rotation picks that process, and always picks the same one because the ticket is constant. That process learns of the
+// events first, so its own consumers get them without a notification.
 
 const (
-	// busyTime is how long a mover polls continuously after a notice with IsBusy.
+	// busyTime is how long a mover polls continuously after hearing that the stream is busy.
 	busyTime = 3 * busyNoticeInterval / 2
-	// After that, polling backs off from minMoveBackoff to maxMoveBackoff, and then stops.
+	// On a quiet stream, polling backs off from minMoveBackoff to maxMoveBackoff, and then stops.
 	minMoveBackoff = 20 * time.Millisecond
 	maxMoveBackoff = time.Second
 	longestMove    = 50 * time.Millisecond // longest interval between batched moves; see awaitBatch
@@ -137,7 +137,7 @@ func (m *mover) run() {
 		if result.events > 0 || result.IsBusy || m.isBusy() {
 			backoff = minMoveBackoff
 		}
-		// Stop polling after an error, which a fetch will run into and report.
+		// Stop polling after an error; a fetch will hit the same error and report it.
 		mustPoll = err == nil && backoff <= maxMoveBackoff && m.member.IsFirst(m.ticket)
 		awaitBatch(ctx, began, result.events, longestMove)
 	}

@@ -20,13 +20,13 @@ import (
 const (
 	noticePrefix = "n:"
 	eventsHint   = "e:" // any group may have something to fetch
-	stagedHint   = "p:" // a transaction has staged events; also hard-coded in SQL
+	stagedHint   = "p:" // a transaction has added events to the pending table; also hard-coded in SQL
 )
 
 // maxPayloadBytes is PostgreSQL's limit for a notification.
 const maxPayloadBytes = 7999
 
-// moversName takes the place of a group's name in the reports of a stream's movers. It isn't a valid group name.
+// moversName stands in for a group's name in the reports of movers (mover.go). It isn't a valid group name.
 const moversName = ""
 
 // notice describes changes in one stream. All its counts are numbers of events.
@@ -40,8 +40,8 @@ type notice struct {
 	Due     map[string]int `json:"due,omitempty"`     // other work, such as released events, by group
 	Taken   map[string]int `json:"taken,omitempty"`   // events that the sender fetches itself, by group
 
-	WakesAll bool `json:"all,omitempty"`  // another change, such as new group settings
-	IsBusy   bool `json:"busy,omitempty"` // transactions are staging events without notifying
+	WakesAll bool `json:"all,omitempty"`  // a change that concerns everyone, such as new group settings
+	IsBusy   bool `json:"busy,omitempty"` // transactions are appending without notifying, so poll for their events
 
 	Reports map[string]rotation.Report `json:"reports,omitempty"` // by group
 }
@@ -72,8 +72,8 @@ func (n *notice) countNew(types []string) int {
 	return count
 }
 
-// dropPromises removes the sender's claims to do work itself, for a notice that may come from an unrelated store. What
-// remains can cause a needless fetch, but can't make this process leave its events to the sender.
+// dropPromises removes the sender's promises to fetch events itself, for a notice that may come from an unrelated
+// store. The rest of the notice can at worst cause a needless fetch.
 func (n *notice) dropPromises() {
 	n.Taken = nil
 	for group, report := range n.Reports {
@@ -121,7 +121,7 @@ func (n *notice) listPlainHints() (payloads []string) {
 // listPayloads returns the payloads to send. A notice that is too long is split into several less precise ones.
 func (n *notice) listPayloads() []string {
 	if n.Stream == probeStream {
-		return n.listPlainHints() // a store ignores its own notices, but must hear its own probe
+		return n.listPlainHints() // a store ignores its own notices, but must receive its own test notification
 	}
 	whole := n.encode()
 	if len(whole) <= maxPayloadBytes {

@@ -12,11 +12,10 @@ import (
 )
 
 // PostgreSQL serializes the commits of all transactions that notify, across every database on the server. The store's
-// calls therefore never notify themselves. They hand a notice to a single goroutine, which sends it in a separate
-// transaction, while consumers in the same process get the notice immediately. Only SQL functions and user transactions
-// (see announceCommit) notify directly.
+// calls therefore don't run NOTIFY in their own transactions. They hand the payload, a notice, to a single goroutine,
+// which sends it separately, while consumers in the same process get it immediately. Only SQL functions and user
+// transactions (see announceCommit) notify directly.
 
-// notifier buffers the notices that haven't been sent yet.
 type notifier struct {
 	mu        sync.Mutex
 	isRunning bool
@@ -46,7 +45,7 @@ func (p *pgStore) announce(n *notice) {
 	}
 	n.Taken = w.takeEvents(n)
 	merged := p.sendNotice(n)
-	w.hear(merged) // use the notice that the others will get, so that all agree on who wakes
+	w.hear(merged) // use the notice that other processes will get, so that all agree on which of them wakes
 }
 
 // sendNotice queues a notice for the other processes. The result also counts the events of the unsent notices that it
@@ -100,7 +99,7 @@ func (q *notifier) take() (notices map[string]*notice, merged int) {
 }
 
 // awaitBatch pauses after moving events or sending notices, so that the next batch can fill up. The pause grows with
-// the number of items, so that under load more of them share a transaction and the fetches that follow it.
+// the number of items, so that heavier load leads to larger batches and fewer fetches.
 func awaitBatch(ctx context.Context, began time.Time, items int, longest time.Duration) {
 	const (
 		shortest = 4 * time.Millisecond

@@ -258,7 +258,7 @@ func (s *Store) Close() error {
 // pgStore implements [rheo.Store].
 type pgStore struct {
 	storeparts.Documents
-	ledgers   *delivery.Engine // for groups in ledgers
+	ledgers   *delivery.Engine // for groups in the Ledgers layout
 	pool      *poolConn
 	fetchConn stickySource
 	fetchPool poolConn // uses fetchConn

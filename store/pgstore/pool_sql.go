@@ -96,7 +96,7 @@ func (s sqlPool) connect(ctx context.Context) (*pgx.Conn, error) {
 	return s.connectBeside(ctx, s.db.Stats().Idle)
 }
 
-// connectBeside ties up the given number of pooled connections, and then connects with the settings of the next one.
+// connectBeside checks out borrow pooled connections, and then connects with the settings of the next one.
 func (s sqlPool) connectBeside(ctx context.Context, borrow int) (*pgx.Conn, error) {
 	var config *pgx.ConnConfig
 	var read func(*pgx.Conn) error

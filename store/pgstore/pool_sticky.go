@@ -16,7 +16,7 @@ import (
 const (
 	stickyCheck   = 200 * time.Millisecond // how often to check that the pool can still spare the connection
 	maxStickyIdle = 2 * time.Second
-	maxStickyAge  = time.Minute // so that the pool can apply its own limits
+	maxStickyAge  = time.Minute // so that the pool can enforce its connection lifetime
 )
 
 // stickySource is a [connSource] that keeps one connection between calls, as long as the pool has others to spare.

@@ -16,7 +16,7 @@ import (
 
 // A query runs one statement per partition, or a single statement if it sorts by time. query_where.go translates the
 // conditions as far as SQL can express them, and Go checks each returned event again. If that leaves the page short,
-// the query continues reading. Groups in ledgers also use readSpans for their filters (see selectRanges).
+// the query continues reading. selectRanges also uses readSpans, to evaluate a group's filter.
 
 // Read implements [rheo.Store].
 func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.Event, err error) {
@@ -77,7 +77,6 @@ func readPage(stream string, into *[]rheo.Event, size *storekit.PageSize) func(p
 	})
 }
 
-// query is the state of a running query.
 type query struct {
 	storekit.QueryPlan
 	db     *pgStore
@@ -176,7 +175,6 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 	return found, err
 }
 
-// chooseSpanSource returns the SELECT and FROM clauses for reading a span.
 func (q *query) chooseSpanSource(w *where, s span) string {
 	if q.ids == nil && q.omitsPayloads {
 		return q.db.sql("query_without_payload")
@@ -218,7 +216,6 @@ func (q *query) queueStatement(batch *pgx.Batch, from string, w *where, order st
 	return batch.Queue(statement, w.arguments...)
 }
 
-// byTime fills the page in timestamp order.
 func (q *query) byTime(ctx context.Context) error {
 	order := "e.ts, e.partition, e.sequence"
 	follows := ">"

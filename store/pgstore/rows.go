@@ -11,12 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file routes a consumer group's calls to the code for its layout.
+// This file routes a consumer group's calls to the code for its layout, the format in which it stores its progress.
 //
-//   - Rows: the logic is in sql/functions/rows, and the rows_*.go files only pass requests to it. See
-//     docs/design/postgres.md.
-//   - Ledgers: the ledger_*.go files. Groups created by earlier releases use ledgers until an operator switches them
-//     (switch.go).
+//   - Rows, one per unfinished event: the logic is in sql/functions/rows, and the rows_*.go files only pass requests to
+//     it. See docs/design/postgres.md.
+//   - Ledgers, one encoded value per partition: the ledger_*.go files. Groups created by earlier releases use ledgers
+//     until an operator switches them (switch.go).
 //
 // A process caches the layout, but a switch can happen at any time, so every call that depends on the layout should go
 // through withProgress. The exceptions are txStore.Settle and commitStatements, which run in the user's transaction and
@@ -25,7 +25,7 @@ import (
 // errSwitched means that a group is gone or no longer has the cached layout. The call changed nothing.
 var errSwitched = fmt.Errorf("%w: the group is being switched between ledgers and rows; try again", rheo.ErrUnavailable)
 
-// codeInRows is the SQLSTATE with which the trigger guard_stand_in refuses a write to the ledger of a group in rows.
+// codeInRows is the SQLSTATE that the trigger guard_stand_in raises for a ledger write to a group that uses rows.
 const codeInRows = "P0R01"
 
 // withProgress calls inRows or onLedgers, depending on the group's layout. If the error shows that the cached group is

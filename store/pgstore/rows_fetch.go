@@ -15,7 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Fetch for groups in rows. It only builds the request and turns the reply into deliveries. The
+// This file implements Fetch for the [Rows] layout. It only builds the request and turns the reply into deliveries. The
 // server chooses the events, starting in sql/functions/rows/lease_events.sql.
 //
 // A fetch is one round trip with two transactions. In the first, lease_events locks the group's cursor and leases
@@ -31,7 +31,7 @@ type fetchRequest struct {
 	Now         *int64        `json:"now,omitempty"` // only in tests
 	MaxEvents   int           `json:"max_events"`
 	ForSuspect  bool          `json:"for_suspect"`   // lease only a possible poison message
-	IsOpenFirst bool          `json:"is_open_first"` // don't reserve a share for new events
+	IsOpenFirst bool          `json:"is_open_first"` // don't reserve part of the fetch for new events
 	Ordering    rheo.Ordering `json:"ordering"`
 	MaxPerKey   int           `json:"max_per_key,omitempty"`
 	MaxAttempts int           `json:"max_attempts,omitempty"`
@@ -53,7 +53,7 @@ type rowsFetch struct {
 	isInRows  bool    // false if the group is gone or has been switched to ledgers
 	newConfig *string // set if the settings have changed, in which case nothing was leased
 	newHash   *int64
-	hasStaged bool  // the stream has staged events that aren't in the log yet
+	hasStaged bool  // users' transactions have committed events that aren't in the log yet
 	leftOver  int64 // roughly how many events remain for other fetches
 	leases    int   // how many events the server leased
 	leased    leasedEvents
@@ -91,8 +91,8 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fe
 	return deliveries[:f.leased.withinLimit], f.report, nil
 }
 
-// moveStaged gets the stream's staged events moved into the log. If the fetch found nothing, it may also wait for the
-// move and fetch again.
+// moveStaged starts moving the events of committed user transactions into the log. If the fetch found nothing, it may
+// also wait for them and fetch again.
 func (g *rowsGroup) moveStaged(ctx context.Context, f *rowsFetch) error {
 	s := g.group.stream
 	if f.hasFound() {
@@ -153,7 +153,7 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 
 func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	partitions := f.plan.Order(g.fetches.Add(1))
-	// Read the known ends before the call, so that a concurrent fetch can't make the log appear to shrink.
+	// Read the last known sequences before the call, so that a concurrent fetch can't make the log appear to shrink.
 	knownEnds := make([]int64, len(g.ends))
 	for _, partition := range partitions {
 		knownEnds[partition] = g.ends[partition].Load()
@@ -161,7 +161,7 @@ func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	s := g.group.stream
 	request := encodeJSON(f.newRequest(s.id, g.clock.NowParameter()))
 	stagedIn := &s.id
-	if g.isMoverPolling(s.name) { // the mover will announce any staged events, so don't check for them
+	if g.isMoverPolling(s.name) { // another poller will announce events from transactions, so don't check for them
 		stagedIn = nil
 	}
 	batch.Queue(g.sql("rows/fetch"), g.group.id, partitions, f.config.hash, request,
@@ -221,12 +221,11 @@ func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
 }
 
 // leaveHidden handles a fetch that leased more events than it could read. This happens when an erasure or replay ends a
-// lease between the fetch's two transactions, which can make fetched_events miss the whole run of consecutive leases
-// around it. The unread events are left for the next fetch to release, and the consumer is told to fetch again
-// immediately.
+// lease between the fetch's two transactions, which can make fetched_events miss the neighbouring leases too. The
+// consumer is told to fetch again immediately, and that fetch releases the unread events.
 func (g *rowsGroup) leaveHidden(f *rowsFetch) {
 	if f.config.Ordering == rheo.OrderingKey || f.config.Ordering == rheo.OrderingPartition {
-		f.leased = leasedEvents{} // the events that were read could overtake the hidden ones
+		f.leased = leasedEvents{} // the events that were read could overtake the unread ones
 	}
 	g.noteUnreturned(f.plan, f.leased.events)
 	f.report.Skipped++ // nothing was skipped, but this triggers the next fetch

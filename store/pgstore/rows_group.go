@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// rowsGroup is what a process caches about a group in rows. It can be dropped at any time, because the server has the
-// progress and tells a fetch when the settings have changed. Calls share it without a lock, so every mutable field must
-// be safe for concurrent use.
+// rowsGroup is what a process caches about a group in the [Rows] layout. It can be dropped at any time, because the
+// server has the progress and tells a fetch when the settings have changed. Calls share it without a lock, so every
+// mutable field must be safe for concurrent use.
 type rowsGroup struct {
 	*pgStore
 	group *group

@@ -56,8 +56,8 @@ func (l *leasedEvents) hasSurplus() bool { return l.withinLimit < len(l.events) 
 
 // listDeliveries returns a delivery for each event in order, including the surplus. There must be at least one event.
 func (l *leasedEvents) listDeliveries(plan *storekit.Fetch, r *store.FetchRequest) []*rheo.Delivery {
-	// The plan derives each lease's expiry from the time of the fetch, so work that time out from the expiry, which is
-	// the same for all leases.
+	// plan computes each expiry as the fetch's time plus the lease duration, so work backwards from the server's
+	// expiry, which is the same for all leases.
 	expires := time.UnixMicro(l.events[0].state.expires)
 	plan.SetNow(expires.Add(-r.LeaseDuration.Truncate(time.Microsecond)))
 

@@ -16,7 +16,7 @@ import (
 // partition and sequence, because all calls lock in that order to avoid deadlocks. The server returns only the leases
 // that it refuses. leaseList does the sorting, and maps the refusals back to the order of the request.
 
-// leaseKey identifies a lease within its group. Both layouts' tx_ack.sql rely on its JSON names.
+// leaseKey identifies a lease within its group. Claim is the fencing token. Both tx_ack.sql files use the JSON names.
 type leaseKey struct {
 	Partition int   `json:"partition"`
 	Sequence  int64 `json:"sequence"`
@@ -27,7 +27,6 @@ func (a leaseKey) compare(b leaseKey) int {
 	return cmp.Or(a.Partition-b.Partition, cmp.Compare(a.Sequence, b.Sequence), cmp.Compare(a.Claim, b.Claim))
 }
 
-// leaseItem is a lease together with its index in the request.
 type leaseItem struct {
 	leaseKey
 	index int

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file lists and counts the open events of a group in rows. Its types must match the results of open_events.sql
-// and count_open.sql in sql/functions/rows.
+// This file lists and counts a group's open events, which it has reached but not finished, in the [Rows] layout. Its
+// types must match the results of open_events.sql and count_open.sql in sql/functions/rows.
 
 // openEvent is a row from the SQL function open_events.
 type openEvent struct {
@@ -22,7 +22,7 @@ type openEvent struct {
 	Claim            *int64 // the lease's fencing token, or nil if the event is queued
 	Until            int64  // the lease's expiry or the event's due time; 0 means due now
 	IsGivenUp        bool   // an operator has asked to dead-letter the event once its lease ends
-	Strikes          int    // added when leases expire, to find poison messages
+	Strikes          int    // grows when leases expire, to detect poison messages
 	IsHeld           bool   // deferred by the circuit breaker
 	Now              int64  // the database's time; like Until, in microseconds since 1970
 }
@@ -40,7 +40,7 @@ func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]
 	var open []openEvent
 	var hadNoCursor, hasNoCursor bool // the group is gone or has been switched to ledgers
 	err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		// Check both before and after the read, because a switch in between would make the page look empty.
+		// Check the layout before and after the read, because a switch in between would make the page look empty.
 		g.queueCheck(batch, &hadNoCursor)
 		g.queueOpenEvents(batch, g.group.id, position{r.AfterPartition, r.AfterSequence}, g.group.stream.partitions-1, r.Limit, &open)
 		g.queueCheck(batch, &hasNoCursor)
@@ -80,7 +80,7 @@ type rowsCounts struct {
 }
 
 // describePartition returns the group's progress in a partition whose log runs from first to last. Keep it consistent
-// with the lag view, which computes the same counts, and with sql/groups.sql, which finds the event after the frontier.
+// with the lag view, which computes the same counts, and with sql/groups.sql, which finds the oldest unfinished event.
 func (c *rowsCounts) describePartition(partition int, first, last int64) rheo.PartitionInfo {
 	reached := max(c.Cursor, first-1) // the next fetch will skip any events that were trimmed
 	frontier := reached               // every event up to the frontier is finished

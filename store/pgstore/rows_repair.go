@@ -15,7 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Seek and repairs, such as replays and redrives, for groups in rows. The rules are in
+// This file implements Seek and repairs, such as replays and redrives, for the [Rows] layout. The rules are in
 // repair_events.sql, reopen_queues.sql and seek_cursor.sql in sql/functions/rows.
 //
 // A repair works in steps of 1,000 events per partition, so that fetches can continue in between. A large repair is
@@ -23,15 +23,14 @@ import (
 // in ascending order, which is the lock order.
 //
 // Two repairs can be restricted to certain keys: Wake, which ends delays set by a circuit breaker, and OpenKeys, which
-// ends the wait of keys that a limit has postponed.
+// resumes keys that a limit has postponed.
 
 var repairActions = []store.RepairAction{
 	store.Replay, store.Redrive, store.Discard, store.RetryNow, store.Wake, store.GiveUp, store.GiveUpInFlight, store.OpenKeys,
 }
 
-// repairStep is the result of one repair step in one partition.
 type repairStep struct {
-	changed *int64 // number of events, or of keys for OpenKeys; nil if the group is gone or in ledgers
+	changed *int64 // number of events, or of keys for OpenKeys; nil if the group is gone or uses ledgers
 	next    *int64 // where the next step starts, or nil if nothing is left
 }
 
@@ -72,7 +71,7 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 	steps := make([]repairStep, len(partitions))
 	var hasNoCursor bool
 	err = g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		if r.Action == store.Replay { // the other actions need only events that a trim retains anyway
+		if r.Action == store.Replay { // only a replay can need events that a trim would delete
 			g.queueAwaitTrim(batch, g.group.stream)
 		}
 		g.queueCheck(batch, &hasNoCursor)
@@ -97,9 +96,8 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 	return changed, nil
 }
 
-// queueRepair queues one step. The ranges normally contain sequences. [store.OpenKeys] pages through keys by the time
-// until which they are postponed, and uses From for that time: by default 1 in the first step, and afterwards whatever
-// the previous step returned.
+// queueRepair queues one step. The ranges normally contain sequences, but [store.OpenKeys] pages through keys by the
+// time at which they resume. From then holds that time, which starts at 1 by default.
 func (g *rowsGroup) queueRepair(batch *pgx.Batch, action store.RepairAction, partition int, ranges []store.Range, keys []string) *pgx.QueuedQuery {
 	now := g.clock.NowParameter()
 	if action == store.OpenKeys && len(ranges) > 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Settle and Renew for groups in rows. The rules are in settle_events.sql and renew_leases.sql in
-// sql/functions/rows. Each call is one round trip with one statement per partition, whose array arguments have one
+// This file implements Settle and Renew for the [Rows] layout. The rules are in settle_events.sql and renew_leases.sql
+// in sql/functions/rows. Each call is one round trip with one statement per partition, whose array arguments have one
 // element per lease, in the lock order that sortLeases establishes.
 //
 // Settle must not return until its outcomes are durable. However, every outcome except an acknowledgement locks the
@@ -50,8 +50,8 @@ func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) 
 	return list.settleResults(), nil
 }
 
-// listAfters returns each item's [store.Settlement].After, the event that must be finished first, or nil if no item has
-// one. A release ignores After unless it sets Continues, which saves a handler's partial progress.
+// listAfters returns, for each item, the event that must be finished first ([store.Settlement].After), or nil if no
+// item has one. A release ignores After unless it saves a handler's partial progress (Continues).
 func listAfters(settlements []store.Settlement, items []leaseItem) (afters []int64) {
 	for i, item := range items {
 		s := &settlements[item.index]

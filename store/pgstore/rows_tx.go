@@ -31,8 +31,8 @@ type noteAckRow struct {
 	After int64 `json:"after"`
 }
 
-// noteInRows inserts acknowledgement notes in the user's transaction, and returns a result per settlement. If the group
-// uses ledgers, it inserts nothing and inRows is false.
+// noteInRows records the acknowledgements in the user's transaction, and returns a result per settlement. If the group
+// uses ledgers, it records nothing and inRows is false.
 func (t *txStore) noteInRows(ctx context.Context, r store.SettleRequest) (results []error, inRows bool, err error) {
 	// The stream isn't looked up here, so allow any partition below MaxPartitions.
 	list := sortLeases(len(r.Settlements), store.MaxPartitions, func(i int) *store.Lease { return &r.Settlements[i].Lease })
@@ -46,8 +46,7 @@ func (t *txStore) noteInRows(ctx context.Context, r store.SettleRequest) (result
 		var problem string
 		exists = true
 		err := row.Scan(&inRows, &key.Partition, &key.Sequence, &key.Claim, &problem)
-		// There is one row per refused lease. If none was refused, there is one row with a zero key, which refuse
-		// ignores.
+		// The statement returns one row per refused lease, or else one row with a zero key, which list.refuse ignores.
 		list.refuse(key, problem)
 		return err
 	})

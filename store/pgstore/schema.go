@@ -63,8 +63,8 @@ type migration struct {
 	transactions []string // for an upgrade; the last transaction records the version
 }
 
-// firstArranged is the first migration whose statements schema_locks.go rearranges, and which grants its new functions
-// to existing roles. Some earlier migrations rebuild tables, so their statements must stay in order.
+// firstArranged is the first migration that splitIntoTransactions may reorder, and that grants its new functions to
+// existing roles. Some earlier migrations rebuild tables, so their statements must stay in order.
 const firstArranged = 24
 
 // allMigrations returns all migrations in order. Callers must not modify the result.
@@ -95,7 +95,6 @@ var allMigrations = sync.OnceValue(func() (all []migration) {
 	return all
 })
 
-// fillMigration fills the configured names into a migration's SQL.
 func (n names) fillMigration(m migration, sql string) string {
 	if m.version == 1 {
 		return n.createMigrationsTable() + "\n" + n.fillNames(sql)
@@ -220,7 +219,6 @@ func missingMigrationError(name string) error {
 	return fmt.Errorf("%w: the schema lacks the migration %s; call EnsureSchema or run rheo migrate", rheo.ErrRefused, name)
 }
 
-// queryRower is a connection or a transaction.
 type queryRower interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
@@ -242,8 +240,8 @@ func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err e
 
 func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state schemaState, err error) {
 	var current storekit.SchemaVersion
-	// Check this before the versions. In the other order, a concurrent installation could look like tables whose
-	// versions were lost.
+	// Look for the tables before reading the migration versions. Otherwise a concurrent installation could look like a
+	// schema that has lost its versions.
 	hasTables, err := p.relationExists(ctx, q, "streams")
 	if err != nil {
 		return state, err

@@ -162,7 +162,6 @@ func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttem
 	return nil
 }
 
-// selectLastingHolders returns the holders that still have their locks.
 func (p *pgStore) selectLastingHolders(ctx context.Context, tx pgx.Tx, holders []lockHolder) ([]lockHolder, error) {
 	present, err := p.readLockHolders(ctx, tx)
 	return slices.DeleteFunc(present, func(h lockHolder) bool {

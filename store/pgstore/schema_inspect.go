@@ -51,7 +51,6 @@ type defect struct {
 // defectRow is a row from one of the sql/inspect_*.sql statements. Each Kind needs a case in describeDefect.
 type defectRow struct{ Kind, Object, Detail string }
 
-// rowsQuerier is a connection or a transaction.
 type rowsQuerier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
@@ -127,7 +126,6 @@ func (p *pgStore) checkFunctions(ctx context.Context) error {
 	})
 }
 
-// repairSchema repairs the defects that it can, and logs the others.
 func (p *pgStore) repairSchema(ctx context.Context) error {
 	found, err := p.readDefects(ctx)
 	if err != nil {

@@ -24,8 +24,8 @@ var (
 	attachToTable = regexp.MustCompile(`(?m)^ *CREATE [A-Z ]*(?:TRIGGER|INDEX) .*? ON \{(\w+)\}`)
 )
 
-// splitIntoTransactions returns the SQL for each of a migration's transactions. All but the last are idempotent. older
-// lists the objects that exist before the migration.
+// splitIntoTransactions returns the SQL for each of a migration's transactions. All but the last are idempotent. The
+// older argument lists the objects that exist before the migration.
 func splitIntoTransactions(text string, older []string) (transactions []string) {
 	columns := addColumn.FindAllStringSubmatch(text, -1)
 	if len(columns) == 0 && !replaceKey.MatchString(text) {

@@ -38,9 +38,9 @@ func listCreated(migration string, known map[string]bool) (created []string) {
 	return created
 }
 
-// revokeFromWebRoles returns a statement to append to a migration, so that web roles don't get access to its new
-// objects by accident. Older objects are left alone, because an application may rely on their privileges;
-// [Store.Inspect] reports those instead.
+// revokeFromWebRoles returns a statement to append to a migration, so that the roles of HTTP APIs such as PostgREST
+// don't get access to its new objects by accident. Older objects are left alone, because an application may rely on
+// their privileges; [Store.Inspect] reports those instead.
 func revokeFromWebRoles(created []string) string {
 	if len(created) == 0 {
 		return ""

@@ -86,7 +86,6 @@ func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error 
 	})
 }
 
-// blockColumns holds blocks as one slice per column.
 type blockColumns struct {
 	partitions    []int
 	firsts, lasts []int64

@@ -24,10 +24,10 @@ type stream struct {
 	partitions int
 	indexKeys  bool
 
-	mover        *storekit.Mover // for calls that need the staged events in the log
+	mover        *storekit.Mover // moves events from users' transactions into the log
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
-	appended     []atomic.Int64                    // see [delivery.Options]
+	appended     []atomic.Int64                    // the last sequence that this process appended, by partition
 	// checkDuplicatesFirst counts down the upcoming appends that should check for duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
 	nextKept             atomic.Pointer[position] // where removeKept continues
@@ -75,15 +75,14 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 	}
 }
 
-// decodeStreamConfig decodes a stream's document. The number of partitions is passed separately, because it is the only
-// setting that older versions stored.
+// decodeStreamConfig decodes a stream's JSON settings. The number of partitions is passed separately, because it is the
+// only setting that older versions stored.
 func decodeStreamConfig(encoded []byte, partitions int) (settings.Stream, error) {
 	config, err := settings.DecodeStream(string(encoded))
 	config.Partitions = partitions
 	return config, err
 }
 
-// findStream returns a stream from the cache or the database.
 func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) {
 	if err := p.begin(ctx); err != nil {
 		return nil, err
@@ -187,8 +186,8 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	return infos, err
 }
 
-// readStreamInfos returns a callback that collects the rows of streams.sql in *infos, and the names of streams with
-// staged events in *staged.
+// readStreamInfos returns a callback that collects the rows of streams.sql in *infos. *staged gets the streams with
+// committed events that aren't in the log yet.
 func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) error {
 	*infos = nil
 	*staged = nil

@@ -13,15 +13,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A switch releases all leases before it copies, just as their consumers would. A handler's transaction then fails
-// immediately instead of waiting for the copy.
+// Before a layout switch copies a group's progress, it releases all leases, just as their consumers would. A handler's
+// transaction then fails immediately instead of waiting for the copy.
 //
 // However, the handler may keep running until its lease would have expired, and the store no longer counts it. With
 // MaxPerKey 2, a key could end up with four handlers. A group with an ordering or concurrency limit therefore stays
 // paused until then. Most handlers finish long before their lease expires, so the switch first waits briefly for them,
 // which usually avoids the longer pause.
 
-// endLeases releases the leases of a paused group.
 func (c *conversion) endLeases(ctx context.Context, pause *switchPause) error {
 	leases, err := c.listLeases(ctx)
 	if err != nil {
@@ -94,7 +93,7 @@ func (c *conversion) listLeases(ctx context.Context) (leases []store.Lease, err 
 	if err := c.checkLayout(); err != nil {
 		return nil, err
 	}
-	for _, row := range c.ledgers.Rows { // for a group in rows, these are stand-ins without leases
+	for _, row := range c.ledgers.Rows { // in the row layout, these ledgers are placeholders without leases
 		l, err := storekit.DecodeLedger(row.Encoded, row.Cursor, row.Partition)
 		if err != nil {
 			return nil, err

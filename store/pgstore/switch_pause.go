@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A group must not receive events while it is being switched. The switch uses an ordinary pause, which every release
-// obeys. The pause expires unless it is renewed, so the group resumes if the switch is killed. The switch never
+// A group must not receive events while its layout is being switched. The switch uses an ordinary pause, which every
+// release obeys. The pause expires unless it is renewed, so the group resumes if the switch is killed. The switch never
 // shortens an operator's pause, and restores it afterwards if it had to be extended.
 
 // switchPauseTime is how long the pause lasts without a renewal.

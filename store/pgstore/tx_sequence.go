@@ -51,8 +51,7 @@ func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Bat
 	return err
 }
 
-// newCallMover returns a mover that runs only during calls, because it has no watchers. Background moves are left to
-// mover.go.
+// newCallMover returns a mover that runs only when a call needs it. Background moves are left to mover.go.
 func (p *pgStore) newCallMover(s *stream) *storekit.Mover {
 	return storekit.NewMover(&p.life, new(storekit.Hub), func(ctx context.Context, wait bool) (storekit.Moved, error) {
 		if !wait && p.isMoverPolling(s.name) {
@@ -71,8 +70,8 @@ type moved struct {
 	events int
 }
 
-// moveStaged moves one batch of staged events into the log. The move is idempotent, so it uses the reading intent.
-// IsBusy in the result means that the move couldn't run, and is unrelated to notice.IsBusy.
+// moveStaged moves one batch of staged events into the log. The move is idempotent, so its errors are treated like
+// those of a read. IsBusy in the result means that the move couldn't run, and is unrelated to notice.IsBusy.
 func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, error) {
 	var types []string // one per moved event
 	var last, newest *int64

@@ -88,8 +88,8 @@ func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeCon
 	return conn, func() { closeInBackground(&p.life, conn) }, nil
 }
 
-// hear delivers a notification to the watchers that it concerns. A notice is followed by plain hints that repeat it for
-// earlier releases, so hear returns those hints, and skips them when they are passed back in repeats. This relies on
+// hear delivers a notification to the watchers that it concerns. Each JSON notice is followed by plain-text copies for
+// earlier releases. hear returns those payloads, so that the next call can skip them as repeats. This relies on
 // PostgreSQL delivering a transaction's notifications in order, with no others in between.
 func (p *pgStore) hear(notification *pgconn.Notification, repeats []string) []string {
 	payload := notification.Payload
@@ -115,7 +115,7 @@ func (p *pgStore) hear(notification *pgconn.Notification, repeats []string) []st
 func (p *pgStore) hearPlainHint(payload string) {
 	stream, isStaged := strings.CutPrefix(payload, stagedHint)
 	if !isStaged {
-		stream = strings.TrimPrefix(payload, eventsHint) // a bare stream name means the same
+		stream = strings.TrimPrefix(payload, eventsHint) // a payload without a prefix also announces events
 	}
 	w := p.watches.find(stream)
 	switch {
@@ -139,7 +139,7 @@ func (p *pgStore) findChannel(ctx context.Context) (channel string, err error) {
 // listenStatement listens on the store's own channel, and on the one that earlier releases notify.
 func (p *pgStore) listenStatement(channel string) string {
 	listen := "LISTEN " + pgx.Identifier{p.names.sharedChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize()
-	// Check for a former primary, where no notification would ever arrive.
+	// Fail on a former primary, where no notification would ever arrive.
 	return p.sql("check_primary") + "; " + listen
 }
 

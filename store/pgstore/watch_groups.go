@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A group should pay only for the events that it wants, so a notice wakes its consumers only for the types in its
-// filter. The cursor still has to skip the other events, or the lag would grow and they could never be trimmed. One
-// process skips them with a single fetch, after a delay of up to a second.
+// A group should pay only for the events that it wants, so a notice (a notification's payload) wakes its consumers only
+// for the types in its filter. The cursor still has to skip the other events, or the lag would grow and they could
+// never be trimmed. One process skips them with a single fetch, after a delay of up to a second.
 
 // groupWatch exists while a group has consumers or receivers in this process.
 type groupWatch struct {
@@ -88,14 +88,13 @@ func (g *groupWatch) useTypes(types []string) {
 	g.types = types
 }
 
-// fetchOutcome is what a groupWatch needs to know about a finished fetch.
 type fetchOutcome struct {
 	leased int
 	left   int      // roughly how many events another fetch would find
 	types  []string // the stored filter's types
 }
 
-// watchFetch tells the group's rotation that a fetch is starting. Call end when the fetch returns.
+// watchFetch tells package rotation, which picks the processes to wake, that a fetch is starting. Call end afterwards.
 func (p *pgStore) watchFetch(r *store.FetchRequest) (end func(fetchOutcome, *store.FetchReport, error)) {
 	g := p.watches.findGroup(r.Stream, r.Group)
 	if g == nil || r.Alone {

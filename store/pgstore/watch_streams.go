@@ -10,8 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file delivers notices to the watchers in this process. Readers such as Tail wake for every notice that brings
-// work to their stream. A group's consumers and the mover wake only when package rotation picks this process.
+// This file delivers notifications to the readers and consumers in this process that are watching a stream. Readers
+// such as Tail wake whenever their stream has work. A group's consumers and the mover (mover.go) wake only when package
+// rotation picks this process.
 
 // watches holds the streams that have watchers. The zero value is ready to use.
 type watches struct {
