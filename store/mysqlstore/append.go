@@ -13,9 +13,9 @@ import (
 // Sequence numbers must have no gaps, so an append locks its partitions' rows until it commits. append_write.go
 // contains that write, and this file decides what happens around it.
 //
-// The first attempt is optimistic: it assumes that no ID is a duplicate, and that no committed transaction has staged
-// events that must enter the log first. If either assumption is wrong, the attempt fails, and the append handles the
-// cause and retries. The next 32 appends then check before they write.
+// The first attempt is optimistic: it assumes that no ID is a duplicate, and that there are no staged events, which
+// users' transactions have committed and which must enter the log first. If either assumption is wrong, the append
+// handles the cause and retries, and the next 32 appends check before they write.
 
 // appendCall is one Append call, or several that were combined into one transaction.
 type appendCall struct {
@@ -93,7 +93,7 @@ func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCal
 	return s.appends
 }
 
-// appendCalls appends the events of all calls in one transaction. A call with expected sequences must run alone.
+// appendCalls appends the events of all calls in one transaction. A conditional append must be the only call.
 func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*appendCall) error {
 	all := &appendCall{request: calls[0].request}
 	for _, c := range calls {
@@ -117,9 +117,9 @@ func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*append
 	return nil
 }
 
-// chooseForm decides whether to send an append as a script. A script costs the server about 20% more per event, which
-// in a large append outweighs the saved round trips. Large appends therefore go one statement at a time, as long as the
-// stream appears to have no other writer that would wait for the lock.
+// chooseForm decides whether to send an append as a script, in one round trip. A script costs the server about 20% more
+// per event, which in a large append outweighs the saved round trips. Large appends therefore go one statement at a
+// time, as long as the stream appears to have no other writer that would wait for the lock.
 func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (scriptForm, error) {
 	const (
 		large      = 16 << 10
@@ -131,11 +131,10 @@ func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (
 	return m.findScriptForm(ctx)
 }
 
-// cautiousAppends is how many appends check for staged events or duplicates up front after one append has run into
-// some, since the workload is likely to produce more.
+// cautiousAppends is how many appends check up front after one has run into staged events or duplicates, since the
+// workload is likely to produce more.
 const cautiousAppends = 32
 
-// appendAfterStaged appends the events after any that committed transactions have staged.
 func (m *mysqlStore) appendAfterStaged(ctx context.Context, s *stream, c *appendCall) error {
 	// Large events skip the optimistic attempt, because they are too expensive to send twice.
 	c.failsIfStaged = s.moveStagedFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes

@@ -14,12 +14,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// New events are written to the log in one of two ways. writeAtOnce sends the whole transaction as a script, so that
-// the partition lock isn't held across the network. The server then has to assign the sequence numbers: it saves the
-// partition's last sequence in a variable, and inserts the events at that value + 1, + 2 and so on. writeOneByOne
-// serves pools that don't accept scripts, and some large appends (see chooseForm).
+// New events are written to the log in one of two ways. writeAtOnce sends the whole transaction in one round trip, as a
+// script, so that the partition lock isn't held across the network. The server then has to assign the sequence numbers:
+// it saves the partition's last sequence in a variable, and inserts the events at that value + 1, + 2 and so on.
+// writeOneByOne serves pools that don't accept scripts, and some large appends (see chooseForm).
 //
-// Staged events take a third path, listMoves, which must fill the same tables and columns.
+// Events from users' transactions take a third path, listMoves, which must fill the same tables and columns.
 
 // maxScriptBytes limits the size of the events in one script, because sending them takes six times as much memory.
 const maxScriptBytes = 7 << 20
@@ -75,13 +75,12 @@ func (c *appendCall) level() isolation {
 	return anyLevel
 }
 
-// newLock returns a step that locks the partitions against other appends. The option is empty or SKIP LOCKED, in which
-// case ErrNoStream can also mean that another transaction holds the lock.
+// newLock returns a step that locks the partitions against other appends. The option is empty or SKIP LOCKED. With SKIP
+// LOCKED, ErrNoStream can also mean that another transaction holds the lock.
 func (m *mysqlStore) newLock(s *stream, partitions []int, option string) step {
 	return newCheck(m.newStatement("locked-partitions", s.id, commaList(partitions), newClause(option)), len(partitions), storekit.ErrNoStream)
 }
 
-// listChecks returns the steps that run between the lock and the insert.
 func (m *mysqlStore) listChecks(s *stream, c *appendCall, added []*rheo.Event) []step {
 	steps := slices.Clone(c.steps)
 	if len(c.request.Expected) == 0 {

@@ -30,7 +30,7 @@ type session struct {
 	inTransaction  bool
 	usesParameters bool
 	spareBytes     int    // the margin that each statement must leave below the server's size limit
-	tag            string // see killAbandoned
+	tag            string // the SQL comment by which killAbandoned finds a statement
 	isBroken       bool   // the connection must not return to the pool
 }
 
@@ -219,7 +219,6 @@ func (m *mysqlStore) withConn(ctx context.Context, tag string, run func(*session
 	return m.useConn(ctx, conn, tag, run)
 }
 
-// useConn calls run and then returns conn to the pool.
 func (m *mysqlStore) useConn(ctx context.Context, conn *sql.Conn, tag string, run func(*session) error) error {
 	defer func() { _ = conn.Close() }() // fails only if already closed
 	q := &session{store: m, conn: conn, tag: tag}
@@ -270,7 +269,7 @@ func (m *mysqlStore) runTransaction(ctx context.Context, level isolation, run fu
 	})
 }
 
-// runTransaction makes a single attempt on this connection. The run function may commit by sending a script.
+// runTransaction makes a single attempt on this connection. The run function may commit by itself, with sendScript.
 func (q *session) runTransaction(ctx context.Context, level isolation, run func() error) error {
 	err := q.beginTransaction(ctx, level)
 	if err == nil {
@@ -279,7 +278,7 @@ func (q *session) runTransaction(ctx context.Context, level isolation, run func(
 	return q.endTransaction(ctx, err)
 }
 
-// endTransaction rolls back if err is not nil. Otherwise it commits, unless a script already has.
+// endTransaction rolls back if err is not nil. Otherwise it commits, unless sendScript already has.
 func (q *session) endTransaction(ctx context.Context, err error) error {
 	if err == nil && q.inTransaction {
 		err = q.execPlain(ctx, "commit", writing)

@@ -156,8 +156,7 @@ func (m *mysqlStore) saveLetterCount(ctx context.Context, r *progressRow) error 
 	})
 }
 
-// removeDeadLetters deletes the dead letters in each change's Revived ranges, along with the saved counts that this
-// makes stale.
+// removeDeadLetters deletes the dead letters in each change's Revived ranges, and the saved counts that become stale.
 func (g *group) removeDeadLetters(ctx context.Context, q *session, changes []*delivery.Change) error {
 	revived := make(map[int][]store.Range)
 	for _, c := range changes {

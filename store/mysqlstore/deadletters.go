@@ -14,7 +14,6 @@ import (
 // A dead letter's row has only the group, the event's position, the attempts and the reason. The event itself is read
 // separately, from the log or, once it has been trimmed, from its retained copy.
 
-// listNewLetters returns the statements that add a dead letter for each rejected event.
 func (g *group) listNewLetters(m *mysqlStore, changes []*delivery.Change) []step {
 	var rows []clause
 	for _, c := range changes {

@@ -118,7 +118,7 @@ func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 	if err := m.removeRows(ctx, ids, steps); err != nil {
 		return err
 	}
-	// A user's transaction can commit staged events after their stream has been deleted.
+	// A user's transaction can commit events after their stream has been deleted.
 	arrivals, err := queryRows(ctx, m.pool, scanNumber, "staged-without-stream", storekit.MaxMovedEvents)
 	if err != nil || len(arrivals) == 0 {
 		return err

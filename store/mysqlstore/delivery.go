@@ -13,9 +13,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Package delivery decides what fetches, renewals and settlements do, and this file connects it to the store and reads
-// ledgers without locks. delivery_lock.go locks ledgers, delivery_write.go writes them, and delivery_events.go reads
-// events.
+// Package delivery decides how fetches, renewals and settlements change a ledger, the row with a group's progress in
+// one partition. This file connects it to the store and reads ledgers without locks. delivery_lock.go locks ledgers,
+// delivery_write.go writes them, and delivery_events.go reads events.
 //
 // A single statement, due-ledgers, returns the ledgers along with the time, the group's configuration and the log's
 // bounds. Idle consumers run it constantly, so extend that statement instead of sending a second one. TestRoundTrips
@@ -71,7 +71,7 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 	return s, err
 }
 
-// loadLedgers is Load without the acknowledgements in lease rows.
+// loadLedgers is like Load, but omits the acknowledgements that transactions have recorded outside the ledgers.
 func (g *groupStorage) loadLedgers(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	m := g.session.store
 	condition := newClause("TRUE")
@@ -86,7 +86,7 @@ func (g *groupStorage) loadLedgers(ctx context.Context, q *delivery.Query) (deli
 	if err != nil || !hasStaged {
 		return s, err
 	}
-	// Committed transactions have staged events (tx_sequence.go). Move them into the log so that this fetch finds them.
+	// Move the events of committed transactions into the log (tx_sequence.go), so that this fetch finds them.
 	needsNewRead, err := g.stream.mover.MoveForRead(store.AllowPending(ctx))
 	if err != nil || !needsNewRead {
 		return s, err
@@ -124,8 +124,8 @@ func scanSnapshotRow(rows *sql.Rows, r *snapshotRow) error {
 func (g *group) querySnapshot(
 	m *mysqlStore, q *delivery.Query, condition clause, maxBytes int, query func(clause) ([]snapshotRow, error),
 ) (s delivery.Snapshot, hasStaged bool, err error) {
-	// If the cursors advance without this process's help, other processes are fetching, and this one needn't react to
-	// every notification.
+	// The sum of the cursors shows whether other processes are fetching, in which case this one needn't react to every
+	// notification.
 	fetchesWholeGroup := q.Due != nil && len(q.Partitions) == g.stream.partitions
 	sumOfCursors := newClause("l.cursor_seq")
 	if fetchesWholeGroup && g.stream.partitions > 1 {

@@ -26,8 +26,8 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 		statement = "query"
 	}
 	request := store.QueryRequest{Where: where, Limit: limit}
-	// A fetch adds partitions until it has enough events, so apart from one partition, the ranges usually have fewer
-	// than limit matches in total.
+	// A fetch stops adding partitions once it has enough events, so all ranges but one usually share fewer than limit
+	// matches. Twice the limit then covers them in one query.
 	if len(ranges) > 1 {
 		request.Limit = 2 * limit
 	}

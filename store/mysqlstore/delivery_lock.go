@@ -11,19 +11,20 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file locks ledgers, lets package delivery plan a change, and writes the result. Four paths lock ledgers:
+// This file locks ledgers (a group's progress, one row per partition), lets package delivery plan a change, and writes
+// the result. Four paths lock ledgers:
 //
 //	Lock            fetches, renewals and settlements, in a transaction of their own
 //	changeLocked    repairs and Erase, under the stream lock
 //	txStorage.Lock  AckTx in the user's transaction, for leases without lease rows (tx_ack.go)
 //	switchGroup     a change of layout, under the stream lock (switch.go)
 //
-// Other processes wait from the lock until the commit. If the server accepts scripts, the first message therefore
-// begins the transaction, locks and reads, and the last one writes and commits. Don't add a round trip in between;
-// TestLedgerIsLockedForAtMostOneTrip checks this.
+// Other processes wait from the lock until the commit. If the server accepts several statements at once, the first
+// message therefore begins the transaction, locks and reads, and the last one writes and commits. Don't add a round
+// trip in between; TestLedgerIsLockedForAtMostOneTrip checks this.
 
-// Lock implements [delivery.Locker]. A change that reopens events also locks the stream, so that Trim can't remove
-// them.
+// Lock implements [delivery.Locker]. A change that redelivers finished events also locks the stream, so that Trim can't
+// remove them.
 func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
 	m := g.session.store
 	if q.Reopens {
@@ -34,8 +35,8 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		return err
 	}
 	w, err := g.lockAndWrite(ctx, form, q, plan, g.group.planLocked)
-	// It is rare for a user's transaction to have acknowledged a lease that the plan ends, so the first attempt saves a
-	// round trip by not checking in advance.
+	// A user's transaction has rarely acknowledged a lease that this change ends, so only the second attempt spends a
+	// round trip on checking that in advance.
 	if errors.Is(err, errAcknowledged) {
 		w, err = g.lockAndWrite(ctx, form, q, plan, g.group.planWithoutWaiting)
 	}
@@ -144,8 +145,8 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 	return s, nil
 }
 
-// copyBounds copies each partition's bounds and notes from source to rows, and reports whether source had every
-// partition.
+// copyBounds copies each partition's bounds and acknowledgements from source to rows, and reports whether source had
+// every partition.
 func copyBounds(rows, source []delivery.Row) (hasAll bool) {
 	hasAll = true
 	for i := range rows {

@@ -2,7 +2,7 @@ package mysqlstore
 
 import "context"
 
-// Calls shouldn't queue on a ledger's own row, for two reasons:
+// A ledger is the row with a group's progress in one partition. Calls shouldn't queue for that row's lock:
 //
 //   - Most writes change the ledger's size, which makes InnoDB move the row along with the locks of all its waiters. On
 //     MariaDB, that cost grows with the cube of the number of waiters, and with 200 almost nothing commits.

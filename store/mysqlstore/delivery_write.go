@@ -11,9 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file writes changed ledgers, with or without locks. A swap is a compare-and-swap: an UPDATE with "WHERE version
-// = 4711" (ledger_update.go), which changes no row if another process got there first. Other writers wait for the row
-// until the commit, so each write uses as few round trips as it can:
+// This file writes ledgers (a group's progress, one row per partition), with or without locks. A swap is an UPDATE that
+// compares the row's version (ledger_update.go), and changes nothing if another process got there first. A script is
+// several statements in one round trip. Other writers wait for the row until the commit, so each write uses as few
+// round trips as it can:
 //
 //	write                               sent as                             written after a conflict
 //	one ledger                          one UPDATE                          nothing
@@ -57,8 +58,8 @@ func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 	}
 }
 
-// prepareWrite creates the group's queues if necessary and returns the script form. Only the first call needs round
-// trips.
+// prepareWrite creates the group's lock queues (delivery_queue.go) if necessary, and returns how scripts can be sent.
+// Only the first call needs round trips.
 func (g *groupStorage) prepareWrite(ctx context.Context) (scriptForm, error) {
 	m := g.session.store
 	if err := g.group.ensureQueues(ctx, m); err != nil {
@@ -67,7 +68,7 @@ func (g *groupStorage) prepareWrite(ctx context.Context) (scriptForm, error) {
 	return m.findScriptForm(ctx)
 }
 
-// swapAll writes either all changes or none, in which case a conflict is reported as errOutdated.
+// swapAll writes all changes or none. It returns errOutdated after a conflict.
 func (g *groupStorage) swapAll(ctx context.Context, form scriptForm, w *delivery.Write, updates []ledgerUpdate, others []step) (err error) {
 	if len(w.Changes) == 1 && len(others) == 0 {
 		err = g.session.updateLedgers(ctx, updates)
@@ -105,7 +106,8 @@ func (g *group) listCheckedUpdate(m *mysqlStore, u ledgerUpdate) []step {
 	}
 	written := m.newStatement("locked-ledgers", g.id, newTable("part", u.partitions), newClause("ABS(l.version) IN ($1)", commaList(versions)))
 	return []step{
-		// Wait for the locks in a check, because only a script's checks carry the tag that killAbandoned searches for.
+		// Take the locks in a check step, because killAbandoned can find a blocked script only by the tag on its
+		// checks.
 		newCheck(g.lockedLedgers(m, noQueue, u.partitions), len(versions), errOutdated),
 		{statement: u.statement},
 		newCheck(written, len(versions), errOutdated),

@@ -6,8 +6,8 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
-// editDocument atomically edits a group's JSON document, using the database's time. [storeparts.Documents] builds
-// SaveHolds and ChangeHistory on it, and no fetch depends on what those two write.
+// editDocument atomically edits a group's JSON settings, using the database's time. [storeparts.Documents] uses it for
+// SaveHolds and ChangeHistory, whose changes don't affect fetches.
 func (m *mysqlStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	if err := m.beginCall(ctx); err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// An erasure removes the content of events and finishes them in every group, so that no handler receives them and no
-// error message about them remains. One transaction updates the log, the key index, the retained copies, the dead
-// letters and the ledgers.
+// An erasure removes the content of events and marks them as finished in every group, so that no handler receives them
+// and no error message about them remains. One transaction updates the log, the key index, the retained copies, the
+// dead letters and the ledgers (each group's progress in a partition).
 
 // Erase implements [rheo.Store].
 func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
@@ -49,9 +49,8 @@ func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	return erased, nil
 }
 
-// finishEvents finishes the events in the ranges, and has their dead letters removed by listing the ranges in
-// Change.Revived. It writes even unchanged ledgers, because on Galera only a write stops other nodes from leasing the
-// events concurrently.
+// finishEvents marks the events in the ranges as finished, and removes their dead letters through Change.Revived. It
+// writes even unchanged ledgers, because on Galera only a write stops other nodes from leasing the events concurrently.
 func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ranges map[int][]store.Range) error {
 	if len(ranges) == 0 {
 		return nil

@@ -24,7 +24,6 @@ const (
 	writing               // the change may have happened despite a lost connection
 )
 
-// Error codes of MySQL and MariaDB.
 const (
 	codeRowChanged         = 1020
 	codeDiskFull           = 1021

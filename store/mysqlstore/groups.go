@@ -20,16 +20,15 @@ import (
 // This file creates, configures and describes groups. A group's settings are one JSON document in its row, which
 // package settings edits under the stream lock.
 
-// group is the state of a group that this process's calls share.
 type group struct {
 	id       int64
 	identity string
 	stream   *stream
 	name     string
 	delivery *delivery.Group
-	// addedLetters counts the dead letters that this process has added since Settle last had their count saved.
+	// addedLetters counts the dead letters that this process has added since Settle last refreshed the saved count.
 	addedLetters atomic.Int64
-	hasQueues    atomic.Bool // see delivery_queue.go
+	hasQueues    atomic.Bool // the group's rows in ledger_queues exist; see delivery_queue.go
 	forecast     txForecast
 }
 
@@ -285,7 +284,6 @@ func listNames(groups []store.GroupName) (streams, pairs list) {
 	return commaList(slices.Compact(names)), commaList(rows)
 }
 
-// progressRow describes a group in one partition.
 type progressRow struct {
 	delivery.Row
 	group            groupRow
@@ -378,8 +376,8 @@ func describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	return info, nil
 }
 
-// applyNotes decodes each row's ledger and applies the acknowledgements from its lease rows. Where that advances the
-// frontier, it rereads the timestamp of the oldest unfinished event.
+// applyNotes decodes each row's ledger and applies the acknowledgements that transactions have recorded outside it.
+// Where that advances the committed offset, it rereads the timestamp of the oldest unfinished event.
 func (m *mysqlStore) applyNotes(ctx context.Context, rows []progressRow) error {
 	var reads []clause
 	for i := range rows {

@@ -40,17 +40,17 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 	})
 }
 
-// lastWrite holds back the write of a locked ledger so that it can be sent together with the commit, which makes other
-// writers wait for one round trip instead of two. It is sent only once AckTx has succeeded, because a refused
-// acknowledgement must not commit anything.
+// lastWrite delays the write of a locked ledger (the group's progress) so that it can be sent with the commit, which
+// makes other writers wait for one round trip instead of two. It is sent only once AckTx has succeeded, because a
+// refused acknowledgement must not commit anything.
 type lastWrite struct {
 	group *group
 	tx    *session
 	write *delivery.Write
 }
 
-// writeLedger writes the ledger, and also commits if the connection accepts scripts. The store knows whether that is
-// the case only for its own pool.
+// writeLedger writes the ledger. It commits in the same round trip only if db is the store's own pool and is known to
+// accept several statements at once.
 func (l *lastWrite) writeLedger(ctx context.Context, db *sql.DB) error {
 	if l.write == nil {
 		return nil

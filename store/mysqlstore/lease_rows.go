@@ -76,8 +76,8 @@ func listRowIDs(rows []leaseRow) []int64 {
 	return ids
 }
 
-// isMarked reports whether a claim's leases have rows. Older releases set this bit at random, so code that reads a
-// ledger must tolerate missing rows.
+// isMarked reports whether a claim has the bit that marks leases with rows. Older releases set this bit at random, so
+// code that reads a ledger must tolerate missing rows.
 func isMarked(claim uint64) bool { return claim&storeparts.ClaimMark != 0 }
 
 // maxUnusedRows is roughly how many lease rows a process writes for a group before it knows whether it needs them.

@@ -12,14 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// If a connection is lost between AckTx and the commit, the server can keep the lease row locked for hours. A retry
-// that waited for the row while holding the ledger would stall the whole partition, so a settlement leaves such a lease
-// out. The lease then expires, and fetches extend it until the transaction ends (prepareExpired).
+// AckTx locks a lease's row (lease_rows.go). If the connection is lost before the commit, the server can keep that lock
+// for hours. A settlement that waited for it while holding the group's ledger would stall the whole partition, so it
+// skips such a lease. The lease then expires, and fetches extend it until the transaction ends (prepareExpired).
 
 // rowLocker locks the lease rows with the IDs in wanted, and returns their current values.
 type rowLocker func(ctx context.Context, tx *session, wanted []leaseRow) ([]leaseRow, error)
 
-// lockedRowsError lists the lease rows that other transactions have locked.
 type lockedRowsError struct{ rows []leaseRow }
 
 func (e *lockedRowsError) Error() string { return "an open transaction has locked a lease; try again" }
@@ -61,7 +60,7 @@ func (g *group) lockFreeRows(ctx context.Context, tx *session, wanted []leaseRow
 	return free, subtractLeases(existing, free), nil
 }
 
-// planWithoutWaiting is planWithNotes for fetches and settlements.
+// planWithoutWaiting fails instead of waiting for a locked lease row, so that fetches and settlements never block.
 func (g *group) planWithoutWaiting(ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan) (*delivery.Write, error) {
 	return g.planWithNotes(ctx, tx, q, s, plan, g.tryLockRows)
 }
@@ -87,7 +86,6 @@ func (m *mysqlStore) settleUnlocked(ctx context.Context, r store.SettleRequest) 
 	}
 }
 
-// settleOthers reports ErrLeaseLocked for the locked leases, and settles the rest.
 func (m *mysqlStore) settleOthers(ctx context.Context, r store.SettleRequest, locked *lockedRowsError) ([]error, error) {
 	all := r.Settlements
 	r.Settlements = slices.DeleteFunc(slices.Clone(all), func(s store.Settlement) bool { return locked.hasLease(&s.Lease) })

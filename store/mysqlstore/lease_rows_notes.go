@@ -35,7 +35,6 @@ func (m *mysqlStore) FinishTx(ctx context.Context, stream, group string, leases 
 	return err
 }
 
-// errNoNotes makes FinishTx return before it locks a ledger.
 var errNoNotes = errors.New("no acknowledgement is left to move into a ledger")
 
 // queryLocked is querySnapshot for locked ledgers. If lease rows are in use, the same statement also reads the recent
@@ -71,7 +70,7 @@ func (g *group) queryLocked(
 // It must use the same connection as the write, though, or a failover between the two could lose the user's transaction
 // after its acknowledgement was read.
 func (g *group) readAskedRows(ctx context.Context, conn *session, q *delivery.Query) ([]leaseRow, error) {
-	// A write that takes leases away checks their rows itself (listLeaseChanges).
+	// A write that revokes leases checks their rows itself (listLeaseChanges).
 	if q.TakesLeases || len(q.Notes) == 0 {
 		return nil, nil
 	}
@@ -89,7 +88,7 @@ func (g *group) readAskedRows(ctx context.Context, conn *session, q *delivery.Qu
 }
 
 // planWithNotes is like planLocked, but its write can't fail with errAcknowledged. It locks the rows of the leases that
-// the plan takes away, and plans again if any of them turn out to be acknowledged.
+// the plan revokes, and plans again if any of them turn out to be acknowledged.
 func (g *group) planWithNotes(
 	ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan, lock rowLocker,
 ) (*delivery.Write, error) {

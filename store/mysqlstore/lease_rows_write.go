@@ -9,10 +9,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file keeps the lease rows (lease_rows.go) in step with their ledger. It compares the leases before and after a
-// change, so it works the same for a fetch, a settlement, a seek or an erasure.
+// A ledger holds a group's progress in one partition, and some of its leases also have rows in which transactions
+// acknowledge them (lease_rows.go). This file keeps those rows in step with the ledger by comparing the leases before
+// and after any change.
 
-// errAcknowledged aborts a write that would take away a lease that a committed or open transaction has acknowledged.
+// errAcknowledged aborts a write that would revoke a lease that a committed or open transaction has acknowledged.
 var errAcknowledged = fmt.Errorf("a transaction has acknowledged an event meanwhile: %w", errOutdated)
 
 // storedLedger describes a ledger as it is in the database. It is kept in the Own field of a [delivery.Row].
@@ -22,7 +23,8 @@ type storedLedger struct {
 	leases  []leaseRow // the leases that may have a row, sorted by ID
 }
 
-// describeStored completes a row that was just read. The sign of the stored version gives the layout; see switch.go.
+// describeStored sets r.Own for a ledger that was just read, and strips the version's sign, which encodes the layout
+// (see switch.go).
 func describeStored(r *delivery.Row) {
 	// If the ledger was omitted, package delivery fills in Own from its cache.
 	if r.Encoded != nil {
@@ -58,7 +60,7 @@ func appendLeases(leases []leaseRow, run *ledger.Run, partition int) []leaseRow 
 	switch {
 	case run.State != ledger.Leased:
 		return leases
-	case run.IsGivenUp(): // giving up replaced the claim, so its mark is meaningless
+	case run.IsGivenUp(): // an operator's give-up replaces the fencing token, so isMarked doesn't apply
 		state = rowGivenUp
 	case !isMarked(run.Claim):
 		return leases
@@ -84,8 +86,8 @@ func subtractLeases(a, b []leaseRow) (rest []leaseRow) {
 
 type leaseChanges struct {
 	added, removed, givenUp []leaseRow
-	// taken lists the leases that the write ends without a note. The write must fail if a transaction has acknowledged
-	// any of them.
+	// taken lists the leases that the write ends without knowing of an acknowledgement. The write must fail if a
+	// transaction has acknowledged any of them.
 	taken []leaseRow
 }
 

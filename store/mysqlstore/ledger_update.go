@@ -7,8 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file builds the UPDATE that writes ledgers (swap-ledgers). One statement writes several, using a CASE on the
-// partition for each column. Besides the encoded ledger, it writes the few numbers that polls compare.
+// This file builds the UPDATE that writes ledgers (a group's progress, one row per partition). One statement writes
+// several, using a CASE on the partition for each column. Besides the encoded ledger, it writes the few numbers that
+// polls compare.
 //
 // The statement skips any ledger whose version has changed. A writer that holds no locks may have relied on its cache,
 // so its statement also rechecks those assumptions (addChecks). TestFetchAfterLostEvents covers these conditions.

@@ -35,7 +35,6 @@ func translateOrder(r *store.QueryRequest) (order, following clause) {
 	return newClause(columns), newClause(condition, r.AfterPartition, r.AfterSequence, r.AfterTime.UnixMicro())
 }
 
-// translateQuery returns the conditions that the server can evaluate.
 func translateQuery(plan *storekit.QueryPlan) list {
 	where := []clause{matchSequences(plan), matchTime(plan)}
 	for _, p := range plan.Where {

@@ -224,7 +224,7 @@ func (q *session) findIDs(ctx context.Context, name string, ids map[int][]string
 	known, err := s.readByID(ctx, q, "events-and-staged-by-id", wanted)
 	for _, e := range wanted {
 		if first := known[uniqueIDOf(e)]; first != nil {
-			first.Sequence = cmp.Or(first.Sequence, -1) // a staged event has no sequence yet
+			first.Sequence = cmp.Or(first.Sequence, -1) // an event that isn't in the log yet has no sequence
 			found = append(found, *first)
 		}
 	}

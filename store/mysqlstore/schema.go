@@ -33,8 +33,8 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 		return func(func(name, sql string) bool) {}
 	}
 	return func(yield func(name, sql string) bool) {
-		// Only a new database runs the first migration, so prepending the guarded table gives new databases the guard
-		// without altering older ones; see switch.go.
+		// Only a new database runs the first migration, so creating the ledgers table here gives new databases the
+		// CHECK constraint from switch.go without altering older ones.
 		prelude := "-- A new database gets this table with a constraint, so the later statement for it does nothing.\n" +
 			loadStatements(prefix)["create-guarded-ledgers"] + ";\n\n"
 		for name, script := range readSQLFiles("migrations", prefix) {
@@ -99,7 +99,7 @@ func (m *mysqlStore) runWithLease(ctx context.Context, plan schemaPlan) error {
 	}
 	// If releasing the lease fails, it simply expires.
 	defer func() { _, _ = m.pool.exec(ctx, "end-schema-lease", holder) }()
-	scripts, err := plan(ctx) // the last holder may have run the scripts
+	scripts, err := plan(ctx) // the lease's previous holder may have run the scripts
 	for _, script := range scripts {
 		for _, statement := range splitScript(script) {
 			if err := m.runSchemaStatement(ctx, holder, statement); err != nil {

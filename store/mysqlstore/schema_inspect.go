@@ -33,7 +33,6 @@ func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	return append(defects, due...), err
 }
 
-// listVersionDefects warns about a server that is supported, but too old for the lag view.
 func listVersionDefects(version, prefix string) []store.Defect {
 	if !isOlder(version, 8, 0, 28) {
 		return nil
@@ -94,7 +93,6 @@ func (m *mysqlStore) findBadViews(ctx context.Context) (bad []string, err error)
 	return bad, nil
 }
 
-// repairViews recreates the bad views and logs the outcome for each.
 func (m *mysqlStore) repairViews(ctx context.Context) error {
 	found, err := m.findBadViews(ctx)
 	if err != nil || len(found) == 0 {

@@ -35,7 +35,6 @@ func newCheck(from clause, rows int, failure error) step {
 	return step{statement: from, rows: rows, failure: failure}
 }
 
-// scriptForm is the way in which a script is sent to the server.
 type scriptForm int32
 
 const (
@@ -103,7 +102,6 @@ func (q *session) runScript(ctx context.Context, form scriptForm, sc script) (re
 	return result, err
 }
 
-// runSteps makes one round trip per step.
 func (q *session) runSteps(ctx context.Context, steps []step) (result []int64, err error) {
 	for _, s := range steps {
 		var numbers []int64

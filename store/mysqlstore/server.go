@@ -27,17 +27,14 @@ type server struct {
 	form           atomic.Int32 // a scriptForm
 }
 
-// needsLevel reports whether a transaction must explicitly ask for READ COMMITTED.
 func (s *server) needsLevel(level isolation) bool { return level == readCommitted || s.isSerializable }
 
-// addOverrides makes the statement run with the settings that the store needs.
 func (s *server) addOverrides(statement clause) clause {
 	statement = s.addHints(statement)
 	statement.text = s.prefix + statement.text
 	return statement
 }
 
-// findServer reads the server's settings on first use, and caches the result.
 func (m *mysqlStore) findServer(ctx context.Context, conn SQLExecutor) (*server, error) {
 	if known := m.server.Load(); known != nil {
 		return known, nil
@@ -99,7 +96,6 @@ func newServer(settings map[string]string) (*server, error) {
 	return s, nil
 }
 
-// chooseOverrides returns the per-statement settings that this server needs.
 func chooseOverrides(settings map[string]string) ([]string, error) {
 	// A Galera node may not yet have applied a write that another node has confirmed. These bits of wsrep_sync_wait
 	// make reads and updates wait until it has.

@@ -18,7 +18,6 @@ import (
 // Statements identify a stream by the random ID of its row, which the process caches by name. If another process
 // deletes and recreates the stream, a statement finds no row with the old ID, and withStream looks up the name again.
 
-// stream holds a stream's immutable properties and the state that this process's calls share.
 type stream struct {
 	id         int64
 	name       string
@@ -30,10 +29,10 @@ type stream struct {
 	mover        *storekit.Mover
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
-	appended     []atomic.Int64                    // see [delivery.Options]
+	appended     []atomic.Int64                    // the last sequence that this process appended, by partition
 	// checkDuplicatesFirst is how many more appends will look up duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
-	moveStagedFirst      atomic.Int64             // how many more appends will move staged events before writing
+	moveStagedFirst      atomic.Int64             // the same countdown, for moving transactions' events first
 	appendsAlone         atomic.Int64             // consecutive appends with no other writer's events in between
 	lastKept             atomic.Pointer[position] // where the next removeKept resumes
 }
@@ -65,7 +64,7 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 }
 
 // readStream reads a stream from the database and caches it. Unless ctx comes from store.AllowPending, it also moves
-// the staged events of committed transactions into the log.
+// the events of committed transactions into the log.
 func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, error) {
 	row, err := m.pool.readStreamRow(ctx, name)
 	if errors.Is(err, storekit.ErrNoStream) {
@@ -81,7 +80,7 @@ func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, erro
 	return s, err
 }
 
-// readSameStream is like readStream, but fails if the stream's ID isn't the one that the request expects.
+// readSameStream is like readStream, but fails if the stream's ID isn't id.
 func (m *mysqlStore) readSameStream(ctx context.Context, name, id string) (*stream, error) {
 	s, err := m.readStream(ctx, name)
 	if err != nil {
@@ -223,7 +222,7 @@ func (m *mysqlStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 	return infos, err
 }
 
-// describeStreams also returns the names of the streams that have staged events.
+// describeStreams also returns the streams with committed events that aren't in the log yet.
 func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos []rheo.StreamInfo, staged []string, err error) {
 	type row struct {
 		name                       string

@@ -12,7 +12,7 @@ import (
 
 // GroupsOf implements [rheo.Surveyor].
 func (m *mysqlStore) GroupsOf(ctx context.Context, streams ...string) ([]rheo.GroupInfo, error) {
-	if _, err := m.Streams(ctx, streams...); err != nil { // moves staged events into the log
+	if _, err := m.Streams(ctx, streams...); err != nil { // moves transactions' events into the log
 		return nil, err
 	}
 	return m.describeGroups(ctx, matchNames("s.name", streams), nil)

@@ -34,7 +34,6 @@ const (
 	Ledgers Layout = "ledgers"
 )
 
-// sign returns the sign of ledger versions in this layout.
 func (l Layout) sign() int {
 	if l == Rows {
 		return -1
@@ -106,7 +105,7 @@ func (m *mysqlStore) beginSwitchOfAll(ctx context.Context, to Layout) ([]store.G
 	if _, err := m.pool.exec(ctx, choice); err != nil {
 		return nil, err
 	}
-	// Locking every stream waits for the groups that are being created with the old layout.
+	// Lock every stream, to wait for any group that is still being created with the old layout.
 	if _, err := m.pool.exec(ctx, "touch-streams"); err != nil {
 		return nil, err
 	}
@@ -128,7 +127,6 @@ func (m *mysqlStore) planGuard(ctx context.Context) ([]string, error) {
 	return nil, err
 }
 
-// findNewLayout returns the layout for a new group.
 func (q *session) findNewLayout(ctx context.Context) (Layout, error) {
 	var choices []int64
 	_, err := queryRows(ctx, q, scanNumber, "find-guard")
@@ -171,9 +169,9 @@ func (m *mysqlStore) switchGroup(ctx context.Context, name store.GroupName, to L
 	return isChanged, err
 }
 
-// rewriteForSwitch applies all notes to the locked ledgers and gives them new versions, so that a swap based on a
-// cached ledger fails. Unacknowledged lease rows remain, as rowSwitchedBack, to redirect their transactions to the
-// ledger. The next switch removes any that are left.
+// rewriteForSwitch applies all acknowledgements to the locked ledgers and gives them new versions, so that a write
+// based on a cached ledger fails. Unacknowledged lease rows are marked rowSwitchedBack, which tells their transactions
+// to use the ledger instead. The next switch removes any that are left.
 func (g *group) rewriteForSwitch(ctx context.Context, tx *session, ledgers []delivery.Row) error {
 	rows, err := g.lockAllLeaseRows(ctx, tx, ledgers)
 	if err != nil {
@@ -196,7 +194,6 @@ func (g *group) rewriteForSwitch(ctx context.Context, tx *session, ledgers []del
 	return err
 }
 
-// findDueSwitch returns a single warning if any groups are still in the Ledgers layout.
 func (m *mysqlStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
 	groups, err := m.listGroupsToSwitch(ctx, Rows)
 	// Other checks report a missing table.

@@ -43,7 +43,7 @@ type SQLExecutor interface {
 
 type sqlTx struct {
 	tx   SQLExecutor
-	last *lastWrite // if set, an acknowledgement defers its ledger write to here
+	last *lastWrite // if set, AckTx saves its write here, to be sent with the commit
 }
 
 // Bind implements [rheo.Tx].
@@ -120,8 +120,8 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 			return nil, 0, err
 		}
 	}
-	// Stage duplicates too, and let the mover drop them. If the transaction wrote nothing, its commit wouldn't wait for
-	// a replica that still lacks the original event.
+	// Stage duplicates too; they are dropped on the way to the log. If the transaction wrote nothing, its commit
+	// wouldn't wait for a replica that still lacks the original event.
 	if err := s.insertEvents(ctx, t.tx, "insert-staged", staged); err != nil {
 		return nil, 0, err
 	}

@@ -15,7 +15,8 @@ import (
 )
 
 // This file acknowledges events in the user's transaction. If their leases have rows (lease_rows.go), one statement
-// updates those rows. Otherwise it locks and changes the ledger, which works for any lease but blocks other consumers.
+// updates those rows. Otherwise it locks and changes the ledger, the row with the group's progress in the partition,
+// which works for any lease but blocks other consumers.
 
 // errNeedsLedger means that the lease rows can't decide a request, and were left unchanged.
 var errNeedsLedger = errors.New("the acknowledgement needs the ledger")
@@ -52,7 +53,7 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 type txAck struct {
 	group   *group
 	tx      *session
-	state   int64      // the random state that marks rows as acknowledged by this call
+	state   int64      // a random value that marks rows as acknowledged by this call
 	items   []ackItem  // sorted by ID
 	earlier []leaseRow // events outside this call that must already be finished, sorted by ID
 	hasRows bool       // every lease has a lease row
@@ -61,7 +62,7 @@ type txAck struct {
 type ackItem struct {
 	leaseRow
 	index int   // in the request
-	after int64 // the row ID for [store.Settlement].After, or 0
+	after int64 // the row ID of the event that must be finished first, or 0
 }
 
 func newTxAck(g *group, tx *session, settlements []store.Settlement) *txAck {
@@ -195,7 +196,7 @@ func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 	for _, item := range a.items {
 		row := stored[item.id]
 		switch {
-		// The update skips an open row with the right claim only if the transaction has already ended.
+		// The update skips an open row with the right fencing token only if the transaction has already ended.
 		case row.claim == item.claim && row.state == rowOpen:
 			return nil, errTxEnded
 		case row.claim == item.claim && row.state == rowGivenUp:

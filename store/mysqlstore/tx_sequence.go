@@ -71,7 +71,7 @@ func scanStagedRow(rows *sql.Rows, r *stagedRow) error { return rows.Scan(&r.arr
 
 type stagedBatch struct {
 	rows   []stagedRow // in arrival order
-	newest int64       // see [storekit.Moved]
+	newest int64       // at least the arrival number of the newest staged event
 }
 
 // step is a [storekit.MoveStep]. It is idempotent, so an interrupted step is reported like an interrupted read.

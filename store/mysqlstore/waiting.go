@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file stores the rows of package waiting, in one table for all groups. They change in the same transaction as
-// their ledger.
+// When a ledger (a group's progress in one partition) has too many waiting events, they overflow into rows that package
+// waiting manages. This file stores those rows, which change in the same transaction as their ledger.
 
 // Waiting implements [delivery.WaitingReader].
 func (s eventSource) Waiting(int) waiting.Source { return waitingRows{s.session} }
@@ -37,7 +37,7 @@ func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit 
 	return w.LanesFrom(ctx, set, lanes, 0, limit)
 }
 
-// LanesFrom is the optional method of [waiting.Source].
+// LanesFrom is like Lanes, but skips the rows below the given rank.
 func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	return waiting.ScanLanes(lanes, limit, func(lanes []int64, limit int) ([]waiting.Row, error) {
 		return queryRows(ctx, w.session, scanWaiting, "waiting-lanes", set, commaList(lanes), rank, limit)

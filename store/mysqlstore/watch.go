@@ -16,7 +16,6 @@ import (
 // the consumers when a counter changes. By default it polls every 10 ms while there is activity, and backs off to 250
 // ms when there is none. Events that other processes are handling don't count as activity.
 
-// watcher notifies this process's consumers.
 type watcher struct {
 	hubs storeparts.Hints
 
@@ -119,9 +118,9 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 
 type streamCounters struct{ events, otherChanges int64 }
 
-// wakeChanged polls the streams once and updates counters. It notifies the consumers of each stream whose counters
-// changed, and starts the mover if a stream has staged events. It returns both kinds of streams, but only those for
-// which a consumer is awaiting a notification.
+// wakeChanged polls the streams once and updates counters. It notifies the consumers of changed streams, and starts
+// moving any events of committed transactions into the log. It returns the streams that had either kind of activity
+// while a consumer was waiting.
 func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]streamCounters) (changed []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the connection may have died silently
 	defer cancel()
