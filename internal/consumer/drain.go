@@ -12,47 +12,44 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file decides when a drain has worked off its backlog, and ends. The drain owes one attempt to each event that
-// was in the log at its start, if that event is due or becomes due because the drain has finished another. It must not
-// end before that, and must not be kept alive by new events or retries.
+// This file decides when a drain ends. A drain owes one attempt to each event that was in the log at its start, if that
+// event is due or becomes due when the drain finishes another. It must not end before that, and new events or retries
+// must not keep it alive.
 //
-// The ordinary fetch loop (loop.go) does the work. It reports each fetch and outcome to the note methods, and asks takeStep whether to go on. The
-// drain ends at the first of these:
+// The ordinary fetch loop does the work, reports each fetch and outcome to the note methods, and asks takeStep whether
+// to continue. The drain ends at the first of these:
 //
-//   - A fetch finds nothing, and no backlog event was in flight when it began: such an event may block the next one of its key. This rule is off
-//     with a rate per key or an incident, because events may then be due in a moment.
-//   - Each partition has only other work: events that were appended since the start, or that the drain has tried (drain_lull.go).
-//   - A rate limit has kept all events from the handlers for DrainWait, an incident for 7 seconds,
-//     or anything else for 3 seconds.
+//   - A fetch finds nothing, and no backlog event was in flight when it started (one could be blocking its key). This
+//     doesn't apply with a per-key rate or during an incident, when events may become due at any moment.
+//   - Every partition has only new events or events that were already tried (drain_lull.go).
+//   - The handlers have been idle for DrainWait under a rate limit, 7 seconds during an incident, or 3 seconds
+//     otherwise.
 //
-// A throttle may postpone these rules, or end the drain earlier (drain_throttle.go).
-//
-// Before it ends, it turns to the events that have outlasted an earlier deadline (drain_deadline.go).
-//
-// No rule applies while the run is disturbed: the store fails, suspects are handled, or it has yet to learn its slots. Then nobody knows what is due.
-//
-// For example, of 201 events one fails. The drain finishes 200, the next fetch is empty, and the drain ends.
+// A throttle may postpone these rules or end the drain early (drain_throttle.go). Before ending, the drain retries the
+// events that overran an earlier deadline (drain_deadline.go). No rule applies while the run can't tell what is due
+// (isDisturbed).
 
 const (
-	// drainIdleTime is how long the handlers may be idle if no limit explains that. The drain also checks again after
-	// this time, while the run is disturbed or waits for a limit.
+	// drainIdleTime is how long the handlers may be idle without a limit to explain it. It is also how often the drain
+	// rechecks while it is disturbed or waiting for a limit.
 	drainIdleTime = 3 * time.Second
-	// drainProbeTime is how long it waits for a success during an incident. Probes with the newest events can be 6s apart.
+	// drainProbeTime is how long a drain waits for a success during an incident, in which probes can be 6 seconds
+	// apart.
 	drainProbeTime = 7 * time.Second
 )
 
-// Drain decides when a run ends by itself, and counts what it has finished. The methods that a run calls do nothing if it is nil.
-// A part with a type of its own changes only in the file of that type.
+// Drain decides when a run ends by itself, and counts what it has finished. The methods that a run calls are no-ops on
+// a nil Drain. Fields with their own type are modified only in the file that declares it.
 type Drain struct {
 	owner       drainOwner
 	leases      *lease.Manager
 	readBacklog BacklogReader
 	wait        time.Duration // ConsumerOptions.DrainWait
-	stopCause   func() error  // the error of the run's context
-	ends        []int64       // the last sequence of each partition at the start
+	stopCause   func() error  // returns the error of the run's context
+	ends        []int64       // each partition's last sequence at the start
 
-	mu        sync.Mutex           // handlers and the settler (which sends outcomes to the store) also use the next fields
-	tried     map[store.Place]bool // events that have had their attempt and will come again, and those that the ordering puts behind them
+	mu        sync.Mutex           // guards the following fields against handlers and the settler
+	tried     map[store.Place]bool // had their attempt but are unfinished, or ordered behind such an event
 	lulls     lulls
 	idleSince time.Time // zero while handlers have work
 	deadline  drainDeadline
@@ -60,14 +57,14 @@ type Drain struct {
 	failed    map[store.Place]bool
 	counts    DrainCounts
 
-	// Only the fetch loop uses the other fields.
+	// Only the fetch loop uses the remaining fields.
 	open       openPartitions
 	leftovers  leftovers
-	fetchedAt  time.Time // when the last fetch began
-	polledAt   time.Time // when the drain last checked which partitions are done
-	mayUnblock bool      // when the last fetch began, the run owned events behind which others may wait
-	isEmpty    bool      // the last fetch has found nothing, and that still counts
-	mustPoll   bool      // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
+	fetchedAt  time.Time // when the last fetch started
+	polledAt   time.Time // when closePartitions last ran
+	mayUnblock bool      // backlog events were in flight when the last fetch started
+	isEmpty    bool      // the last fetch found nothing, and that result is still valid
+	mustPoll   bool      // the last fetch returned no owed event, so check which partitions are done
 }
 
 // adoptBacklog is called once, before the first fetch. Partitions is ConsumerOptions.Partitions.
@@ -88,7 +85,7 @@ type DrainCounts struct {
 	LastError                     string
 }
 
-// Counts returns what the run has done.
+// Counts returns what the run has done so far.
 func (d *Drain) Counts() DrainCounts {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +94,7 @@ func (d *Drain) Counts() DrainCounts {
 	return counts
 }
 
-// noteFailures takes the results of handlers, before the circuit breaker may turn a failure into a release.
+// noteFailures must see handler results before the circuit breaker can turn a failure into a release.
 func (d *Drain) noteFailures(batch []lease.Settlement) {
 	if d == nil {
 		return
@@ -113,7 +110,7 @@ func (d *Drain) noteFailures(batch []lease.Settlement) {
 	}
 }
 
-// wasInLog reports whether the event was appended before the drain began.
+// wasInLog reports whether the event was appended before the drain started.
 func (d *Drain) wasInLog(l *lease.Lease) bool {
 	return l.Event.Partition < len(d.ends) && l.Event.Sequence <= d.ends[l.Event.Partition]
 }
@@ -125,14 +122,14 @@ func (d *Drain) isOwed(l *lease.Lease) bool {
 	return d.wasInLog(l) && !d.tried[l.Place()]
 }
 
-// isActive reports whether the event is with a handler or the settler, or will soon be. Probes of the circuit breaker do not count, and neither do
-// events that wait for a permit of the limiter.
+// isActive reports whether the event is being handled or settled, or soon will be. That excludes circuit breaker probes
+// and events waiting for a permit.
 func (d *Drain) isActive(l *lease.Lease) bool {
 	waitsForRate := d.owner.isLimited() && l.Permit == nil && l.IsQueued()
 	return !l.IsProbe() && !waitsForRate
 }
 
-// noteDecisions takes what handlers, the circuit breaker and the limiter have decided. It never sees leases that lease.Manager releases unstarted.
+// noteDecisions records the final decisions. It doesn't see events that lease.Manager releases unstarted.
 func (d *Drain) noteDecisions(batch []lease.Settlement) {
 	if d == nil {
 		return
@@ -146,7 +143,7 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 			d.tried[l.Place()] = !d.throttles.noteThrottle(&batch[i])
 			continue
 		}
-		// A handler that returns rheo.Continue has done one step of a long job. That is progress, and the drain still owes it the next step.
+		// Continue counts as progress rather than an attempt, so the drain still owes the job its next step.
 		if decision.ComesAgain() && !decision.Continues {
 			d.tried[l.Place()] = true
 			continue
@@ -156,7 +153,7 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 			d.lulls.noteProgress(l.Event.Partition)
 			d.throttles.noteProgress()
 		}
-		if decision.Outcome == store.Acknowledge && l.IsAckedTx() { // acknowledged in the handler's transaction, so noteSettled does not get it
+		if decision.Outcome == store.Acknowledge && l.IsAckedTx() { // noteSettled doesn't see these
 			d.counts.Finished++
 		}
 	}
@@ -191,10 +188,11 @@ func (d *Drain) noteFetch(leases []lease.Lease, report *store.FetchReport) {
 	if d == nil {
 		return
 	}
-	d.isEmpty = len(leases) == 0 && report.Skipped == 0 && len(report.Dead) == 0 // more may follow behind skipped or dead events
+	// More events may follow skipped or dead ones.
+	d.isEmpty = len(leases) == 0 && report.Skipped == 0 && len(report.Dead) == 0
 	d.mustPoll = true
 	ordering := d.owner.groupConfig().Ordering
-	isBehind := make(map[orderedQueue]bool) // ordered queues that begin with a tried event, which blocks the rest
+	isBehind := make(map[orderedQueue]bool) // queues that are blocked by an event that was already tried
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range leases {
@@ -216,7 +214,7 @@ func (d *Drain) noteFetch(leases []lease.Lease, report *store.FetchReport) {
 // distrustEmptyFetch keeps the last fetch from ending the drain. Call it after noteFetch.
 func (d *Drain) distrustEmptyFetch() { d.isEmpty = false }
 
-// orderedQueue names events that are handled one after the other.
+// orderedQueue identifies a series of events that are handled one at a time.
 type orderedQueue struct {
 	partition int
 	key       string
@@ -229,7 +227,7 @@ func findQueue(l *lease.Lease, ordering string) (queue orderedQueue, isOrdered b
 	return orderedQueue{partition: l.Event.Partition}, ordering == byPartition
 }
 
-// drainStep tells the fetch loop how to go on.
+// drainStep tells the fetch loop what to do next.
 type drainStep int
 
 const (
@@ -238,7 +236,8 @@ const (
 	drainIsOver
 )
 
-// takeStep follows each step of the fetch loop. Next describes the loop's coming wait, and is nil if it goes on at once. The drain may shorten that wait.
+// takeStep runs after each step of the fetch loop. Next is the loop's upcoming wait, which the drain may shorten, or
+// nil if the loop continues immediately.
 func (d *Drain) takeStep(ctx context.Context, next *waitFor) drainStep {
 	if d == nil || next == nil && !d.mustPoll {
 		return drainGoesOn
@@ -263,15 +262,15 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 	if step != drainGoesOn {
 		return step
 	}
-	// An empty fetch proves nothing if backlog events were in flight: once they are finished, the next events of their keys become due.
+	// An empty fetch proves nothing if backlog events were in flight, because finishing them may unblock their keys.
 	if d.isEmpty && !d.mayUnblock && !d.expectsEvents() {
 		return drainIsOver
 	}
-	// A limit may allow no fetch for long, although the backlog is done.
+	// A limit may prevent fetches for a long time, even though the backlog is done.
 	isPollDue := len(leases) == 0 && time.Since(timing.Later(d.fetchedAt, d.polledAt)) >= drainIdleTime
 	if (d.mustPoll || isPollDue) && !slices.ContainsFunc(leases, d.isOwed) {
 		d.polledAt = time.Now()
-		d.closePartitions(ctx) // removes the partitions with only other work from d.open
+		d.closePartitions(ctx)
 	}
 	d.mustPoll = false
 	if len(d.open) == 0 {
@@ -280,7 +279,7 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 	if next == nil {
 		return drainGoesOn
 	}
-	next.room = true // also wake up when a lease ends, because it may have been the last work of the drain
+	next.room = true // the next lease to end may be the drain's last work
 	if d.hasWaitedEnough(slices.ContainsFunc(leases, d.isActive), next) {
 		return drainIsOver
 	}
@@ -292,13 +291,13 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 	return drainGoesOn
 }
 
-// expectsEvents reports whether events may be due in a moment, although a fetch has found none. The store skips keys whose rate is used up, and
-// events that the circuit breaker has deferred.
+// expectsEvents reports whether events may become due shortly after an empty fetch. The store skips keys whose rate is
+// used up, and events that the circuit breaker has deferred.
 func (d *Drain) expectsEvents() bool {
 	return d.owner.groupConfig().RatePerKey.Events > 0 || d.owner.hasIncident()
 }
 
-// hasWaitedEnough reports whether the handlers have had no work for too long. Otherwise it makes the wait end by then.
+// hasWaitedEnough reports whether the handlers have been idle for too long. If not, it limits next to that time.
 func (d *Drain) hasWaitedEnough(isActive bool, next *waitFor) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

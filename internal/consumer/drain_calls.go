@@ -11,21 +11,21 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// A serverless function is frozen between two drains, and a gateway may drop its pooled connections meanwhile. So the
-// calls before and after the fetch loop need what the loop has: a short timeout, and another try.
+// A serverless function is frozen between drains, and a gateway may drop its pooled connections in the meantime. The
+// calls before and after the fetch loop therefore need short timeouts and retries, too.
 
-// drainRetryTime is how long a call is repeated after its first failure.
+// drainRetryTime is how long a call is retried after its first failure.
 const drainRetryTime = 30 * time.Second
 
-// DrainCalls makes the calls of a drain that the fetch loop does not repeat. Each must be idempotent.
+// DrainCalls retries a drain's store calls outside the fetch loop. Each call must be idempotent.
 type DrainCalls struct {
 	Logger *slog.Logger
 
-	until    time.Time // calls are repeated at least until then
+	until    time.Time // keep retrying at least until then
 	callTime timing.CallTime
 }
 
-// Call is like Repeat, and gives each try a timeout that adapts to the store.
+// Call is like Repeat, but gives each attempt an adaptive timeout.
 func (c *DrainCalls) Call(ctx context.Context, call func(context.Context) error) error {
 	return c.Repeat(ctx, func(ctx context.Context) error {
 		timed, end := c.callTime.WithTimeout(ctx, timing.MaxCallTime)
@@ -34,8 +34,8 @@ func (c *DrainCalls) Call(ctx context.Context, call func(context.Context) error)
 	})
 }
 
-// Repeat makes the call until the store answers. It returns ErrUnavailable if it gives up, or if the deadline of ctx
-// passes. If ctx is cancelled before any failure, it returns the error of ctx.
+// Repeat retries call until the store answers. It returns ErrUnavailable if it gives up or ctx's deadline passes. If
+// ctx is cancelled during the first call, it returns ctx's error.
 func (c *DrainCalls) Repeat(ctx context.Context, call func(context.Context) error) error {
 	failure := call(ctx)
 	switch {
@@ -53,7 +53,7 @@ func (c *DrainCalls) Repeat(ctx context.Context, call func(context.Context) erro
 		if !errkind.IsTemporary(err) {
 			return err
 		}
-		if ctx.Err() == nil { // otherwise the error before says more
+		if ctx.Err() == nil { // otherwise, the previous error is more informative
 			failure = err
 		}
 	}
@@ -67,7 +67,7 @@ func markUnavailable(err error) error {
 	return fmt.Errorf("%w: check the database and the network: %w", errkind.ErrUnavailable, err)
 }
 
-// checkDrain returns an error if the run is a drain whose deadline has passed while the store has answered no fetch.
+// checkDrain returns an error if a drain reached its deadline without a single successful fetch.
 func (r *Run) checkDrain() error {
 	if r.drain == nil || r.hasWorked.Load() || !errors.Is(r.drain.stopCause(), context.DeadlineExceeded) {
 		return nil

@@ -14,29 +14,30 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A shutdown costs an interrupted event no attempt. So ten events that hang would take all handlers of each run of a
-// cron job, forever. Three rules keep a drain with a deadline going:
+// An event that a shutdown interrupts doesn't use up an attempt, so ten hanging events could occupy all handlers in
+// every run of a cron job, forever. Three rules keep a drain with a deadline making progress:
 //
-//  1. It begins with the events that earlier runs have left (drain_leftovers.go). So an interrupted job gets a whole run.
-//  2. A call that has had a whole run and is still interrupted has failed. Its stored error marks it as an overrun.
-//  3. It postpones overruns until its other work is done, and then takes those with the fewest attempts first. They no
-//     longer get a whole run, so each interruption counts, and they end as dead letters.
+//   - It starts with the events that earlier runs left (drain_leftovers.go), so that an interrupted job gets a whole
+//     run.
+//   - A call that had a whole run and is still interrupted counts as failed. Its stored error marks it as an overrun.
+//   - It postpones overruns until its other work is done, and then starts with those that have the fewest attempts.
+//     Every further interruption counts as a failure, so they eventually become dead letters.
 //
-// The backoff cannot replace the third rule: it is always over when a nightly job runs again.
+// Backoff can't replace the third rule, because it has always expired by the time a nightly job runs again.
 
-// reasonOverrun is stored, and later runs compare it. So it must not change.
+// reasonOverrun must not change, because later runs look for it in stored errors.
 const reasonOverrun = "the handler has worked past the deadline of Drain"
 
-// firstCallTime is how long the events of the first fetch may need to reach their handlers.
+// firstCallTime is how long the first fetch's events may take to reach their handlers.
 const firstCallTime = drainBatchWait + 150*time.Millisecond
 
-// drainDeadline has the state of these rules. Drain.mu guards it. Its zero value is for a drain without a deadline.
+// drainDeadline is guarded by Drain.mu. The zero value means that the drain has no deadline.
 type drainDeadline struct {
 	at time.Time
-	// workBegan is when the drain got its first events. A slow store moves it by at most a quarter of the time, because
-	// a shorter run proves nothing about a job.
+	// workBegan is when the drain got its first events. It is never later than a quarter of the way to the deadline,
+	// because a shorter run proves nothing about a job.
 	workBegan  time.Time
-	hasWork    bool                  // it has got some
+	hasWork    bool                  // the drain has got events
 	postponed  map[int][]store.Place // by attempt
 	maxAttempt int                   // overruns with a higher attempt are postponed
 }
@@ -49,18 +50,18 @@ func newDrainDeadline(ctx context.Context) drainDeadline {
 	return drainDeadline{at: at, workBegan: time.Now().Add(time.Until(at) / 4), postponed: make(map[int][]store.Place)}
 }
 
-// isPastFirstCalls reports whether an event that is fetched now comes too late for a whole run.
+// isPastFirstCalls reports whether an event fetched now would be too late to get a whole run.
 func (d *drainDeadline) isPastFirstCalls() bool {
 	return d.hasWork && time.Since(d.workBegan) > firstCallTime
 }
 
-// isOverrun reports whether the last attempt of the event has outlasted a drain.
+// isOverrun reports whether the event's last attempt ran past a drain's deadline.
 func isOverrun(l *lease.Lease) bool {
 	return l.AttemptOfStep() > 1 && strings.HasPrefix(l.StoredText, reasonOverrun)
 }
 
-// hasOutlasted reports whether the interruption of a call counts as a failed attempt. A call that began within
-// StopTimeout of the first has had as much time as the deadline allows.
+// hasOutlasted reports whether interrupting a call counts as a failed attempt. A call that started within StopTimeout
+// of the first one has had as much time as the deadline allows.
 func (d *Drain) hasOutlasted(l *lease.Lease, stopTimeout time.Duration) bool {
 	if d == nil || !errors.Is(d.stopCause(), context.DeadlineExceeded) || !l.HasBegun() {
 		return false
@@ -71,7 +72,7 @@ func (d *Drain) hasOutlasted(l *lease.Lease, stopTimeout time.Duration) bool {
 	return isOverrun(l) || lateness <= max(stopTimeout, firstCallTime)
 }
 
-// postponeOverruns gives back the batches that must wait for other work, and returns the rest.
+// postponeOverruns releases the batches that start with an overrun whose turn hasn't come, and returns the rest.
 func (d *Drain) postponeOverruns(batches [][]*lease.Lease) (kept [][]*lease.Lease) {
 	if d == nil {
 		return batches
@@ -100,8 +101,8 @@ func (d *Drain) postponeOverruns(batches [][]*lease.Lease) (kept [][]*lease.Leas
 	return kept
 }
 
-// resumeOverruns makes the postponed events with the fewest attempts due, and reports whether the drain must go on. If
-// the store fails, they wait for the next run.
+// resumeOverruns makes the postponed events with the fewest attempts due, and reports whether the drain must continue.
+// If the store fails, they wait for the next run.
 func (d *Drain) resumeOverruns(ctx context.Context) bool {
 	places := d.takePostponed()
 	for chunk := range slices.Chunk(places, store.MaxBatch) {
@@ -118,7 +119,7 @@ func (d *Drain) resumeOverruns(ctx context.Context) bool {
 	return len(places) > 0
 }
 
-// takePostponed returns the next events to resume, in order, and resets the measures that would end the drain.
+// takePostponed returns the next events to resume, sorted, and resets the conditions that would end the drain.
 func (d *Drain) takePostponed() []store.Place {
 	d.mu.Lock()
 	defer d.mu.Unlock()

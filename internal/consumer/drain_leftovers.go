@@ -8,27 +8,26 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A drain with a deadline begins with the leftovers: the events that earlier runs have fetched and not finished
-// (drain_deadline.go). A store prefers them only within a partition, so the new events of another one could take the
-// handlers in each run. Therefore the drain first fetches only from the partitions with leftovers, until each has
-// brought a new event. Only the fetch loop calls these methods.
+// A drain with a deadline starts with the leftovers, the events that earlier runs fetched but didn't finish. A store
+// prefers them only within a partition, so another partition's new events could take the handlers in every run. The
+// drain therefore fetches only from partitions with leftovers until each has returned a new event. Only the fetch loop
+// calls these methods.
 
-// leftovers has the last fetched sequence of each partition that still goes first. Later events are new.
+// leftovers maps each partition that still has priority to the last sequence that earlier runs fetched.
 type leftovers map[int]int64
 
-// newLeftovers takes over the map, and keeps the partitions from which the drain fetches.
+// newLeftovers takes ownership of the map, and removes the partitions that the drain doesn't fetch from.
 func newLeftovers(lastFetched map[int]int64, open openPartitions) leftovers {
 	maps.DeleteFunc(lastFetched, func(p int, _ int64) bool { return !open[p] })
 	return lastFetched
 }
 
-// preferLeftovers changes a request while a leftover can still get nearly all the time up to the deadline: until
-// firstCallTime after the drain's work began. If the deadline interrupts so early a call, that counts as a failure.
+// preferLeftovers makes a request favor leftovers, but only early in the drain, while they can still get a whole run.
 func (d *Drain) preferLeftovers(request *store.FetchRequest) {
 	if d == nil || request.Alone {
 		return
 	}
-	d.mu.Lock() // for d.deadline; d.leftovers belongs to the fetch loop
+	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.deadline.isPastFirstCalls() {
 		clear(d.leftovers)
@@ -39,8 +38,8 @@ func (d *Drain) preferLeftovers(request *store.FetchRequest) {
 	}
 }
 
-// releaseNew follows noteFetch, also after an empty fetch. It gives back new events if another partition may still have
-// leftovers, and returns the rest. A partial fetch has left out some partitions, and says nothing about them.
+// releaseNew must follow noteFetch, even after an empty fetch. It releases new events while another partition may still
+// have leftovers, and returns the rest. IsPartial means that the fetch omitted some partitions.
 func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind) (kept [][]*lease.Lease, isPartial bool) {
 	if d == nil || kind == suspectFetch || len(d.leftovers) == 0 {
 		return batches, false

@@ -9,23 +9,24 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A drain owes one attempt to each event of its backlog. Later events and further attempts are "other work". If that
-// keeps coming, no fetch is ever empty. This file lets the drain end all the same: it stops fetching from (closes) each
-// partition that has only other work, and the drain is over when all are closed.
+// A drain owes one attempt to each event of its backlog. Later events and further attempts are "other work", and if
+// that keeps coming, no fetch is ever empty. The drain therefore closes (stops fetching from) each partition that has
+// only other work, and ends when all are closed.
 //
-// A partition that closes too early leaves events without their attempt, and one that never closes keeps a cron job running.
-// TestDrainFinishesItsEventsAmongNewOnes guards both.
+// Closing a partition too early leaves events untried, and never closing it keeps a cron job running
+// (TestDrainFinishesItsEventsAmongNewOnes).
 
-// lull describes a partition since the drain has last made progress in it. The store shares each fetch between new events and due retries, and among
-// keys. So one fetch without an owed event proves nothing: the lull must last until each unfinished event has had its turn.
+// lull describes a partition since the drain last made progress in it. One fetch without an owed event proves nothing,
+// because the store shares each fetch among new events, due retries and keys. A lull must last until every unfinished
+// event has had its turn.
 type lull struct {
 	began     time.Time
-	cursor    int64 // the last event that a fetch had passed when the lull began
-	length    int64 // the number of other events after which the partition is done
-	delivered int64 // how many events were fetched since, none of them owed
+	cursor    int64 // the partition's cursor when the lull started
+	length    int64 // the partition is done after this many other events
+	delivered int64 // other events fetched so far
 }
 
-// lulls has the current lull of each partition. Drain.mu guards it.
+// lulls holds each partition's current lull. It is guarded by Drain.mu.
 type lulls map[int]*lull
 
 func (l lulls) noteProgress(partition int) { delete(l, partition) }
@@ -37,10 +38,10 @@ func (l lulls) noteOtherWork(partition int) {
 	}
 }
 
-// openPartitions has the partitions from which a drain still fetches. Only the fetch loop uses it.
+// openPartitions is the set of partitions that a drain still fetches from. Only the fetch loop uses it.
 type openPartitions map[int]bool
 
-// openChosen opens the chosen partitions of a stream that has count of them, or all if none is chosen.
+// openChosen opens the chosen partitions, or all count of them if chosen is empty.
 func (o openPartitions) openChosen(chosen []int, count int) {
 	for p := range count {
 		if len(chosen) == 0 || slices.Contains(chosen, p) {
@@ -49,7 +50,7 @@ func (o openPartitions) openChosen(chosen []int, count int) {
 	}
 }
 
-// reopen opens the partitions of events that the drain has postponed, and now resumes.
+// reopen opens the partitions of postponed events that the drain is resuming.
 func (o openPartitions) reopen(events []store.Place) {
 	for _, event := range events {
 		o[event.Partition] = true
@@ -58,7 +59,7 @@ func (o openPartitions) reopen(events []store.Place) {
 
 func (o openPartitions) list() []int { return slices.Sorted(maps.Keys(o)) }
 
-// closePartitions ends the fetches from partitions that have only other work.
+// closePartitions stops fetching from partitions that have only other work.
 func (d *Drain) closePartitions(ctx context.Context) {
 	partitions := d.owner.readPartitions(ctx)
 	d.mu.Lock()
@@ -72,25 +73,27 @@ func (d *Drain) closePartitions(ctx context.Context) {
 	}
 }
 
-// isDone reports whether the partition has only other work. That is so if its committed offset (Frontier) has reached the end, or if its lull is long
-// enough. The caller holds the lock.
+// isDone reports whether the partition has only other work: either its committed offset has reached the backlog's end,
+// or its lull is long enough. It requires d.mu.
 func (d *Drain) isDone(p *PartitionInfo) bool {
-	end := d.ends[p.Partition] // the last sequence when the drain began
+	end := d.ends[p.Partition]
 	if p.Frontier >= end {
 		return true
 	}
 	current := d.lulls[p.Partition]
-	if current == nil || current.cursor < min(p.Cursor, end) { // to pass events that the filter excludes is progress, too
-		// Open counts the fetched events that are unfinished. New events may take half of each fetch, so all have had their turn after twice as many.
+	if current == nil || current.cursor < min(p.Cursor, end) { // skipping filtered events counts as progress
+		// New events may take up half of each fetch, so it takes twice Open for every unfinished event to have its
+		// turn.
 		d.lulls[p.Partition] = &lull{began: time.Now(), cursor: p.Cursor, length: 2 * p.Open}
 		return false
 	}
-	// The circuit breaker fetches and defers healthy events, too, until a probe has succeeded. So that is no proof that they have had their turn.
+	// Until a probe succeeds, the circuit breaker defers healthy events too, so being fetched doesn't prove that they
+	// had their turn.
 	if d.owner.hasIncident() && time.Since(current.began) < drainProbeTime {
 		return false
 	}
-	if d.throttles.isAwaited { // throttled events have had no turn either
+	if d.throttles.isAwaited { // throttled events haven't had their turn either
 		return false
 	}
-	return max(current.delivered, p.Cursor-current.cursor) > current.length // the cursor also counts events that were skipped
+	return max(current.delivered, p.Cursor-current.cursor) > current.length // the cursor includes skipped events
 }

@@ -6,22 +6,21 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file connects a drain (drain.go) with its run. It answers the questions, and the drain decides.
-
-// drainOwner has the calls of a [Drain] to its run. Any goroutine may call groupConfig, and only the fetch loop the others.
+// drainOwner is a [Drain]'s view of its run. Any goroutine may call groupConfig; the other methods belong to the fetch
+// loop.
 type drainOwner interface {
 	groupConfig() *GroupConfig
-	// readPartitions returns nothing if the store fails, or the group has been replaced. The next fetch reports that.
+	// readPartitions returns nil if the store fails or the group was replaced. The next fetch reports that.
 	readPartitions(ctx context.Context) []PartitionInfo
-	// fetchOnlyFrom replaces the partitions of further fetches. An empty list means all.
+	// fetchOnlyFrom restricts further fetches to the given partitions. An empty list means all.
 	fetchOnlyFrom(partitions []int)
-	// retryNow ends the delay of events that have failed.
+	// retryNow makes failed events due immediately.
 	retryNow(ctx context.Context, ranges map[int][]store.Range) error
-	// isDisturbed reports whether the run cannot tell what is due: suspects are handled, its Health has an error, or it
-	// has yet to learn its slots. Drain.chooseStep does not end the drain meanwhile.
+	// isDisturbed reports whether the run can't tell what is due, because suspects are being handled, Health has an
+	// error, or it doesn't know its concurrency slots yet.
 	isDisturbed() bool
 	hasOwnRate() bool // ConsumerOptions.RateLimit
-	isLimited() bool  // by the limiter
+	isLimited() bool  // the group has shared limits
 	hasIncident() bool
 }
 

@@ -8,9 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file gives a drain (drain.go) its first state, before the fetch loop and the workers start.
-
-// MakeDrain makes the consumer end by itself. Call it before ConsumeEvents, with the context that New has returned.
+// MakeDrain makes the consumer end by itself. Call it before ConsumeEvents, with the context that New returned.
 func (r *Consumer) MakeDrain(ctx context.Context, wait time.Duration, read BacklogReader) *Drain {
 	d := &Drain{
 		owner: r.Run, leases: r.leases, readBacklog: read, wait: wait, stopCause: ctx.Err, deadline: newDrainDeadline(ctx),
@@ -27,29 +25,29 @@ func (r *Consumer) MakeDrain(ctx context.Context, wait time.Duration, read Backl
 
 // Backlog describes the work that a drain finds at its start.
 type Backlog struct {
-	Ends      []int64       // the last sequence of each partition
-	Leftovers map[int]int64 // the last fetched sequence of each partition in which fetched events wait
+	Ends      []int64       // each partition's last sequence
+	Leftovers map[int]int64 // the last fetched sequence of each partition that has pending events
 	Throttles []time.Time   // when the stored throttles end
 }
 
 // BacklogReader prepares the store for a drain.
 type BacklogReader func(ctx context.Context, calls *DrainCalls) (Backlog, error)
 
-// beginDrain reads the backlog, if the run is a drain. It waits for the store until the deadline, if there is one.
+// beginDrain reads the backlog if the run is a drain, retrying while the store is unreachable.
 func (r *Run) beginDrain(ctx context.Context) error {
 	d := r.drain
 	if d == nil {
 		return nil
 	}
 	backlog, err := d.readBacklog(ctx, &DrainCalls{Logger: r.report.logger, until: d.deadline.at})
-	if errkind.Reason(err) == "canceled" { // a shutdown is no failure
+	if errkind.Reason(err) == "canceled" { // a shutdown isn't a failure
 		return nil
 	}
 	d.adoptBacklog(backlog, r.partitions)
 	return err
 }
 
-// LogEndsAtStart returns the last sequence of each partition when the drain began, or nil if it has not read them.
+// LogEndsAtStart returns each partition's last sequence when the drain started, or nil if it hasn't read them.
 func (r *Run) LogEndsAtStart() []int64 {
 	r.drain.mu.Lock()
 	defer r.drain.mu.Unlock()

@@ -8,30 +8,29 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// Fetches skip a throttled key or group, so a drain could mistake a throttle for the end of its backlog. This file has
-// the whole rule for throttles:
+// Fetches skip a throttled key or group, so a drain could mistake a throttle for the end of its backlog. To avoid that:
 //
-//   - The drain waits for a throttle that ends within DrainWait, and then fetches again. Until that fetch, it is ended
-//     neither by an empty fetch (followThrottles), nor by idle handlers (postponeEnd), nor by a lull (isAwaited).
+//   - If a throttle ends within DrainWait, the drain waits for it and fetches again. Until then, it can't be ended by
+//     an empty fetch (followThrottles), idle handlers (postponeEnd) or a lull (isAwaited).
 //   - It leaves the events of a longer throttle to the next run. If that throttle stops the whole group, the drain ends
 //     as soon as it has no leases.
 //
-// Consecutive throttles count as one until an event of the backlog makes progress. Otherwise a service that always
-// answers "try again in a second" would keep a drain running forever.
+// Consecutive throttles count as one until a backlog event makes progress. Otherwise a service that always answers "try
+// again in a second" would keep a drain running forever.
 
-// throttleMargin covers the time that the store needs to save a throttle, and the limiter to notice its end.
+// throttleMargin allows time for the store to save a throttle, and for the limiter to notice its end.
 const throttleMargin = time.Second
 
 // drainThrottles tracks the throttles that a drain has seen. Drain.mu guards it.
 type drainThrottles struct {
 	maxWait    time.Duration // ConsumerOptions.DrainWait
-	firstAt    time.Time     // when the first throttle since the last progress began
+	firstAt    time.Time     // start of the first throttle since the last progress
 	endsAt     time.Time     // when all awaited throttles have ended, including throttleMargin
 	isAwaited  bool          // the drain has yet to fetch after endsAt
 	stopsGroup bool          // the whole group is throttled for longer than maxWait
 }
 
-// noteStored takes the ends of the throttles that the drain finds in the store at its start.
+// noteStored records the throttles that are already in the store when the drain starts.
 func (t *drainThrottles) noteStored(ends []time.Time) {
 	for _, end := range ends {
 		if time.Until(end) <= t.maxWait {
@@ -40,7 +39,7 @@ func (t *drainThrottles) noteStored(ends []time.Time) {
 	}
 }
 
-// noteThrottle takes a throttle that a handler has returned, and reports whether the drain waits for it.
+// noteThrottle records a handler's throttle, and reports whether the drain will wait for it.
 func (t *drainThrottles) noteThrottle(s *lease.Settlement) bool {
 	now := time.Now()
 	t.firstAt = cmp.Or(t.firstAt, now)
@@ -49,7 +48,7 @@ func (t *drainThrottles) noteThrottle(s *lease.Settlement) bool {
 		t.await(end)
 		return true
 	}
-	if s.Decision.IsForGroup || s.Lease.Key == "" { // as in limiter.findThrottle, an event without a key stops the group
+	if s.Decision.IsForGroup || s.Lease.Key == "" { // as in limiter.findThrottle, a keyless event throttles the group
 		t.stopsGroup = true
 	}
 	return false
@@ -71,8 +70,8 @@ func (t *drainThrottles) postponeEnd(end time.Time) time.Time {
 	return timing.Later(end, t.endsAt.Add(throttleMargin))
 }
 
-// followThrottles returns drainGoesOn if the drain's other rules should choose the next step. It may shorten next, the
-// fetch loop's coming wait, which is nil if the loop continues at once.
+// followThrottles returns drainGoesOn if the drain's other rules should choose the next step. It may shorten next,
+// which may be nil.
 func (d *Drain) followThrottles(hasLeases bool, next *waitFor) drainStep {
 	d.mu.Lock()
 	defer d.mu.Unlock()
