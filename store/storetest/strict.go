@@ -175,6 +175,8 @@ func (s *subject) consumeByReceiver(model *readModel) {
 
 // consumeInTx calls AckTx before the handler can fail, so that the rollback has something to undo.
 func (s *subject) consumeInTx(model *readModel) {
+	// RunCase skips the case when it finds that there are no transactions, which works only on the case's own goroutine.
+	s.noError(s.beginTx().Rollback())
 	s.drainWith(rheo.NewConsumer(s.groupToDrain(), func(ctx context.Context, d *rheo.Delivery) error {
 		tx := s.beginTx()
 		err := rheo.AckTx(ctx, tx.Tx, d)
