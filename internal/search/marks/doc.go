@@ -1,6 +1,6 @@
 // Package marks tells a search which parts of a log contain the events from a given time.
 //
-// A log's timestamps increase, but not strictly, because clocks differ and imports add old events. An index on the
+// A log's timestamps mostly increase, but clocks differ and imports add old events. An index on the
 // timestamp would slow down every append, so a store instead keeps one mark for each block of 256 events, containing
 // the block's earliest and latest timestamp. Sixteen consecutive blocks form a larger block with its own mark, and so
 // on:
