@@ -184,11 +184,16 @@ var reasonCases = []reasonCase{
 		consumeFor(5*time.Second, 5, takeTime(5*time.Second), nil)(b)
 	}},
 	{waitMessage, reasons.SlotsBusy, rheo.GroupConfig{MaxConcurrent: 1}, consumeFor(time.Second, 5, takeTime(time.Second), nil)},
-	{
-		sizeMessage, reasons.StartInTime,
-		rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1000, Per: time.Second}},
-		withFault(faultstore.Delay(200*time.Millisecond), faultstore.Fetch, consumeFor(20*time.Second, 3000, takeTime(10*time.Millisecond), oneHandler)),
-	},
+	{sizeMessage, reasons.StartInTime, rheo.GroupConfig{RatePerKey: onePerSecond}, func(b *testbed) {
+		b.store.Inject(faultstore.Delay(20*time.Millisecond), faultstore.Fetch)
+		b.appendEach("e", 50, withKeys("k", 50))
+		handler := func(context.Context, []*rheo.Delivery) error {
+			b.pass(time.Millisecond)
+			return nil
+		}
+		defer b.startBatches(handler, &rheo.ConsumerOptions{Concurrency: 1, BatchSize: 2}).stop()
+		b.pass(time.Second)
+	}},
 	{ // only a probe of the circuit breaker waits in the process
 		waitMessage, reasons.AwaitingQuota,
 		rheo.GroupConfig{Rate: rheo.Rate{Events: 1, Per: 5 * time.Second}},
