@@ -74,6 +74,29 @@ func TestUnwantedEventsAreSkippedAtTheNextPoll(t *testing.T) {
 	})
 }
 
+func TestRetriesDoNotEndSelectiveWakeUps(t *testing.T) {
+	t.Parallel()
+	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
+		defer b.startForType("other", succeed).stop()
+		defer b.startForType("rare", func(_ context.Context, d *rheo.Delivery) error {
+			if d.Attempt < 15 {
+				return rheo.RetryAfter(time.Millisecond, errHandler)
+			}
+			return nil
+		}).stop()
+		b.appendLive(20, "frequent")
+		b.pass(time.Second)
+		b.appendLive(1, "rare")
+		b.pass(100 * time.Millisecond)
+		before := b.store.Count(faultstore.Fetch)
+		b.appendLive(20, "frequent")
+		fetches := b.store.Count(faultstore.Fetch) - before
+		if fetches > 0 {
+			t.Errorf("%d fetches between two polls, for events that no group wants", fetches)
+		}
+	})
+}
+
 func TestLoneGroupFetchesOnceForEachEvent(t *testing.T) {
 	t.Parallel()
 	withPlainStore(t, func(b *testbed) {
