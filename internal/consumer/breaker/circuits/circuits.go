@@ -17,8 +17,8 @@ const (
 	maxCircuits = 20_000
 	// keepTime is how long an unused circuit is kept. It exceeds the longest default backoff.
 	keepTime = 2 * time.Hour
-	// Retries that fail quickly count against a key's circuit only if the group has a backlog and the key already has
-	// SeveralEvents failures.
+	// SeveralEvents is how many failures a key must already have before retries that fail quickly count against its
+	// circuit. Even then, they count only if the group has a backlog.
 	SeveralEvents = 3
 	// QuietTime is how long a hold, or the breaker's incident, lasts without events. After that, we assume that other
 	// processes have finished them.
