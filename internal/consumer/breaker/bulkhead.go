@@ -121,6 +121,13 @@ func (h *bulkhead) noteResult(call *circuits.Call, hasFailed bool, now time.Time
 	}
 }
 
+// hasBudget reports whether a failing event may be probed. A lane that has been idle may borrow one call, so that a
+// single healthy event does not have to wait for the budget (TestIdleLaneBorrowsOneCall).
+func (h *bulkhead) hasBudget(l lane, now time.Time) bool {
+	isIdle := now.Sub(h.turns[l]) > 2*probeInterval
+	return h.budget > 0 || isIdle && h.budget > -1
+}
+
 func (h *bulkhead) isRecovering(now time.Time) bool {
 	return h.quickSuccesses >= recoveryCalls && now.Sub(h.lastResult) < time.Second
 }
@@ -177,7 +184,7 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	for len(taken) < min(room, most) {
 		best := -1
 		for i, p := range h.queue {
-			mayBegin := p.state == circuits.Slow || roomForFailing > 0 && h.budget > 0
+			mayBegin := p.state == circuits.Slow || roomForFailing > 0 && h.hasBudget(p.lane(), now)
 			if mayBegin && (best < 0 || h.compare(p, h.queue[best]) < 0) {
 				best = i
 			}

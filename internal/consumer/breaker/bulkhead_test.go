@@ -66,6 +66,16 @@ func TestSuccessfulProbesAddToBudget(t *testing.T) {
 	})
 }
 
+func TestIdleLaneBorrowsOneCall(t *testing.T) {
+	withConsumer(t, func(c *testConsumer) {
+		c.open(event{key: "down"})
+		c.open(event{kind: "down"})
+		c.countProbes(event{key: "down"}) // uses up the budget
+		c.queue(repeat(2, event{kind: "down"})...)
+		expectWithin(t, "probes", len(c.step()), 1, 1)
+	})
+}
+
 func TestSlowProbesNeedNoBudget(t *testing.T) {
 	withConsumer(t, func(c *testConsumer) {
 		c.open(event{key: "down"})
