@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20270102090018-5b8226cb02cf
+	github.com/rheo-go/rheo v0.0.0-20270102095853-503649277949
 	go.uber.org/goleak v1.3.0
 )
 
