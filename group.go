@@ -150,6 +150,9 @@ type GroupInfo struct {
 	// on. It is NotReached plus Ready, excluding partitions that are busy under [OrderingPartition]. It is 0 while the
 	// whole group is paused or throttled. If the group has limits, Claimable is capped at one second's worth of
 	// Config.Rate, and at Config.MaxConcurrent minus InFlight.
+	//
+	// With [OrderingKey] or Config.MaxPerKey, it also includes WaitingForKey while nearly all of the group's handlers
+	// are busy, because a key may then be waiting for a handler in the process that has prefetched its events.
 	Claimable int64 `json:"claimable"`
 	// Retrying is the sum of Ready, WaitingForTime and WaitingForKey. Despite its name, it includes the events
 	// counted by Behind and PutOff, which have never failed. The remainder either failed or had their lease expire.

@@ -1,11 +1,13 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/rates"
 )
 
@@ -25,6 +27,7 @@ func (c *Client) completeGroups(ctx context.Context, infos []GroupInfo, askedAt 
 		return err
 	}
 	for i := range infos {
+		infos[i].setClaimable() // again, now that the processes are known
 		if err := c.addThrottle(ctx, &infos[i]); err != nil {
 			return err
 		}
@@ -64,7 +67,6 @@ func completeCounts(groups []GroupInfo) {
 
 func (info *GroupInfo) completeCounts() {
 	var sum PartitionInfo
-	var claimable int64
 	for i := range info.Partitions {
 		p := &info.Partitions[i]
 		if p.NotReached+p.Ready+p.InFlight+p.WaitingForTime+p.WaitingForKey != p.Unfinished {
@@ -73,7 +75,6 @@ func (info *GroupInfo) completeCounts() {
 		if p.Estimated && !p.EstimatedByKey {
 			info.estimateKeyWaits(p)
 		}
-		claimable += info.countClaimable(p)
 		sum.NotReached += p.NotReached
 		sum.Ready += p.Ready
 		sum.WaitingForTime += p.WaitingForTime
@@ -85,6 +86,16 @@ func (info *GroupInfo) completeCounts() {
 	info.WaitingForTime = sum.WaitingForTime
 	info.WaitingForKey = sum.WaitingForKey
 	info.Estimated = sum.Estimated
+	info.setClaimable()
+}
+
+func (info *GroupInfo) setClaimable() {
+	limitsKeys := info.Config.Ordering == OrderingKey || info.Config.MaxPerKey > 0
+	keysLackHandlers := limitsKeys && info.isSaturated()
+	var claimable int64
+	for i := range info.Partitions {
+		claimable += info.countClaimable(&info.Partitions[i], keysLackHandlers)
+	}
 	info.Claimable = claimable
 	if rate := info.Config.Rate; rate.Events > 0 && rate.Per > 0 {
 		info.Claimable = min(claimable, int64(math.Ceil(float64(rate.Events)/rate.Per.Seconds())))
@@ -92,6 +103,30 @@ func (info *GroupInfo) completeCounts() {
 	if limit := int64(info.Config.MaxConcurrent); limit > 0 {
 		info.Claimable = min(info.Claimable, max(limit-info.InFlight, 0))
 	}
+}
+
+// isSaturated reports whether nearly all of the group's handlers have been busy lately, according to the heartbeats.
+//
+// A store can't tell this from its leases. If a process with five handlers prefetches events of all eight keys, every
+// key looks busy, although three of them are only waiting for a handler.
+func (info *GroupInfo) isSaturated() bool {
+	const (
+		minBusyPercent = 85               // even with a backlog, handlers wait briefly for each fetch
+		minUptime      = 10 * time.Second // a process sends its first heartbeat before it has handled anything
+	)
+	var busy, capacity time.Duration
+	for i := range info.Processes {
+		p := &info.Processes[i]
+		if p.Concurrency == 0 || p.StartedAt.IsZero() || p.LastSeen.Sub(p.StartedAt) < minUptime {
+			continue
+		}
+		calls := cmp.Or(p.Activity, &Activity{})
+		if calls.FailedInRow < activity.SeveralFailures { // a broken process's free handlers are of no use
+			busy += calls.BusyPerSecond
+			capacity += time.Duration(p.Concurrency) * time.Second
+		}
+	}
+	return capacity > 0 && 100*busy >= minBusyPercent*capacity
 }
 
 // deriveCounts is the fallback for stores that report only Unfinished, InFlight, Retrying and perhaps Behind.
@@ -125,16 +160,20 @@ func (info *GroupInfo) estimateKeyWaits(p *PartitionInfo) {
 }
 
 // countClaimable returns how many of a partition's events an additional consumer could lease.
-func (info *GroupInfo) countClaimable(p *PartitionInfo) int64 {
+func (info *GroupInfo) countClaimable(p *PartitionInfo, keysLackHandlers bool) int64 {
+	reached := p.Ready
+	if keysLackHandlers {
+		reached += p.WaitingForKey
+	}
 	switch {
 	case info.Paused != "":
 		return 0
 	case info.Config.Ordering == OrderingPartition && p.InFlight+p.WaitingForTime+p.WaitingForKey > 0:
 		return 0
 	case p.Blocked != "":
-		return p.Ready
+		return reached
 	}
-	return p.NotReached + p.Ready
+	return p.NotReached + reached
 }
 
 // cursorOf returns the last sequence number that the group has reached in the partition.

@@ -34,7 +34,8 @@ const (
 )
 
 // record is the value of a [store.Heartbeat]. Its times are relative to the save, so the process's clock does not have
-// to be accurate. Other releases read these records, so neither the JSON names nor digestOf may change.
+// to be accurate. Other releases and the SQL stores' lag views read these records, so neither the JSON names nor
+// digestOf may change.
 type record struct {
 	ID      int64  `json:"id,omitempty,string"` // lets a writer recognize its own record
 	Name    string `json:"name"`

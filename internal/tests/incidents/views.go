@@ -38,6 +38,8 @@ func listViewCases() []viewCase {
 		{"many-keys", 1, 400, byKey, (*viewCheck).releaseAllButFirst, -1},
 		{"idle-keys", 1, 40, byKey, (*viewCheck).serveInTurn, -1},
 		{"idle-slots", 1, 4, rheo.GroupConfig{MaxPerKey: 5}, (*viewCheck).serveInTurn, -1},
+		{"prefetched-keys", 2, 8, byKey, (*viewCheck).reportLoads, -1},
+		{"prefetched-slots", 1, 2, rheo.GroupConfig{MaxPerKey: 4}, (*viewCheck).reportLoads, -1},
 		{"by-partition", 1, 2, rheo.GroupConfig{Ordering: rheo.OrderingPartition}, (*viewCheck).failFirst, 0},
 		{"many-retries", 1, 2, rheo.GroupConfig{}, (*viewCheck).failMany, 90},
 		{"rate", 4, 40, rheo.GroupConfig{Rate: rheo.Rate{Events: 90, Per: time.Minute}}, (*viewCheck).failFirst, 2},

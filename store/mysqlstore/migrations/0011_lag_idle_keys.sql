@@ -11,6 +11,7 @@
 --     counts         joins the log, and splits the events that the group has reached into in_flight, waiting_for_time and undelayed
 --     with_settings  adds the group's settings
 --     with_keys      says how many of the undelayed events wait for their key
+--     saturated      finds the groups whose handlers are nearly all busy, from the heartbeats of their processes
 --     with_free      says how many events a consumer could get now, but for the group's limits
 --     with_most      says how many events the rate and MaxConcurrent leave to one more consumer
 --
@@ -171,10 +172,33 @@ with_keys AS (
                 ELSE blocked_rows END AS waiting_for_key
     FROM with_settings
 ),
+-- Heartbeats are the limit records of group 0, with the time of the save as their version. They name each group by a
+-- digest; internal/heartbeat/record.go has the format.
+heartbeats AS (
+    SELECT g.id AS group_id, CONVERT(h.value USING utf8mb4) COLLATE utf8mb4_bin AS beat,
+           CONVERT(LEFT(TO_BASE64(UNHEX(SHA2(CONCAT(s.name, UNHEX('00'), g.name), 256))), 8) USING utf8mb4) COLLATE utf8mb4_bin AS digest
+    FROM {streams} s JOIN {groups} g ON g.stream_id = s.id CROSS JOIN clock
+    JOIN {limits} h ON h.group_id = 0 AND h.version > now_at - 45000000
+    WHERE g.id IN (SELECT group_id FROM {ledgers} WHERE frontier < cursor_seq)
+),
+processes AS (
+    SELECT group_id, JSON_EXTRACT(beat, '$.uptime') + 0 AS uptime,
+           JSON_EXTRACT(beat, REPLACE(JSON_UNQUOTE(JSON_SEARCH(beat, 'one', CONCAT('%', digest, '%'), '!', '$.groups[*].digests')),
+                                      'digests', 'concurrency')) + 0 AS handlers,
+           JSON_EXTRACT(beat, CONCAT('$.activity."', digest, '".d[5]')) + 0 AS busy_per_second,
+           COALESCE(JSON_EXTRACT(beat, CONCAT('$.activity."', digest, '".n[4]')) + 0, 0) AS failed_in_row
+    FROM heartbeats
+),
+saturated AS (
+    SELECT group_id FROM processes WHERE handlers > 0 AND uptime >= 10000 AND failed_in_row < 3
+    GROUP BY group_id HAVING SUM(busy_per_second) >= 850000 * SUM(handlers)
+),
 with_free AS (
     SELECT with_keys.*,
            IF(is_paused OR is_throttled OR (ordered_by = 'partition' AND in_flight + waiting_for_time + waiting_for_key > 0),
-              0, not_reached + undelayed - waiting_for_key) AS free
+              0, not_reached + undelayed
+                 - IF(waiting_for_key > 0 AND (ordered_by = 'key' OR has_max_per_key) AND group_id IN (SELECT group_id FROM saturated),
+                      0, waiting_for_key)) AS free
     FROM with_keys
 ),
 with_most AS (

@@ -113,4 +113,77 @@ END $$;
 
 CALL {set_search_path}($n${count_ledger}$n$);
 
+-- As in migration 27, but the events that are waiting for their key are claimable while the handlers are saturated.
+CREATE OR REPLACE VIEW {lag} AS
+-- The groups whose handlers are nearly all busy, as in isSaturated of group_counts.go. Heartbeats are the limit records
+-- of group 0, with the time of the save as their version. internal/heartbeat/record.go has their format.
+WITH saturated AS MATERIALIZED (
+    SELECT listed.digest[1] AS digest
+    FROM {limits} b
+    CROSS JOIN LATERAL (SELECT replace(b.value, E'\\u0000', E'\\u0020')::jsonb AS record OFFSET 0) h -- jsonb rejects NUL
+    CROSS JOIN LATERAL unnest(ARRAY(SELECT jsonb_path_query(h.record, '$.groups[*] ? (@.concurrency > 0)'))) entry
+    CROSS JOIN LATERAL regexp_matches(entry ->> 'digests', repeat('.', 8), 'g') listed(digest)
+    WHERE b.group_id = 0 AND b.version > {store_time}(NULL) - 45000000 AND (h.record ->> 'uptime')::bigint >= 10000
+      AND coalesce((h.record #>> ARRAY['activity', listed.digest[1], 'n', '4'])::bigint, 0) < 3 -- FailedInRow
+    GROUP BY listed.digest[1]
+    HAVING sum((h.record #>> ARRAY['activity', listed.digest[1], 'd', '5'])::bigint) -- BusyPerSecond
+           >= 850000 * sum((entry ->> 'concurrency')::bigint)
+)
+SELECT s.name AS stream, g.name AS "group", l.partition, f.frontier, p.high AS last,
+       greatest(p.high - f.frontier, 0) + coalesce(w.events, 0) AS lag,
+       n.not_reached + r.in_flight + r.retrying AS unfinished,
+       r.in_flight, r.retrying, coalesce(e.ts, k.ts, w.oldest) AS oldest_unfinished,
+       n.not_reached, o.undelayed - n.waiting_for_key AS ready, r.waiting_for_time, n.waiting_for_key, r.estimated,
+       -- The first partitions get what the rate and MaxConcurrent leave. A missing limit is NULL, which least ignores.
+       greatest(least(a.free, least(nullif(ceil(c.rate), 0), c.max_concurrent - sum(r.in_flight) OVER whole_group)
+                              - (sum(a.free) OVER so_far - a.free)), 0)::bigint AS claimable
+FROM {ledgers} l
+JOIN {groups} g ON g.id = l.group_id
+JOIN {streams} s ON s.id = g.stream_id
+JOIN {partitions} p ON p.stream_id = g.stream_id AND p.partition = l.partition
+CROSS JOIN (SELECT {store_time}(NULL) AS now) t
+CROSS JOIN LATERAL (
+    SELECT g.config ->> 'ordering' AS ordering,
+           coalesce((g.config ->> 'max_per_key')::integer > 0, false) AS has_max_per_key,
+           (g.config ->> 'max_concurrent')::integer AS max_concurrent,
+           coalesce((g.config -> 'rate' ->> 'events')::numeric * 1e9 / nullif((g.config -> 'rate' ->> 'per')::numeric, 0), 0) AS rate,
+           coalesce((g.config -> 'rate_per_key' ->> 'events')::integer > 0, false) AS has_rate_per_key,
+           g.config -> 'announced' -> 'key_pause' IS NOT NULL OR coalesce((g.config -> 'announced' ->> 'waits_until')::bigint > t.now, false) AS has_waits
+) c
+CROSS JOIN LATERAL (
+    SELECT o.cursor, coalesce(o.lowest - 1, o.cursor) AS frontier, o.in_flight, o.retrying, o.behind, o.waiting_for_time, o.waiting_for_key, o.estimated
+    FROM {count_for_view}(l.group_id, l.partition, l.version, g.config, t.now) o WHERE g.in_rows
+    UNION ALL
+    SELECT l.cursor, l.frontier, o.in_flight, o.retrying, o.behind, o.waiting_for_time, o.waiting_for_key, o.estimated
+    FROM {count_ledger}(l.ledger, t.now) o WHERE NOT g.in_rows
+) r
+CROSS JOIN LATERAL (SELECT CASE WHEN r.frontier = r.cursor THEN greatest(r.frontier, p.first - 1) ELSE r.frontier END AS frontier) f
+LEFT JOIN {events} e ON e.stream_id = g.stream_id AND e.partition = l.partition AND e.sequence = f.frontier + 1
+LEFT JOIN {kept} k ON k.stream_id = g.stream_id AND k.partition = l.partition AND k.sequence = f.frontier + 1
+LEFT JOIN (
+    SELECT w.stream_id, w.partition, count(*) AS events, min(w.ts) AS oldest FROM {pending} w GROUP BY w.stream_id, w.partition
+) w ON w.stream_id = g.stream_id AND w.partition = l.partition
+CROSS JOIN LATERAL (SELECT r.retrying - r.waiting_for_time AS undelayed, r.in_flight + r.waiting_for_time > 0 AS is_busy) o
+CROSS JOIN LATERAL (
+    SELECT greatest(p.high - greatest(r.cursor, p.first - 1), 0) + coalesce(w.events, 0) AS not_reached,
+           CASE WHEN g.in_rows OR NOT r.estimated THEN r.waiting_for_key
+                WHEN o.is_busy AND c.ordering = 'partition' THEN o.undelayed
+                WHEN o.is_busy AND c.ordering = 'key' OR r.in_flight > 0 AND c.has_max_per_key THEN least(r.behind, o.undelayed)
+                WHEN c.rate <= 0 AND NOT c.has_rate_per_key AND NOT c.has_waits THEN 0
+                WHEN c.rate > 0 AND NOT c.has_rate_per_key AND o.undelayed > r.waiting_for_key THEN 0
+                ELSE r.waiting_for_key
+           END AS waiting_for_key
+) n
+CROSS JOIN LATERAL (
+    SELECT CASE WHEN (g.config ->> 'paused_until')::bigint > t.now THEN 0
+                WHEN (SELECT (b.value::jsonb ->> 'throttled_until')::bigint FROM {limits} b WHERE b.group_id = g.id AND b.id = 0) > t.now THEN 0
+                WHEN c.ordering = 'partition' AND r.in_flight + r.waiting_for_time + n.waiting_for_key > 0 THEN 0
+                WHEN n.waiting_for_key > 0 AND (c.ordering = 'key' OR c.has_max_per_key)
+                     AND left(encode(sha256(convert_to(s.name, 'UTF8') || decode('00', 'hex') || convert_to(g.name, 'UTF8')), 'base64'), 8)
+                         IN (SELECT digest FROM saturated) THEN n.not_reached + o.undelayed
+                ELSE n.not_reached + o.undelayed - n.waiting_for_key
+           END AS free
+) a
+WINDOW whole_group AS (PARTITION BY s.name, g.name), so_far AS (PARTITION BY s.name, g.name ORDER BY l.partition);
+
 INSERT INTO {migrations} (version) VALUES (-31);
