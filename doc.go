@@ -100,6 +100,9 @@
 // with the others. See [GroupConfig] and [ConsumerOptions] for the settings, and use [Client.Trace] to find out
 // what happened to an event.
 //
+// If retrying cannot help, for example because an address is invalid, return [Reject] from your handler to move the
+// event to the dead-letter queue at once.
+//
 // # Conventions
 //
 // Functions whose names start with New never fail and never connect. If an option is invalid or the store is

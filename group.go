@@ -26,7 +26,8 @@ type Group struct {
 // GroupConfig configures a group. It is saved in the store and applies to all processes; per-process settings are
 // in [ConsumerOptions].
 type GroupConfig struct {
-	// Start is the position from which a new group reads. It has no effect on an existing group. Default: [Beginning].
+	// Start is the position from which a new group reads. Use [End] or [PositionAt] if the group must not handle old
+	// events, for example because it sends email. The setting has no effect on an existing group. Default: [Beginning].
 	Start Position `json:"start"`
 	// Ordering determines which events may be handled concurrently. Set [OrderingKey] if events with the same key
 	// must be handled in order. To change it for an existing group, call [Group.SetOrdering]. Default:
@@ -34,41 +35,51 @@ type GroupConfig struct {
 	Ordering Ordering `json:"ordering"`
 	// StrictOrder makes a failed event block its key, or its partition, until the event succeeds or you call
 	// [Group.GiveUp]. Other keys continue. Set it for a read model, which would be wrong if later events overtook a
-	// dead letter. The group retries forever and treats [Reject] like any other error, so only a poison message that
-	// keeps crashing the process still becomes a dead letter by itself.
+	// dead letter. It requires you to set Ordering to [OrderingKey] or [OrderingPartition], and it sets MaxAttempts to
+	// -1. Default: false.
 	//
-	// StrictOrder requires you to set Ordering to [OrderingKey] or [OrderingPartition], and it sets MaxAttempts to -1.
-	// To turn it off for an existing group, replace it with a positive MaxAttempts. Default: false.
+	// The group retries forever and treats [Reject] like any other error, so only a poison message that keeps crashing
+	// the process still becomes a dead letter by itself. To turn StrictOrder off for an existing group, replace it with
+	// a positive MaxAttempts.
 	StrictOrder bool `json:"strict_order,omitempty"`
 	// MaxPerKey limits how many events with the same key are handled at once across all processes, so that one
 	// customer cannot occupy every handler. It requires [OrderingNone]. Set it to -1 to remove the limit. Default:
 	// no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
 	// MaxConcurrent limits how many handlers run at once across all processes. Set it if your handler calls a service
-	// that accepts only so many concurrent requests. A batch takes one slot, and an event from a [Receiver] takes one
-	// until it is settled. Keys are served round-robin, as they are when Rate is set. The maximum is 10,000, and -1
-	// removes the limit. Default: no limit.
+	// that accepts only so many concurrent requests. Even a limit of 1 does not guarantee order. The maximum is 10,000,
+	// and -1 removes the limit. Default: no limit.
+	//
+	// A batch takes one slot, and an event from a [Receiver] takes one until it is settled. Keys are served
+	// round-robin, as they are when Rate is set.
 	//
 	// A process that cannot reach the store for 90% of its LeaseDuration cancels its handlers' contexts with
 	// [ErrStaleLease], because other processes may be about to take over its slots.
 	MaxConcurrent int `json:"max_concurrent,omitempty"`
 	// Rate is a rate limit shared by all processes. Retries count towards the limit. Set it if your handler calls a
-	// service with a quota. Keys take turns, so a small customer is not stuck behind a large one's backlog. A waiting
-	// event neither occupies a handler nor uses up an attempt. To limit a single process, set
+	// service with a quota. To remove the limit, set [Rate].Events to -1. To limit a single process, set
 	// [ConsumerOptions].RateLimit instead. Default: no limit.
+	//
+	// Keys take turns, so a small customer is not stuck behind a large one's backlog. A waiting event neither occupies
+	// a handler nor uses up an attempt.
 	Rate Rate `json:"rate,omitzero"`
-	// RatePerKey is like Rate, but applies to each key separately. Events without a key are exempt. With
-	// [OrderingPartition], a key that has to wait blocks its whole partition. Default: no limit.
+	// RatePerKey is like Rate, but applies to each key separately. Set it if each customer has their own quota. Events
+	// without a key are exempt. With [OrderingPartition], a key that has to wait blocks its whole partition. Default:
+	// no limit.
 	RatePerKey Rate `json:"rate_per_key,omitzero"`
-	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Set it to -1 to retry
-	// forever, even events that the handler cannot decode. Default: 25, which takes 10 to 13 hours.
+	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Lower it to find out about bad
+	// events sooner, or set it to -1 to retry forever, even events that the handler cannot decode. Default: 25, which
+	// takes 10 to 13 hours.
 	//
 	// An attempt does not count if the process exits before the handler returns. However, a poison message that
 	// crashes the process every time still becomes a dead letter.
 	MaxAttempts int `json:"max_attempts"`
 	// MinRetryDelay is the initial delay of the exponential backoff. The delay doubles with each failure, up to
-	// MaxRetryDelay, and is reset by [Continue]. Jitter shortens each delay by up to 25%. Defaults: 1s and 1h.
+	// MaxRetryDelay, and is reset by [Continue]. Jitter shortens each delay by up to 25%. Raise MinRetryDelay if quick
+	// retries never help. Default: 1s.
 	MinRetryDelay time.Duration `json:"min_retry_delay"`
+	// MaxRetryDelay is the longest delay between attempts. Lower it to retry more often, but note that events then run
+	// out of attempts sooner. Default: 1h.
 	MaxRetryDelay time.Duration `json:"max_retry_delay"`
 	// Filter selects the events that the group receives; the rest are skipped at almost no cost. [FilterFor]
 	// derives a filter from your handlers. A new filter applies only to events that the group has not yet finished
@@ -81,9 +92,9 @@ type GroupConfig struct {
 	Filter Filter `json:"filter,omitzero"`
 	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
-	// nothing, and logs a warning if its settings differ. This keeps an old process that restarts from reverting a
-	// deploy or an operator's change. Default: 0, which always applies the settings and leaves the stored revision
-	// unchanged.
+	// nothing except the filter, and logs a warning if its settings differ. This keeps an old process that restarts
+	// from reverting a deploy or an operator's change. A call with revision 0 always applies its settings, and leaves
+	// the stored revision unchanged. Default: 0.
 	//
 	// The filter is an exception, so that a group does not skip events if you forget to increase Revision or roll back:
 	// a call adds its Filter.Types to the stored ones whatever its revision, and at the same revision, any wider filter

@@ -31,29 +31,29 @@ type StreamConfig struct {
 	// how many events are handled at once, so start with 16 if you may need that ordering. The number of partitions
 	// cannot be changed later, but package rheocopy can copy the stream to a new one. Default: 1.
 	Partitions int `json:"partitions"`
-	// MaxAge removes events whose timestamp is older than this. An event with a timestamp in the future is removed
-	// along with the expired events that follow it. Default: events are kept forever.
+	// MaxAge removes events whose timestamp is older than this, unless a group still needs them. Set it to how far back
+	// you may want to replay. Default: no limit.
 	//
-	// Running consumers enforce MaxAge and MaxEvents by trimming the start of each partition in small batches. A
-	// group never loses an event that it has not finished; see [StreamInfo].Kept. To remove either limit, set it to
-	// -1.
+	// Running consumers enforce MaxAge and MaxEvents by trimming the start of each partition in small batches. A group
+	// never loses an event that it has not finished; see [StreamInfo].Kept. An event with a timestamp in the future is
+	// removed along with the expired events that follow it. To remove either limit, set it to -1.
 	MaxAge time.Duration `json:"max_age,omitempty"`
-	// MaxEvents limits the number of events in the stream. When it is exceeded, the oldest events are removed from
-	// the largest partitions. Default: no limit.
+	// MaxEvents limits the number of events in the stream. When it is exceeded, the oldest events are removed from the
+	// largest partitions, unless a group still needs them. Set it if your disk space is limited. Default: no limit.
 	MaxEvents int64 `json:"max_events,omitempty"`
 	// AbandonedAfter lets MaxAge and MaxEvents ignore a group that has had no consumer for this long, so that a
 	// forgotten group cannot fill your disk. If the group runs again, it misses the removed events, and its first
 	// consumer logs how many. The minimum is 10m. Default: never.
 	AbandonedAfter time.Duration `json:"abandoned_after,omitempty"`
-	// IndexKeys indexes events by key, so that [Stream.AppendExpecting] and queries for up to 100 keys read only
-	// the events with those keys. Set it if you rebuild entities, such as accounts, from their events. It slows
-	// down appends, and cannot be changed later. Default: off.
+	// IndexKeys indexes events by key, so that [Stream.AppendExpecting] and queries for up to 100 keys read only the
+	// events with those keys. Set it if you rebuild entities, such as accounts, from their events. It slows down
+	// appends, and cannot be changed later. Default: false.
 	IndexKeys bool `json:"index_keys,omitempty"`
 	// Revision is a version number that makes [Client.EnsureStream] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
 	// nothing, and logs a warning if its settings differ. This keeps an old process that restarts from reverting a
-	// deploy or an operator's change. Default: 0, which always applies the settings and leaves the stored revision
-	// unchanged.
+	// deploy or an operator's change. A call with revision 0 always applies its settings, and leaves the stored
+	// revision unchanged. Default: 0.
 	Revision int `json:"revision,omitempty"`
 }
 

@@ -66,8 +66,11 @@ type TraceOptions struct {
 	Streams []string
 	// Limit is how many of a key's most recent events to trace, from 1 to 500. Default: 20.
 	Limit int
-	// MaxSearched is how many events each unindexed search may scan. A trace makes about four searches. Each stream
-	// counts as at least 1,000 events towards the limit, and each scheduled event counts as 20. Default: 1000000.
+	// MaxSearched is how many events each unindexed search may scan. Raise it if the trace reports that it left some
+	// out. Default: 1000000.
+	//
+	// A trace makes about four searches. Each stream counts as at least 1,000 events towards the limit, and each
+	// scheduled event counts as 20.
 	MaxSearched int64
 	// Timeout stops the searches after roughly this long. The trace then contains what they have found so far. Default:
 	// no limit.

@@ -59,16 +59,17 @@ type Options struct {
 	// and events, and their actions are logged. If it returns "", the pages show commands to copy instead. Default:
 	// the dashboard is read-only for everyone.
 	User func(r *http.Request) string
-	// Hosts lists the host names under which the dashboard is served, such as "admin.example.com". Requests for
-	// other names are refused, so that a malicious website cannot use DNS rebinding to read your events through a
-	// colleague's browser. Localhost and IP addresses are always allowed.
+	// Hosts lists the host names under which the dashboard is served, such as "admin.example.com". Requests for other
+	// names are refused, so that a malicious website cannot use DNS rebinding to read your events through a colleague's
+	// browser. Localhost and IP addresses are always allowed. Optional.
 	Hosts []string
 	// ShowPayload transforms an event's payload for display, for example to mask personal data or decode Protobuf.
 	// The dashboard shows and searches only the result, which may be JSON or plain text. The function must not
 	// modify the event, and must be safe for concurrent use. Keys, metadata and errors are not masked. Default: the
 	// stored payload.
 	ShowPayload func(e rheo.Event) []byte
-	// Command is the prefix of the commands that the dashboard suggests. Default: "rheo".
+	// Command is the prefix of the commands that the dashboard suggests. Change it if people need a wrapper script or
+	// the --store flag. Default: "rheo".
 	Command string
 	// Logger receives an audit log of who changed what. Default: [slog.Default].
 	Logger *slog.Logger

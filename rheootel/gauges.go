@@ -41,8 +41,8 @@ type GaugeOptions struct {
 	// limited key, up to 1,000 per group. Leave it off if you have many keys or they contain personal data.
 	// Default: counts only.
 	NameLimits bool
-	// Timeout limits how long a collection waits for the store. A group whose details are not read in time still
-	// reports its counts, along with the finding "incomplete". Default: 5s.
+	// Timeout limits how long a collection waits for the store. Keep it below your scraper's timeout. A group whose
+	// details are not read in time still reports its counts, along with the finding "incomplete". Default: 5s.
 	Timeout time.Duration
 }
 

@@ -33,7 +33,7 @@ type Options struct {
 	// ErrorText adds error messages to spans. Note that a handler's errors may contain customer data. Default: only
 	// the kind of error is recorded.
 	ErrorText bool
-	// Attributes are added to every metric, for example to tell apart two clients in the same process.
+	// Attributes are added to every metric, for example to tell apart two clients in the same process. Optional.
 	Attributes []attribute.KeyValue
 }
 

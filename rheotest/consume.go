@@ -42,10 +42,12 @@ func HandleIn(tb testing.TB, client *rheo.Client, handler rheo.Handler, event rh
 type Options struct {
 	// Client determines where the event is stored, as in [HandleIn]. Default: a new in-memory client.
 	Client *rheo.Client
-	// Attempt, LastError and Progress set the corresponding fields of the [rheo.Delivery]. Attempt defaults to 1,
-	// and the others are empty by default.
-	Attempt             int
-	LastError, Progress string
+	// Attempt is the attempt number that the handler sees. Set it to test the final attempt. Default: 1.
+	Attempt int
+	// LastError is the previous attempt's error, as the handler sees it. Optional.
+	LastError string
+	// Progress is the progress saved by the last [rheo.Continue]. Set it to test a later step. Optional.
+	Progress string
 	// Interruption cancels the handler's context before it starts, with the same cause that a consumer would use.
 	// Optional.
 	Interruption Interruption

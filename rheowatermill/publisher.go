@@ -24,8 +24,8 @@ type PublisherConfig struct {
 	// ExistingTopics makes Publish return [rheo.ErrNotFound] for a topic that does not exist. Default: Publish creates
 	// it.
 	ExistingTopics bool
-	// ExactPayload preserves JSON payloads byte for byte, but you can then no longer query their fields. Default:
-	// subscribers receive an equivalent JSON value.
+	// ExactPayload preserves JSON payloads byte for byte, but you can then no longer query their fields. Set it for
+	// signed payloads. Default: subscribers receive an equivalent JSON value.
 	ExactPayload bool
 }
 

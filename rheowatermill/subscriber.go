@@ -16,9 +16,10 @@ import (
 // SubscriberConfig configures a [Subscriber]. Group is required.
 type SubscriberConfig struct {
 	// Group is the name of the group. Subscribers of a group share the messages of a topic, and each group gets all of
-	// them.
+	// them. Required.
 	Group string
 	// GroupConfig configures groups that do not exist yet, for example where they start and whether they are ordered.
+	// Optional.
 	GroupConfig *rheo.GroupConfig
 	// Topic configures topics that do not exist yet. Default: one partition.
 	Topic *rheo.StreamConfig
@@ -26,9 +27,9 @@ type SubscriberConfig struct {
 	// Subscribe creates them.
 	ExistingTopics bool
 	// OnNack decides what happens to a nacked message, and its result is treated like a [rheo.Handler]'s. It is not
-	// used if [Reject] or [RetryAfter] was called for the message. Default: the first three nacks redeliver the
-	// message immediately, as Watermill users expect. Later ones follow the group's backoff, so that an outage does
-	// not fill the dead-letter queue.
+	// used if [Reject] or [RetryAfter] was called for the message. Without OnNack, the first three nacks redeliver the
+	// message immediately, as Watermill users expect. Later ones follow the group's backoff, so that an outage does not
+	// fill the dead-letter queue. Optional.
 	OnNack func(d *rheo.Delivery) error
 	// Prefetch is the maximum number of messages that a subscription buffers to avoid a round trip per message. It
 	// buffers only what it expects to deliver within 100ms, leaving the rest to other subscriptions. Default: 128.

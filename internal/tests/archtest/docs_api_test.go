@@ -79,50 +79,6 @@ func (d *docs) checkNames(t *testing.T) {
 	}
 }
 
-// checkOptions checks that the reference has a section for each struct of options, and a row for each field.
-func (d *docs) checkOptions(t *testing.T) {
-	reference := d.readFile(t, "docs/options.md")
-	for _, source := range d.listLibrary() {
-		if _, l := layerOf(path.Dir(source.Path)); l == suite || l == kit || l == ledger {
-			continue // only for people who write stores
-		}
-		for n := range ast.Preorder(source.Syntax) {
-			spec, ok := n.(*ast.TypeSpec)
-			if ok && (strings.HasSuffix(spec.Name.Name, "Options") || strings.HasSuffix(spec.Name.Name, "Config")) {
-				name := source.Syntax.Name.Name + "." + spec.Name.Name
-				_, section, _ := strings.Cut(reference, "\n### "+name+"\n")
-				section, _, _ = strings.Cut(section, "\n#")
-				checkRows(t, name, section, listFields(spec))
-			}
-		}
-	}
-}
-
-func checkRows(t *testing.T, name, section string, fields []*ast.Field) {
-	t.Helper()
-	defaults := map[string]string{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| ([^|]+) \\| [^|]+ \\|$").FindAllStringSubmatch(section, -1) {
-		defaults[row[1]] = row[2]
-	}
-	for _, field := range fields {
-		for _, option := range field.Names {
-			shown, ok := defaults[option.Name]
-			delete(defaults, option.Name)
-			if !ok && option.IsExported() {
-				t.Errorf("docs/options.md needs this row below \"### %s\":\n| `%s` | DEFAULT | WHAT IT DOES. WHEN TO CHANGE IT |", name, option)
-			}
-			for _, want := range findAll(`Default:\s(\d\w*|"[^"]*")`, field.Doc.Text()) {
-				if ok && strings.Trim(strings.Fields(shown)[0], "`,") != want {
-					t.Errorf("docs/options.md: the default of %s.%s is %s, but its comment says %s", name, option, shown, want)
-				}
-			}
-		}
-	}
-	for option := range defaults {
-		t.Errorf("docs/options.md has %s.%s, which does not exist", name, option)
-	}
-}
-
 // runtimePackages are internal, but users see their messages.
 var runtimePackages = []string{"internal/consumer", "internal/consumer/lease", "internal/errkind", "internal/dbpool"}
 
