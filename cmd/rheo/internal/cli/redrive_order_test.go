@@ -1,10 +1,16 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/memstore"
 )
 
 // rejectSecond is a handler that prints the events that it applies, and rejects each key's second event.
@@ -85,6 +91,68 @@ func TestRedriveAsksOnlyInOrderedGroups(t *testing.T) {
 		}
 	}
 	contains(t, s.ok("dead-letters", "prices", "key", "--each"), "k0-2")
+}
+
+// letterCounter counts the dead letters that are read from a store.
+type letterCounter struct {
+	rheo.Store
+	read int
+}
+
+func (c *letterCounter) Unwrap() rheo.Store { return c.Store }
+
+func (c *letterCounter) DeadLetters(ctx context.Context, stream, group string, after *rheo.DeadLetter, limit int) ([]rheo.DeadLetter, error) {
+	letters, err := c.Store.DeadLetters(ctx, stream, group, after, limit)
+	c.read += len(letters)
+	return letters, err
+}
+
+// rejectPrices returns a store whose ordered group g has one dead letter for each of the keys k0, k1 and so on.
+func rejectPrices(t *testing.T, keys int) *letterCounter {
+	t.Helper()
+	memory := memstore.New(nil)
+	client := rheo.New(memory, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
+	stream, err := client.EnsureStream(t.Context(), "prices", nil)
+	must(t, err)
+	group, err := stream.EnsureGroup(t.Context(), "g", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	must(t, err)
+	events := make([]rheo.Event, keys)
+	for i := range events {
+		events[i].Key = fmt.Sprint("k", i)
+	}
+	_, err = stream.Append(t.Context(), events...)
+	must(t, err)
+	reject := func(context.Context, *rheo.Delivery) error { return rheo.Reject(errors.New("no price")) }
+	_, err = rheo.NewConsumer(group, reject, nil).Drain(t.Context())
+	must(t, err)
+	return &letterCounter{Store: memory}
+}
+
+func TestDeadLettersAreReadOnce(t *testing.T) {
+	t.Parallel()
+	for flags, count := range map[string]string{"": "3", "--key k1": "1"} {
+		counter := rejectPrices(t, 3)
+		out := onCall{t, counter}.run(strings.Fields("dead-letters prices g " + flags)...)
+		// The advice covers all the dead letters, even if the table doesn't.
+		contains(t, out, "\n    "+count+"  ", "replay prices g --key k0 --key k1 --key k2")
+		if counter.read != 3 {
+			t.Errorf("with the flags %q, %d dead letters were read, want 3", flags, counter.read)
+		}
+	}
+}
+
+func TestRedriveAmongManyDeadLetters(t *testing.T) {
+	t.Parallel()
+	operator := onCall{t, rejectPrices(t, 1001)}
+	const seek = "rheo --store memory: group seek prices g 0\n"
+
+	out := operator.run("redrive", "prices", "g", "--key", "k7")
+	contains(t, strings.Join(strings.Fields(out), " "), "A redrive breaks the order of group g", "1 dead letter",
+		"their effects. This command reads all the dead letters, and tells you how: rheo --store memory: dead-letters prices g")
+	contains(t, operator.run("dead-letters", "prices", "g"), seek)
+
+	// With 1,000 left, the redrive itself can give the advice.
+	contains(t, operator.run("redrive", "prices", "g", "--key", "k8"), seek)
 }
 
 func TestStrictOrderFlag(t *testing.T) {
