@@ -22,15 +22,18 @@ import (
 const appendHelp = `Appends the content of FILE, or of standard input. An event's payload is:
 
   jsonl     each line, or each JSON value if it is indented
-  json      each element of an array; without --format, an array on one line
-            is one event, unless only its elements have the paths
-  csv, tsv  each row, as an object with the header's names; its values are
-            text, except for --number. A file named .csv or .tsv is a table,
-            unless its lines are JSON objects or arrays
+  json      each element of an array
+  csv, tsv  each row, as an object whose fields are named by the header. Values
+            are stored as text, except in the columns that you pass to --number
 
 The input may be compressed with gzip. --id, --key, --type and --time give the
 paths of these fields in the payload, such as properties.net or items.0.name. If
 no payload has the path, nothing is appended.
+
+Without --format, the format is detected. A file named .csv or .tsv is read as a
+table, unless its lines are JSON objects or arrays. An array on a single line
+becomes one event, unless your paths refer to its elements. For example,
+[{"user":1},{"user":2}] becomes two events with --key user or --format json.
 
 With --id, you can append the same input again with the same flags: an event
 that is already in the stream is not stored twice.

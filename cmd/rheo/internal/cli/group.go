@@ -28,9 +28,12 @@ command changes its settings, as "rheo group set" does.
 
 const groupSetHelp = `Changes the settings of an existing group. Settings that you omit stay as they
 are, but --type, --key and --where together replace the whole filter. Handlers
-then get what it selects, even if their program asks for less. Running consumers
-pick up the change within two minutes. A new --ordering is used for the events
-that they fetch from now on; key and partition remove the --max-per-key limit.
+then receive every event that the new filter selects, even if their program asks
+for fewer. Running consumers pick up the change within two minutes.
+
+A new --ordering applies to the events that consumers fetch from now on.
+Switching to --ordering key or --ordering partition also removes any
+--max-per-key limit, because the group then handles one event per key at a time.
 
 ` + groupSettingsHelp + "\n\n" + revisionHelp
 

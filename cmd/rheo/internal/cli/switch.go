@@ -11,13 +11,17 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-const switchHelp = `Changes how groups in PostgreSQL or MySQL keep their progress. A new database
-uses rows. In a database created by an earlier release, groups use ledgers,
-which are much slower with many processes; on MySQL, only in transactions.
+const switchHelp = `Changes how groups store their progress in PostgreSQL or MySQL. You need this
+command only for a database that an older release of Rheo created, or before you
+roll back to such a release. There are two layouts:
 
-Switch to rows when no process of an earlier release consumes the groups any
-more. Switch back to ledgers before you roll back. Without STREAM and GROUP, it
-switches all groups, and new ones start with the same layout.
+  rows      the layout of a new database, in which processes work in parallel
+  ledgers   one shared row per partition, which is much slower when many
+            processes compete for it (on MySQL, only for transactional handlers)
+
+Switch to rows once no process of the older release consumes the groups, and
+back to ledgers before you roll back. Without STREAM and GROUP, the command
+switches all groups, and also sets the layout for new ones.
 
 Consumers need no restart. On MySQL they keep their leases, and the first switch
 of an older database needs the ALTER privilege.
@@ -31,9 +35,9 @@ If the command fails or is killed, the groups resume automatically. Run it again
 to switch the remaining groups.`
 
 func (a *app) newSwitchCommand() *cobra.Command {
-	cmd := newParentCommand("switch", "After an upgrade, move groups to rows, or back to ledgers",
-		a.newSwitchToCommand(pgstore.Rows, "Switch one group or all to rows, after an upgrade"),
-		a.newSwitchToCommand(pgstore.Ledgers, "Switch one group or all to ledgers, before a rollback"))
+	cmd := newParentCommand("switch", "Change how an upgraded database stores groups' progress",
+		a.newSwitchToCommand(pgstore.Rows, "Use the faster row layout, after an upgrade"),
+		a.newSwitchToCommand(pgstore.Ledgers, "Return to the older ledger layout, before a rollback"))
 	cmd.Long = switchHelp
 	return cmd
 }
