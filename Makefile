@@ -29,6 +29,7 @@ RATE      ?= 500
 PROCESSES ?= 5
 DELAY     ?= 0
 INCIDENTS ?= 500
+BUILDER   ?= docker
 
 .PHONY: help
 help: ## list the targets
@@ -147,6 +148,15 @@ api: ## compare the exported API, the commands, the flags and the migrations wit
 pins: ## let the modules require each other at HEAD, so that main installs from git; adds a commit
 	@bash .ci/pins move
 
+.PHONY: dist
+dist: ## build the command's archives for Linux, macOS and Windows, with checksums, in dist/
+	@bash .ci/dist
+
+.PHONY: image
+image: ## build the container image "rheo" for this machine's architecture; BUILDER=docker or buildah
+	@bash .ci/dist --image-only
+	$(BUILDER) build --tag rheo .
+
 .PHONY: dry-run
 dry-run: ## try a release of VERSION=v0.1.0 in a fresh project, and change nothing
 	@bash .ci/release --dry-run '$(VERSION)'
@@ -162,7 +172,7 @@ tidy: ## run go mod tidy on every module, and complete go.work.sum
 
 .PHONY: clean
 clean: ## remove what make has built
-	rm -rf $(BIN)
+	rm -rf $(BIN) dist
 
 # The servers that tests start for themselves, from Debian or conda-forge if they are missing.
 .PHONY: servers

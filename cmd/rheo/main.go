@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"os"
+	_ "time/tzdata" // for the container image and Windows, which have no time zone files
 
 	"github.com/rheo-go/rheo/cmd/rheo/internal/cli"
 )

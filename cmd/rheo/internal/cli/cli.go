@@ -216,7 +216,14 @@ func listCommands(cmd *cobra.Command) []string {
 	return names
 }
 
+// version is set by the linker in the prebuilt command (.goreleaser.yaml). A command from "go install" has its version
+// in the build information instead.
+var version string
+
 func readVersion() string {
+	if version != "" {
+		return version
+	}
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
 		return info.Main.Version
 	}
