@@ -13,7 +13,7 @@ jobs:
       matrix:
         target: [test-all, test-newest, vuln]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # for tests that build the previous release
       - uses: ./.github/actions/setup

@@ -3,7 +3,7 @@ description: Installs Go and the database servers. The tests then run without ro
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v6
       with:
         go-version: "1.26.x"
         cache-dependency-path: "**/go.sum"
