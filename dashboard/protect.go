@@ -38,5 +38,6 @@ func (d *Dashboard) checkRequest(r *http.Request) error {
 	if err == nil || host == "localhost" || slices.ContainsFunc(d.options.Hosts, isHost) {
 		return nil
 	}
-	return fmt.Errorf("the dashboard does not answer to the name %q; if it is yours, add it to Options.Hosts", host)
+	return fmt.Errorf("the dashboard does not answer to the name %q; if it is yours, add it to Options.Hosts, "+
+		"or pass it to rheo dashboard with --host", host)
 }

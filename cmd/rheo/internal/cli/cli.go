@@ -50,6 +50,7 @@ type app struct {
 	exit     func(code int)    // os.Exit, except in tests
 
 	logLevel      slog.Level
+	logGroups     bool // log lines name the stream and group
 	storeFlag     string
 	json          bool
 	processName   string

@@ -7,9 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os/user"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,62 +17,59 @@ import (
 const dashboardHelp = `Shows streams and groups in a browser, until you press Ctrl-C: what needs
 attention, how far behind each group is, why events fail, and the events.
 
-Anyone who can reach the address can see all events. By default that means the
-users of this machine. For wider access, mount the dashboard package in your own
-server, behind your own login.
-
 By default, the pages are read-only and show the command for each action. With
---allow-changes they have buttons instead.`
+--allow-changes they have buttons instead.
+
+Without a password, anyone who can reach the address can see all events. By
+default that means the users of this machine. To share the dashboard, set
+$RHEO_DASHBOARD_PASSWORD, put it behind a proxy that terminates TLS, and pass
+its domain name with --host. People then log in as "admin". Health checks can
+request /healthz, which needs no password.`
 
 func (a *app) newDashboardCommand() *cobra.Command {
 	var address string
-	var canChange bool
+	var access dashboardAccess
 	cmd := a.newCommand("dashboard [flags]", "Show streams and groups in a browser", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
+			if err := access.normalizeHosts(); err != nil {
+				return err
+			}
+			if err := access.readPassword(); err != nil {
+				return err
+			}
 			a.logLevel = slog.LevelInfo // show the audit log
-			return a.withStore(ctx, func(c *connection) error { return a.serveDashboard(ctx, c, address, canChange) })
+			a.logGroups = true
+			return a.withStore(ctx, func(c *connection) error { return a.serveDashboard(ctx, c, address, &access) })
 		})
 	cmd.Long = dashboardHelp
 	cmd.Flags().StringVar(&address, "listen", "127.0.0.1:7436", "the `ADDRESS` to listen on; port 0 picks a free port")
-	cmd.Flags().BoolVar(&canChange, "allow-changes", false, "let people redrive, discard, retry and replay events")
+	cmd.Flags().StringArrayVar(&access.hosts, "host", nil, "accept requests for this domain `NAME`; can be repeated")
+	cmd.Flags().BoolVar(&access.canChange, "allow-changes", false, "let people redrive, discard, retry and replay events")
 	return cmd
 }
 
-func (a *app) serveDashboard(ctx context.Context, c *connection, address string, canChange bool) error {
+func (a *app) serveDashboard(ctx context.Context, c *connection, address string, access *dashboardAccess) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return withAdvice(fmt.Errorf("cannot serve the pages: %w", err), "Choose another address, for example with --listen 127.0.0.1:0.")
 	}
+	a.warnIfExposed(listener.Addr(), access)
 	options := &dashboard.Options{
 		Name: a.hidePasswords(a.storeURL()), Command: strings.TrimSpace(a.formatCommand()), Logger: a.newLogger(),
+		Hosts: access.hosts,
 	}
 	if host, _, err := net.SplitHostPort(address); err == nil && host != "" {
-		options.Hosts = []string{host}
+		options.Hosts = append(options.Hosts, host)
 	}
-	if canChange {
-		name := "somebody"
-		if u, err := user.Current(); err == nil {
-			name = u.Username
-		}
+	if access.canChange {
+		name := access.identifyUser()
 		options.User = func(*http.Request) string { return name }
 	}
 	pages := dashboard.New(c.Client, options)
 	defer pages.Close()
-	server := &http.Server{Handler: pages, ReadHeaderTimeout: 10 * time.Second}
-	server.RegisterOnShutdown(pages.Close)
-	stopped := make(chan error, 1)
-	defer context.AfterFunc(ctx, func() {
-		const patience = 5 * time.Second
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
-		defer cancel()
-		stopped <- server.Shutdown(ctx)
-	})()
 	url := "http://" + listener.Addr().String() + "/"
 	if err := a.printResult(map[string]string{"url": url}, "%s", url); err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-		return err
-	}
-	return <-stopped
+	return a.serveUntilCancelled(ctx, listener, addHealthCheck(access.requirePassword(pages)), pages.Close)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // logHandler prints each of the library's log records as one readable line: the time, the message, the error, and the
-// remaining attributes. It omits the stream and group, which the user typed, and the event's position, because its ID
+// remaining attributes. It omits the stream and group if the user typed them, and the event's position, because its ID
 // is enough.
 type logHandler struct {
 	app   *app
@@ -36,7 +36,11 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	add := func(attr slog.Attr) bool {
 		text := formatText(attr.Value.Resolve().String())
 		switch attr.Key {
-		case "stream", "group", "partition", "sequence", "outcome":
+		case "stream", "group":
+			if h.app.logGroups {
+				rest = append(rest, attr.Key+" "+text)
+			}
+		case "partition", "sequence", "outcome":
 		// Drop the warning about omitted settings. It is meant for programs, whereas a command names only the settings
 		// that it changes.
 		case "only_stored":

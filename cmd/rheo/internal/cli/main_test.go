@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asCommand) != "" && !isTest {
 		os.Exit(Run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
-	if err := errors.Join(os.Unsetenv("RHEO_STORE"), os.Setenv(asCommand, "1")); err != nil {
+	if err := errors.Join(os.Unsetenv("RHEO_STORE"), os.Unsetenv(dashboardPasswordVariable), os.Setenv(asCommand, "1")); err != nil {
 		panic(err)
 	}
 	goleak.VerifyTestMain(withServers(m))
