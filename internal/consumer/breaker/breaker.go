@@ -145,7 +145,7 @@ func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 
 func describeEvent(l *lease.Lease) circuits.Event {
 	return circuits.Event{
-		Key: l.Key, Type: l.Event.Type, Time: l.Event.Timestamp, Attempt: l.AttemptOfStep(),
+		Key: l.Key, Type: l.Event.Type, Sequence: l.Event.Sequence, Time: l.Event.Timestamp, Attempt: l.AttemptOfStep(),
 		WasDeferred: l.Token.WasHeld, WasWoken: l.Token.WasWoken,
 	}
 }

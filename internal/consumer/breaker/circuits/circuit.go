@@ -57,6 +57,9 @@ type streak struct {
 	reason                 string // the error that opened the circuit
 	// onlyKey and onlyType are empty unless all the failures share that key or type.
 	onlyKey, onlyType string
+	// events counts the failures, except those that repeat the previous one's event.
+	events       int
+	lastSequence int64
 }
 
 func (c *Circuit) setState(state State, now time.Time) {
@@ -84,6 +87,10 @@ func (c *Circuit) addFailure(call *Call, threshold int, now time.Time) {
 	if s.onlyType != call.Type {
 		s.onlyType = ""
 	}
+	if call.isNew() || call.Sequence != s.lastSequence {
+		s.events++
+	}
+	s.lastSequence = call.Sequence
 	s.failures++
 	if call.IsSlow {
 		s.slowFailures++

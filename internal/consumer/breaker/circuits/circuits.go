@@ -17,8 +17,9 @@ const (
 	maxCircuits = 20_000
 	// keepTime is how long an unused circuit is kept. It exceeds the longest default backoff.
 	keepTime = 2 * time.Hour
-	// SeveralEvents is how many failures a key must already have before retries that fail quickly count against its
-	// circuit. Even then, they count only if the group has a backlog.
+	// SeveralEvents is how many of a key's events must have failed before retries that fail quickly count against its
+	// circuit. Even then, they count only if the group has a backlog. A single bad event must not qualify just because
+	// an outage made it a probe, or an open circuit would delay its last attempts by up to a minute.
 	SeveralEvents = 3
 	// QuietTime is how long a hold, or the breaker's incident, lasts without events. After that, we assume that other
 	// processes have finished them.
@@ -32,6 +33,8 @@ type Call struct {
 	IsSlow bool
 	Reason string // the error text, if the call failed
 }
+
+func (c *Call) isNew() bool { return c.Attempt == 1 && !c.WasDeferred }
 
 type usage struct {
 	Took   time.Duration // duration of the last slow or failed call, as an estimate for the next
@@ -153,13 +156,13 @@ func (all *Circuits) NoteSlow(call *Call, now time.Time) {
 func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 	const callsPerPartition = 5
 	all.noteSpeed(call)
-	isNew := call.Attempt == 1 && !call.WasDeferred
+	isNew := call.isNew()
 	for _, c := range all.assignBlame(call, Open, now) {
 		threshold := Threshold
 		counts := isNew // a few bad events can fail their retries all night, which says nothing about new ones
 		switch {
 		case c.Field == Key, c.Field == Earlier:
-			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog && c.streak.failures >= SeveralEvents
+			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog && c.streak.events >= SeveralEvents
 		case c.Field == Everything && group.OrderedPartitions > 0: // only the first event of each partition can fail
 			counts = true
 			threshold = min(callsPerPartition*group.OrderedPartitions, Threshold)

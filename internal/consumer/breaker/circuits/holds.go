@@ -48,6 +48,7 @@ const SlowReason = "calls take much longer than usual"
 // Event is what the circuits need to know about a leased event.
 type Event struct {
 	Key, Type   string
+	Sequence    int64
 	Time        time.Time
 	Attempt     int // restarts at 1 when the handler saves progress with rheo.Continue
 	WasDeferred bool

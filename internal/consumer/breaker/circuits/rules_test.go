@@ -110,6 +110,21 @@ func TestCallsThatChangeCircuit(t *testing.T) {
 			before: func(p *player) { p.play(3, keyA, fails) }, group: Group{HasBacklog: true},
 			event: retryOfA, result: fails, scope: scopeOfA, state: Open, after: 17,
 		},
+		"retries of one probed event beside a backlog": {
+			before: func(p *player) {
+				p.play(1, keyA, fails)
+				p.play(2, Event{Key: "a", Attempt: 2, WasDeferred: true}, fails)
+			},
+			group: Group{HasBacklog: true}, event: retryOfA, result: fails, scope: scopeOfA, state: Open, after: never,
+		},
+		"retries of three probed events beside a backlog": {
+			before: func(p *player) {
+				for i := range int64(3) {
+					p.play(1, Event{Key: "a", Sequence: 1 + i, Attempt: 2, WasDeferred: true}, fails)
+				}
+			},
+			group: Group{HasBacklog: true}, event: retryOfA, result: fails, scope: scopeOfA, state: Open, after: 17,
+		},
 		"retries of three events alone": {
 			before: func(p *player) { p.play(3, keyA, fails) },
 			event:  retryOfA, result: fails, scope: scopeOfA, state: Open, after: never,
