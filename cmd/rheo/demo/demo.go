@@ -4,6 +4,7 @@ package demo
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"io"
 	"log/slog"
@@ -25,6 +26,9 @@ type Options struct {
 	Consume []string
 	// Store is the store to use. Its data is kept after the tour ends. Default: a temporary directory.
 	Store *Store
+	// OpenSQLite creates a SQLite store in a new file, and returns a client, its database, and a function that closes
+	// both. If it is nil, the chapter on transactions shows its code without running it.
+	OpenSQLite func(ctx context.Context, file string) (client *rheo.Client, db *sql.DB, closeStore func() error, err error)
 }
 
 // Store describes how to connect to a store.
@@ -54,7 +58,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	}
 	defer func() { err = errors.Join(err, t.disconnect()) }()
 	for _, chapter := range []func(ctx context.Context) error{
-		t.createStore, t.fillStream, t.readTwice, t.killConsumer, t.takeOver,
+		t.createStore, t.fillStream, t.readTwice, t.compareOrderings, t.showTransaction, t.killConsumer, t.takeOver,
 		t.failEvent, t.redriveEvent, t.searchStream, t.replayEvents, t.sayGoodbye,
 	} {
 		if err := chapter(ctx); err != nil {
@@ -107,8 +111,9 @@ func (t *tour) connect(ctx context.Context) error {
 }
 
 const (
-	streamName = "quakes"
-	alarmsName = "alarms"
+	streamName  = "quakes"
+	alarmsName  = "alarms"
+	noticesName = "notices"
 )
 
 func (t *tour) disconnect() error {
@@ -123,6 +128,11 @@ func (t *tour) disconnect() error {
 // consumeAll runs the handler until the group has finished all events, and returns how long it took.
 func (t *tour) consumeAll(ctx context.Context, group *rheo.Group, handler rheo.Handler) (time.Duration, error) {
 	began := time.Now()
+	err := runUntilFinished(ctx, group, handler, nil)
+	return time.Since(began), err
+}
+
+func runUntilFinished(ctx context.Context, group *rheo.Group, handler rheo.Handler, options *rheo.ConsumerOptions) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	var watcher sync.WaitGroup
@@ -130,13 +140,13 @@ func (t *tour) consumeAll(ctx context.Context, group *rheo.Group, handler rheo.H
 		waitUntilFinished(running, group)
 		stop()
 	})
-	err := rheo.NewConsumer(group, handler, nil).Run(running)
+	err := rheo.NewConsumer(group, handler, options).Run(running)
 	stop()
 	watcher.Wait()
 	if err == nil {
 		err = ctx.Err()
 	}
-	return time.Since(began), err
+	return err
 }
 
 func waitUntilFinished(ctx context.Context, group *rheo.Group) {

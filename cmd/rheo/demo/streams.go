@@ -2,7 +2,6 @@ package demo
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,8 +21,10 @@ const (
 )
 
 func (t *tour) createStore(ctx context.Context) error {
-	if _, err := t.quakes.Info(ctx); err == nil {
-		return errors.New("the store already has a stream named quakes; the tour needs a store without it")
+	for _, name := range []string{streamName, noticesName} {
+		if _, err := t.client.Stream(name).Info(ctx); err == nil {
+			return fmt.Errorf("the store already has a stream named %s; the tour needs a store without it", name)
+		}
 	}
 	if _, err := t.client.EnsureStream(ctx, t.quakes.Name(), &rheo.StreamConfig{Partitions: 4}); err != nil {
 		return err
@@ -45,7 +46,7 @@ func (t *tour) fillStream(ctx context.Context) error {
 	t.printText("A stream is a log: events are added at its end, and never change. This one\n" +
 		"gets a real week of earthquakes (February 2018; source: U.S. Geological\n" +
 		"Survey, public domain). It has 4 partitions. The key, here the seismic\n" +
-		"network, picks the partition, so each network's events stay in order.")
+		"network, decides which partition stores an event.")
 	t.printCommand("rheo stream create quakes --partitions 4\n"+
 		"rheo append quakes quakes.ndjson --id id --key properties.net \\\n"+
 		"         --type properties.type --time properties.time",

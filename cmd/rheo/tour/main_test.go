@@ -29,7 +29,7 @@ func TestTour(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}
-	for _, want := range []string{"The two processes together saw 1,707 IDs; alarms has 0 left", "To install rheo"} {
+	for _, want := range []string{"The two processes together saw 1,707 IDs; alarms has 0 left", "AppendTx", "go run ./cmd/rheo demo", "To install rheo"} {
 		if !strings.Contains(string(output), want) {
 			t.Errorf("lacks %q:\n%s", want, output)
 		}

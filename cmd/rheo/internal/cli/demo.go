@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"log/slog"
 	"strings"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/demo"
 	"github.com/rheo-go/rheo/cmd/rheo/demo/playground"
+	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 const demoHelp = `Shows in a few seconds what Rheo does, on real events: a week of earthquakes
@@ -45,7 +48,7 @@ func (a *app) newDemoCommand() *cobra.Command {
 func (a *app) runTour(ctx context.Context) error {
 	a.logLevel = slog.LevelError // hide the warning about the tour's deliberate dead letter
 	options := demo.Options{
-		Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdout),
+		Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdout), OpenSQLite: openTourSQLite,
 		// Use short leases, because the tour has to wait for the killed process's leases to expire.
 		Consume: []string{"consume", "quakes", "alarms", "--lease-duration", "1s"},
 	}
@@ -69,4 +72,18 @@ func (a *app) runTour(ctx context.Context) error {
 		}
 	}
 	return demo.Run(ctx, options)
+}
+
+func openTourSQLite(ctx context.Context, file string) (*rheo.Client, *sql.DB, func() error, error) {
+	location := sqliteLocation{settings: map[string][]string{"_pragma": {"journal_mode(WAL)"}}}
+	db, err := sql.Open("sqlite", location.formatDataSource(file, true))
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	s := sqlitestore.New(db, nil)
+	closeStore := func() error { return errors.Join(s.Close(), db.Close()) }
+	if err := s.EnsureSchema(ctx); err != nil {
+		return nil, nil, nil, errors.Join(err, closeStore())
+	}
+	return rheo.New(s, nil), db, closeStore, nil
 }

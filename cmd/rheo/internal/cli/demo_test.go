@@ -11,6 +11,11 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
+const (
+	unorderedNotices = "overtakes its warning:\n     Taiwan all-clear, Alaska warning, Alaska all-clear, Taiwan warning\n"
+	orderedNotices   = "isn't held up:\n     Alaska warning, Alaska all-clear, Taiwan warning, Taiwan all-clear\n"
+)
+
 // TestDemo checks the tour, and that its temporary directory is gone at the end.
 func TestDemo(t *testing.T) {
 	t.Parallel()
@@ -21,6 +26,8 @@ func TestDemo(t *testing.T) {
 	contains(t, out.String(),
 		"1,707 events appended in ", "The same file again, as after a lost connection: 0 appended, 1,707 known",
 		"archive handled 1,707 events", "alarms has 1,707 left",
+		unorderedNotices, orderedNotices,
+		"rolls back:\n     the table has 0 rows, and the stream has 0 events", "commits:\n     the table has 1 row, and the stream has 1 event.",
 		" handled in ", " of them had been printed before.", "The two processes together saw 1,707 IDs; alarms has 0 left",
 		`3 attempts: magnitude "strong" is not a number`, "The handler was called 3 times; alarms has 0 left",
 		"1 dead letter delivered again and handled; 0 left.\n     alarms has 0 left",
@@ -44,7 +51,7 @@ func TestDemoStays(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
-		contains(s.t, s.ok("demo"), "The store stays", "The two processes together saw 1,707 IDs; alarms has 0 left")
+		contains(s.t, s.ok("demo"), "The store stays", orderedNotices, "The two processes together saw 1,707 IDs; alarms has 0 left")
 		contains(s.t, s.ok("group", "info", "quakes", "alarms"), "0 events unfinished")
 	})
 }
