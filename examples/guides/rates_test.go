@@ -41,6 +41,23 @@ func syncCustomer(ctx context.Context, d *rheo.Delivery) error {
 	return err
 }
 
+func TestRateSpreadsEmails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		orders := newOrders(t, make([]int, 26)...)
+		emails, err := orders.EnsureGroup(ctx, "emails", &rheo.GroupConfig{
+			Rate: rheo.Rate{Events: 8, Per: time.Second},
+		})
+		must(t, err)
+		must(t, rheo.NewConsumer(emails, finishEvent, nil).Run(endAfter(t, time.Second)))
+		info, err := emails.Info(ctx)
+		must(t, err)
+		if sent := 26 - info.Unfinished; sent == 0 || sent > 10 {
+			t.Errorf("%d emails were sent in the first second, want 1 to 10", sent)
+		}
+	})
+}
+
 func TestThrottleStopsTheKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		orders := newOrders(t)
