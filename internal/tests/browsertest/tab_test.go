@@ -225,6 +225,11 @@ func (b *tab) saveScreenshot(name string) {
 	b.Helper()
 	picture, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
 	must(b.T, err)
+	b.writePicture(name, picture)
+}
+
+func (b *tab) writePicture(name string, picture []byte) {
+	b.Helper()
 	must(b.T, os.MkdirAll(*screenshots, 0o755))
 	must(b.T, os.WriteFile(filepath.Join(*screenshots, fmt.Sprintf("%s-%d-%s.png", name, b.screen.width, b.screen.scheme)), picture, 0o644))
 }
