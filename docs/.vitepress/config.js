@@ -1,24 +1,27 @@
 // The documentation site, which `make docs` builds from the same Markdown that GitHub shows.
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitepress'
-import { renderDiagrams, repository, rewriteLinks, slugify } from './markdown.js'
+import { renderDiagrams, renderPictures, repository, rewriteLinks, rewrites, slugify } from './markdown.js'
 import { readSidebar } from './sidebar.js'
 
+const base = process.env.DOCS_BASE ?? '/'
 const locate = (path) => fileURLToPath(new URL(path, import.meta.url))
 
 export default defineConfig({
   title: 'Rheo',
   description: 'Durable event streams and consumer groups for Go, in the database you already have',
-  base: process.env.DOCS_BASE ?? '/',
-  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  base,
+  head: [['link', { rel: 'icon', href: `${base}logo.svg` }]],
   srcDir: '..',
-  srcExclude: ['examples', 'bench', 'cmd', 'internal', 'store'].map((dir) => `${dir}/**`),
-  rewrites: { 'README.md': 'index.md', 'docs/README.md': 'docs/index.md' },
+  srcExclude: ['examples', 'bench', 'cmd', 'dist', 'internal', 'store'].map((dir) => `${dir}/**`),
+  rewrites,
   markdown: {
+    theme: { light: 'github-light', dark: 'github-dark-default' },
     anchor: { slugify },
-    config: (md) => md.use(rewriteLinks).use(renderDiagrams),
+    config: (md) => md.use(rewriteLinks).use(renderDiagrams).use(renderPictures),
   },
   vite: {
+    publicDir: locate('public'),
     build: { chunkSizeWarningLimit: 2000 }, // the search index is large, but loads on demand
     // The pages are outside this directory, so they cannot find its node_modules by themselves.
     resolve: {
@@ -26,9 +29,12 @@ export default defineConfig({
     },
   },
   themeConfig: {
+    logo: { src: '/logo.svg', alt: '' },
+    footer: { message: 'Rheo is open source, under the MIT licence.' },
     nav: [
-      { text: 'Get started', link: '/docs/guides/quickstart' },
-      { text: 'All pages', link: '/docs/' },
+      { text: 'Overview', link: '/overview' },
+      { text: 'Quick start', link: '/docs/guides/quickstart' },
+      { text: 'Manual', link: '/docs/' },
       { text: 'Source', link: repository },
     ],
     sidebar: readSidebar(locate('../README.md')),

@@ -28,15 +28,18 @@ func commitOrder(ctx context.Context, pool *pgxpool.Pool, orders *rheo.Stream, o
 }
 
 func billInOrder(ctx context.Context, txs rheo.Transactor[pgx.Tx], orders *rheo.Stream) error {
-	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	config := &rheo.GroupConfig{Ordering: rheo.OrderingKey}
+	billing, err := orders.EnsureGroup(ctx, "billing", config)
 	if err != nil {
 		return err
 	}
-	bill := rheo.InTx(txs, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error {
-		_, err := tx.Exec(ctx, "UPDATE accounts SET owed = owed + $1 WHERE id = $2", order.Total, d.Key)
+	bill := func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error {
+		const charge = "UPDATE accounts SET owed = owed + $1 WHERE id = $2"
+		_, err := tx.Exec(ctx, charge, order.Total, d.Key)
 		return err // an error is retried, and only this customer's events wait
-	})
-	return rheo.NewConsumer(billing, rheo.HandleJSON(bill), nil).Run(ctx)
+	}
+	handler := rheo.HandleJSON(rheo.InTx(txs, bill))
+	return rheo.NewConsumer(billing, handler, nil).Run(ctx)
 }
 
 func TestReasonForRheo(t *testing.T) {
