@@ -26,7 +26,9 @@ const billingPage = "group?stream=orders&group=billing"
 
 // TestIncidentPicture checks the page that the README and the site show. With -screenshots, it saves their pictures.
 func TestIncidentPicture(t *testing.T) {
-	tier.Long(t)
+	if *screenshots == "" {
+		tier.Long(t)
+	}
 	t.Parallel()
 	var page string
 	synctest.Test(t, func(t *testing.T) { page = simulateIncident(t) })
