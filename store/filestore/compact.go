@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
-	"path/filepath"
 
 	"go.etcd.io/bbolt"
 )
@@ -67,7 +66,7 @@ func (d *directory) compactDatabase(always bool) error {
 	if err := d.db.close(); err != nil {
 		return err
 	}
-	if err := errors.Join(os.Rename(temporary, path), syncDir(filepath.Dir(path))); err != nil {
+	if err := os.Rename(temporary, path); err != nil { // openDatabase syncs the new name
 		return ioError("replace", path, err)
 	}
 	var err error
@@ -79,7 +78,7 @@ func (d *directory) copyDatabase(to string) error {
 	const commitSize = 16 << 20
 	// The lease log has just been emptied, and older releases' logs removed. Make that durable first, so that a power
 	// loss cannot bring back records that belong to the old file.
-	if err := errors.Join(d.leases.file.Sync(), syncDir(d.path)); err != nil {
+	if err := errors.Join(syncFile(d.leases.file), syncDir(d.path)); err != nil {
 		return err
 	}
 	target, err := openBolt(to, os.O_RDWR|os.O_CREATE|os.O_EXCL)

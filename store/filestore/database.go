@@ -36,6 +36,12 @@ type database struct {
 	stuck bool
 }
 
+type syncer interface{ Sync() error }
+
+// syncFile performs every sync outside bbolt's commits. It is a variable so that a test can observe the syncs, whose
+// absence only a power loss would reveal.
+var syncFile = syncer.Sync
+
 func openDatabase(path string) (*database, error) {
 	if err := checkPages(path); err != nil {
 		return nil, err
@@ -45,8 +51,9 @@ func openDatabase(path string) (*database, error) {
 		return nil, err
 	}
 	// A killed process may have left its last commit in the page cache, unsynced. Sync it now, because a repeated
-	// append would find its events there and confirm them without writing anything.
-	if err := db.bolt.Sync(); err != nil {
+	// append would find its events there and confirm them without writing anything. Sync the directory too, because
+	// this process or a killed one may have just renamed the file, and a power loss would bring the old one back.
+	if err := errors.Join(syncFile(db.bolt), syncDir(filepath.Dir(path))); err != nil {
 		return nil, errors.Join(ioError("sync", path, err), db.bolt.Close())
 	}
 	return db, nil
@@ -241,7 +248,7 @@ func createDatabase(path string, prepare func(*bbolt.Tx) error) error {
 	if err := errors.Join(err, db.close()); err != nil {
 		return err
 	}
-	if err := errors.Join(os.Rename(temporary, path), syncDir(filepath.Dir(path))); err != nil {
+	if err := os.Rename(temporary, path); err != nil { // openDatabase syncs the new name
 		return ioError("create", path, err)
 	}
 	return nil

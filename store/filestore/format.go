@@ -63,7 +63,7 @@ func writeFormatFile(dir string) error {
 		return err
 	}
 	_, err = fmt.Fprintf(f, formatText, formatVersion)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, syncFile(f), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(temporary, path); err != nil {

@@ -54,6 +54,15 @@ func TestNoWriteToAFileWithoutAName(t *testing.T) {
 	}
 }
 
+// In the test above, a repeated append discovers the loss. A new event is checked in another place.
+func TestFirstWriteAfterRemovalIsRefused(t *testing.T) {
+	t.Parallel()
+	s := newStoreIn(t, filepath.Join(t.TempDir(), "data"))
+	s.must(os.RemoveAll(s.Dir()))
+	_, _, err := appendEvents(t.Context(), s.Store, rheo.Event{ID: "new"})
+	s.fails(err, rheo.ErrRefused)
+}
+
 func TestFileLosesItsNameDuringACommit(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
