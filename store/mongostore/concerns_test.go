@@ -1,7 +1,11 @@
 package mongostore_test
 
 import (
+	"bytes"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -9,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -65,5 +70,43 @@ func TestConcerns(t *testing.T) {
 		if seen[command] == 0 {
 			t.Errorf("there was no %s", command)
 		}
+	}
+}
+
+// A group skips the events that its search doesn't find, so the search must not read old data. A secondary can lag, and
+// so can a new primary's majority reads.
+func TestFilterSearchesTheLatestData(t *testing.T) {
+	t.Parallel()
+	s := newProcessAt(t, newProxy(t), useUnsafeOptions, mongostore.Options{})
+	s.create(t, "s", 1)
+	config := rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"refunded"}}}
+	if err := s.EnsureGroup(t.Context(), "s", "g", config, []int64{0}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.newNeighbor(t).client.Stream("s").Append(t.Context(), make([]rheo.Event, 1000)...); err != nil {
+		t.Fatal(err)
+	}
+	var searches atomic.Int64
+	s.proxy.watchRequests(func(command string, body bson.Raw) {
+		mode, _ := body.Lookup("$readPreference", "mode").StringValueOK()
+		if strings.HasPrefix(mode, "secondary") {
+			t.Errorf("%s has the read preference %s", command, mode)
+		}
+		if command != "find" || !bytes.Contains(body, []byte("refunded")) {
+			return
+		}
+		searches.Add(1)
+		level, _ := body.Lookup("readConcern", "level").StringValueOK()
+		if level != "local" {
+			t.Errorf("the search has the read concern %q, want local", level)
+		}
+	})
+	defer s.proxy.watchRequests(nil)
+	request := store.FetchRequest{Stream: "s", Group: "g", Consumer: "test", Max: 1, LeaseDuration: time.Minute, StoredFilter: true}
+	if _, _, err := s.Fetch(t.Context(), request); err != nil {
+		t.Fatal(err)
+	}
+	if searches.Load() == 0 {
+		t.Error("the fetch did not search the log")
 	}
 }

@@ -17,17 +17,24 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// The standby of this server never answers. A commit that has stopped waiting for it is visible, so a repeated call finds its work done.
-func TestRepeatedCallsWaitForTheStandby(t *testing.T) {
-	t.Parallel()
+// openWithAbsentStandby starts a server whose standby never answers. Only the commits of replicated wait for it.
+func openWithAbsentStandby(t *testing.T) (local, replicated *database) {
+	t.Helper()
 	url := testservers.OwnPostgres(t, "synchronous_standby_names=absent", "synchronous_commit=local").Database(t)
-	local := openDatabase(t, url, pgstore.Options{WithoutNotify: true}, nil)
-	replicated := openDatabase(t, url, pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
+	local = openDatabase(t, url, pgstore.Options{WithoutNotify: true}, nil)
+	replicated = openDatabase(t, url, pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
 		c.ConnConfig.RuntimeParams["synchronous_commit"] = "on"
 		c.ConnConfig.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
 			return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: patience}
 		}
 	})
+	return local, replicated
+}
+
+// A commit that has stopped waiting for it is visible, so a repeated call finds its work done.
+func TestRepeatedCallsWaitForTheStandby(t *testing.T) {
+	t.Parallel()
+	local, replicated := openWithAbsentStandby(t)
 	local.createStream(t, "orders", 1, "g")
 	if _, err := local.createStream(t, "unread", 1).Append(t.Context(), rheo.Event{Key: "ada"}, rheo.Event{}); err != nil {
 		t.Fatal(err)
@@ -56,6 +63,39 @@ func TestRepeatedCallsWaitForTheStandby(t *testing.T) {
 		if err := local.interruptCommit(t, func(ctx context.Context) error { return call(ctx, replicated) }); !errors.Is(err, rheo.ErrAmbiguous) {
 			t.Errorf("a repeated %s returns %v, want ErrAmbiguous", name, err)
 		}
+	}
+}
+
+// Fetches and renewals commit asynchronously, and share code with calls that must not. A commit that doesn't wait for
+// the standby doesn't wait for the disk either, so a crash could undo a change that has been confirmed.
+func TestChangesWaitForTheStandby(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	local, replicated := openWithAbsentStandby(t)
+	for name, layout := range map[string]pgstore.Layout{"rows": pgstore.Rows, "ledgers": pgstore.Ledgers} {
+		failOn(t, errorOf(local.createStream(t, name, 1, "g").Append(t.Context(), eventsWithIDs("a", "b")...)))
+		local.switchAll(t, layout)
+		deliveries := local.mustFetch(t, name, "g", 2)
+		stream := replicated.Stream(name)
+		group := stream.Group("g")
+		expectWait := func(what string, call func(context.Context) error) {
+			t.Helper()
+			if err := local.interruptCommit(t, call); !errors.Is(err, rheo.ErrAmbiguous) {
+				t.Errorf("with %s, %s returns %v, want ErrAmbiguous", name, what, err)
+			}
+		}
+		expectWait("an acknowledgement", func(ctx context.Context) error { return replicated.acknowledge(ctx, deliveries[0]) })
+		expectWait("a rejection", func(ctx context.Context) error {
+			return replicated.settle(ctx, store.Settlement{Outcome: store.Reject, Reason: "invalid"}, deliveries[1])
+		})
+		expectWait("a redrive", func(ctx context.Context) error { return errorOf(group.RedriveAll(ctx, rheo.Filter{})) })
+		expectWait("a replay", func(ctx context.Context) error { return errorOf(group.Replay(ctx, rheo.Filter{IDs: []string{"a"}})) })
+		expectWait("a seek", func(ctx context.Context) error { return group.Seek(ctx, rheo.Beginning) })
+		expectWait("an append", func(ctx context.Context) error { return errorOf(stream.Append(ctx, rheo.Event{})) })
+		expectWait("a batch append", func(ctx context.Context) error { return errorOf(stream.Append(ctx, numberedEvents(3)...)) })
+		expectWait("scheduling", func(ctx context.Context) error {
+			return errorOf(stream.Schedule(ctx, rheo.ScheduledEvent{Name: "reminder", At: time.Now().Add(time.Hour)}))
+		})
 	}
 }
 
