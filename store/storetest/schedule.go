@@ -20,6 +20,7 @@ func scheduleCases() []testCase {
 		{name: "a page of scheduled events is bounded in bytes", run: scheduledPageIsBounded},
 		{name: "a name that is scheduled again replaces the waiting event", run: scheduledIsReplaced},
 		{name: "an event that was replaced or cancelled after it was read is not scheduled any more", run: scheduledChangesDuringMove},
+		{name: "an event that is scheduled between two that are being appended is not lost", run: scheduledBetweenMoved},
 		{name: "an ID that is scheduled twice is appended once", run: scheduledTwice},
 		{name: "a scheduled event whose ID is taken holds up no other", run: scheduledIDIsTaken},
 		{name: "a scheduled event is either cancelled or appended", run: func(s *subject) { cancelRacesAppend(s, s.stream) }},
@@ -250,6 +251,23 @@ func scheduledChangesDuringMove(s *subject) {
 	equalList(s, "events removed by their old versions", ids, nil)
 	s.checkScheduled("postponed")
 	equalList(s, "log in the end", s.allIDs(), nil)
+}
+
+// A store may find the events to append by their range of due times, but must remove only those that the process read.
+func scheduledBetweenMoved(s *subject) {
+	s.createStream(1)
+	s.schedule(s.laterEvents(time.Minute, "first")...)
+	s.schedule(s.laterEvents(3*time.Minute, "last")...)
+	read := s.listScheduled()
+	for i := range read {
+		read[i].Timestamp = read[i].At
+	}
+	s.schedule(s.laterEvents(2*time.Minute, "between")...)
+	s.clock.Advance(time.Hour)
+	_, err := s.store.(rheo.Scheduler).AppendScheduled(s.Context(), s.stream.Name(), read)
+	s.noError(err)
+	s.appendDueAfter(time.Minute)
+	equalList(s, "log", sortIDs(s.allIDs()), []string{"between", "first", "last"})
 }
 
 func scheduledTwice(s *subject) {
