@@ -106,7 +106,11 @@ func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filte
 	if err != nil || isKnown {
 		ranges = nil
 		for _, at := range sortOffsets(offsets) {
-			ranges = append(ranges, keptRange{at.partition, at.sequence - 1, at.sequence})
+			// On MongoDB, an unfinished trim has copies of events that are still in the log. Leave those out, because
+			// Replay relies on every kept event preceding the log.
+			if at.partition < len(info.First) && at.sequence < info.First[at.partition] {
+				ranges = append(ranges, keptRange{at.partition, at.sequence - 1, at.sequence})
+			}
 		}
 		return ranges, err
 	}

@@ -75,6 +75,12 @@ var alwaysTried = []string{
 	"ordered/fetch/widen the filter",
 	"ordered/fetch/widen and seek",
 	"ordered/fetch/widen and replay",
+	"plain/trim one step/replay",
+	"plain/trim one step/create a group",
+	"plain/trim one step/change the retention",
+	"plain/redrive/settle",
+	"plain/move staged/move staged",
+	"plain/move scheduled/reschedule",
 }
 
 // RunPairs tries a fixed set of pairs, plus a random sample of the others in the long tier. With -cutoff.all, it tries

@@ -47,6 +47,7 @@ var acts = []act{
 	{name: "move staged", run: (*actor).moveStaged, prepare: (*actor).stage, needs: hasTransactions},
 	{name: "move scheduled", run: (*actor).moveScheduled, prepare: (*actor).schedule, needs: canSchedule},
 	{name: "cancel", run: (*actor).cancel, prepare: (*actor).schedule, needs: canSchedule},
+	{name: "reschedule", run: (*actor).reschedule, prepare: (*actor).schedule, needs: canSchedule},
 	{name: "create a group", run: (*actor).createGroup},
 	{name: "widen the filter", run: (*actor).widenFilter},
 	{name: "narrow the filter", run: (*actor).narrowFilter},
@@ -319,6 +320,18 @@ func (a *actor) cancel(ctx context.Context) error {
 			r.bannedSince = r.owedSince
 		})
 	}
+	return err
+}
+
+// reschedule replaces a scheduled event. The original may already be on its way into the log, but the replacement must
+// arrive in either case.
+func (a *actor) reschedule(ctx context.Context) error {
+	original := listOutside("scheduled-")[2]
+	a.history.edit(original, func(r *record) { r.isExcused = true })
+	replacement := original
+	replacement.ID = "replacement"
+	a.noteConfirmed(nextTick(), replacement)
+	_, err := a.stream.Schedule(ctx, rheo.ScheduledEvent{Event: replacement, Name: original.ID, At: timeOf(3 * oldEvents)})
 	return err
 }
 
