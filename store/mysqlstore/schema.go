@@ -200,8 +200,11 @@ func (m *mysqlStore) findMissingMigrations(ctx context.Context) ([]string, error
 	version, err := queryRows(ctx, m.pool, scanVersion, "schema-version")
 	switch {
 	case errorCode(err) == codeNoTable:
-		return all, nil
+		version = []storekit.SchemaVersion{{}}
 	case err != nil:
+		return nil, err
+	}
+	if err := m.checkTables(ctx, version[0].Latest); err != nil {
 		return nil, err
 	}
 	return all[min(version[0].Latest, len(all)):], version[0].Check(len(all))

@@ -26,11 +26,18 @@ type function struct {
 
 func (n names) allFunctions() []function {
 	var all []function
+	for _, file := range listFunctionFiles() {
+		all = append(all, function{name: path.Base(file), sql: n.fillNames(readSQL(file))})
+	}
+	return all
+}
+
+// listFunctionFiles returns the files in sql/functions, named as readSQL expects.
+func listFunctionFiles() (all []string) {
 	for _, pattern := range []string{"sql/functions/*.sql", "sql/functions/*/*.sql"} {
 		files, _ := fs.Glob(sqlFiles, pattern) // fails only for a bad pattern
 		for _, file := range files {
-			file = strings.TrimSuffix(strings.TrimPrefix(file, "sql/"), ".sql")
-			all = append(all, function{name: path.Base(file), sql: n.fillNames(readSQL(file))})
+			all = append(all, strings.TrimSuffix(strings.TrimPrefix(file, "sql/"), ".sql"))
 		}
 	}
 	return all

@@ -17,12 +17,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/sqlschema"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // The migrations are the numbered files in sql/migrations, and a table records which of them have been applied.
 // EnsureSchema applies the missing ones (schema_change.go), repairs any later damage (schema_inspect.go), and builds
-// the optional payload index (schema_index.go).
+// the optional payload index (schema_index.go). An empty database gets the baseline instead (schema_baseline.go).
 
 // Migrations yields the name and SQL of each migration in order, for use with your own migration tool. Each
 // migration records that it was applied, so [Store.EnsureSchema] will not repeat it. If [Options].Prefix is
@@ -32,6 +33,18 @@ import (
 // also split the migration at each "-- Commit here." line, and run each part in its own transaction. If a part
 // fails, run all the parts again.
 func Migrations(options *Options) iter.Seq2[string, string] {
+	return yieldScripts(options, func(n names, yield func(name, sql string) bool) bool {
+		for _, m := range allMigrations() {
+			if !yield(m.name, n.fillMigration(m, strings.Join(m.transactions, commitLine))) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// yieldScripts yields the scripts of yieldSchema, and then the payload index unless yieldSchema returns false.
+func yieldScripts(options *Options, yieldSchema func(n names, yield func(name, sql string) bool) bool) iter.Seq2[string, string] {
 	var o Options
 	if options != nil {
 		o = *options
@@ -41,12 +54,7 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 		if err != nil {
 			return
 		}
-		for _, m := range allMigrations() {
-			if !yield(m.name, n.fillMigration(m, strings.Join(m.transactions, commitLine))) {
-				return
-			}
-		}
-		if o.PayloadIndex {
+		if yieldSchema(n, yield) && o.PayloadIndex {
 			yield("payload_index", n.fillNames(readSQL("payload_index"))+"\n")
 		}
 	}
@@ -102,15 +110,18 @@ func (n names) fillMigration(m migration, sql string) string {
 	return n.fillNames(sql)
 }
 
-func (n names) createMigrationsTable() string {
-	sql := ""
-	if n.schema != "" {
-		// CREATE SCHEMA IF NOT EXISTS would require the CREATE privilege even if the schema exists.
-		schema := pgx.Identifier{n.schema}.Sanitize()
-		sql = fmt.Sprintf("DO $do$ BEGIN\n    IF to_regnamespace('%s') IS NULL THEN CREATE SCHEMA %s; END IF;\nEND $do$;\n\n",
-			strings.ReplaceAll(schema, "'", "''"), schema)
+func (n names) createSchema() string {
+	if n.schema == "" {
+		return ""
 	}
-	return sql + n.fillNames("CREATE TABLE IF NOT EXISTS {migrations} (\n"+
+	// CREATE SCHEMA IF NOT EXISTS would require the CREATE privilege even if the schema exists.
+	schema := pgx.Identifier{n.schema}.Sanitize()
+	return fmt.Sprintf("DO $do$ BEGIN\n    IF to_regnamespace('%s') IS NULL THEN CREATE SCHEMA %s; END IF;\nEND $do$;\n\n",
+		strings.ReplaceAll(schema, "'", "''"), schema)
+}
+
+func (n names) createMigrationsTable() string {
+	return n.createSchema() + n.fillNames("CREATE TABLE IF NOT EXISTS {migrations} (\n"+
 		"    version    integer PRIMARY KEY,\n    applied_at timestamptz NOT NULL DEFAULT now()\n);\n")
 }
 
@@ -173,16 +184,20 @@ func (p *pgStore) planMigrations(state schemaState) (migrations [][]schemaPlan) 
 	return migrations
 }
 
-// planInstallation is the [schemaPlan] that installs all migrations in an empty database.
+// planInstallation is the [schemaPlan] that installs the baseline in an empty database.
 func (p *pgStore) planInstallation(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
 	state, err := p.querySchemaState(ctx, tx)
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range state.missing {
-		steps = append(steps, p.names.fillMigration(m, m.install))
+	if !state.isEmpty { // another process was faster, and may have installed an older version
+		for _, m := range state.missing {
+			steps = append(steps, p.names.fillMigration(m, m.install))
+		}
+		return steps, nil
 	}
-	if state.isEmpty && p.options.PayloadIndex { // building the index on a brand-new table blocks nobody
+	steps = append(steps, p.names.fillBaseline())
+	if p.options.PayloadIndex { // building the index on a brand-new table blocks nobody
 		steps = append(steps, p.sql("payload_index"))
 	}
 	return steps, nil
@@ -240,12 +255,6 @@ func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err e
 
 func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state schemaState, err error) {
 	var current storekit.SchemaVersion
-	// Look for the tables before reading the migration versions. Otherwise a concurrent installation could look like a
-	// schema that has lost its versions.
-	hasTables, err := p.relationExists(ctx, q, "streams")
-	if err != nil {
-		return state, err
-	}
 	// Reading a table that doesn't exist would abort the transaction.
 	hasVersions, err := p.relationExists(ctx, q, "migrations")
 	if err != nil {
@@ -258,13 +267,23 @@ func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state sch
 			return state, err
 		}
 	}
+	// Look for the tables after reading the version, so that a concurrent migration can only add tables.
+	var tables []string
+	streams := p.names.prefix + "streams"
+	err = q.QueryRow(ctx, p.sql("schema_tables"), p.names.addPrefix(tableNames()), p.names.schema, current.Latest > 0, streams).Scan(&tables)
+	if err != nil {
+		return state, err
+	}
+	lost := parsedSchema().FindMissing(p.names.prefix, current.Latest, tables)
 	all := allMigrations()
 	latest := all[len(all)-1].version
 	switch {
 	case isHidden && current.Latest == 0:
 		return state, fmt.Errorf("%w: row-level security hides the rows of %s from this role; turn it off for Rheo's tables, "+
 			"or add a policy that allows all rows", rheo.ErrRefused, p.names.quoteName("migrations"))
-	case hasTables && current.Latest == 0:
+	case len(lost) > 0:
+		return state, sqlschema.RefuseMissing(lost)
+	case hasVersions && current.Latest == 0 && slices.Contains(tables, streams):
 		return state, storekit.LostVersionsError(p.names.quoteName("migrations"), latest)
 	}
 	state.isEmpty = current.Latest == 0

@@ -12,10 +12,7 @@ import (
 // keep up to date. The same patterns decide which locks and privileges a migration gets, so changing them can alter a
 // released migration.
 
-var (
-	createTable = regexp.MustCompile(`(?m)^CREATE TABLE \{(\w+)\}`)
-	createView  = regexp.MustCompile(`(?ms)^CREATE (?:OR REPLACE )?VIEW \{(\w+)\} (AS\b.*?);$`)
-)
+var createView = regexp.MustCompile(`(?ms)^CREATE (?:OR REPLACE )?VIEW \{(\w+)\} (AS\b.*?);$`)
 
 // changeObject matches the start of a statement that creates or drops an object with privileges.
 var changeObject = regexp.MustCompile(
@@ -64,9 +61,9 @@ func findInMigrations(pattern *regexp.Regexp) (matches [][]string) {
 
 // tableNames returns the names of the tables, without the prefix.
 var tableNames = sync.OnceValue(func() []string {
-	tables := []string{"migrations"}
-	for _, match := range findInMigrations(createTable) {
-		tables = append(tables, match[1])
+	var tables []string
+	for _, table := range parsedSchema().Tables() {
+		tables = append(tables, table.Name)
 	}
 	return tables
 })

@@ -5,9 +5,11 @@ import (
 	_ "embed" // the SQL files
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/sqlschema"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -41,8 +43,10 @@ var migration8 string
 //go:embed migrations/0009_limits.sql
 var migration9 string
 
+type migration struct{ name, text string }
+
 // migrations is ordered by schema version, starting at 1. Each migration records its own version in the database.
-var migrations = []struct{ name, text string }{
+var migrations = []migration{
 	{"0001_log_and_groups", migration1},
 	{"0002_group_config", migration2},
 	{"0003_retention", migration3},
@@ -103,7 +107,11 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 	if version.Latest > len(migrations) {
 		return s.checkVersion(version)
 	}
-	for _, m := range migrations[version.Latest:] {
+	missing := migrations[version.Latest:]
+	if version.Latest == 0 { // readVersion has already done the work of baselineCheck
+		missing = []migration{{parsedSchema().BaselineName(), expandBaseline(baselineStart + baselineObjects)}}
+	}
+	for _, m := range missing {
 		// Not every driver accepts several statements at once.
 		for _, statement := range strings.SplitAfter(addPrefix(s.options.Prefix, m.text), ";\n") {
 			if strings.TrimSpace(statement) == "" {
@@ -118,19 +126,38 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 	return nil
 }
 
-// readVersion returns the zero version if the schema isn't installed.
+// readVersion returns the zero version if the schema isn't installed, and an error if only a part of it is.
 func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version storekit.SchemaVersion, err error) {
 	var tables int
 	_, err = from.queryRow(ctx, "count-tables", []any{&tables}, s.options.Prefix+"schema")
-	if err != nil || tables == 0 {
+	if err == nil && tables > 0 {
+		_, err = from.queryRow(ctx, "schema-version", []any{&version.Latest, &version.Required})
+	}
+	if err != nil {
 		return version, err
 	}
-	_, err = from.queryRow(ctx, "schema-version", []any{&version.Latest, &version.Required})
-	// The first migration creates the table together with a row, so an empty table means that the rows were deleted.
-	if err == nil && version.Latest == 0 {
-		err = storekit.LostVersionsError(addPrefix(s.options.Prefix, "{schema}"), len(migrations))
+	// List the tables after reading the version, so that a concurrent migration can only add tables.
+	present, err := from.listTables(ctx)
+	if err != nil {
+		return version, err
 	}
-	return version, err
+	if err := sqlschema.RefuseMissing(parsedSchema().FindMissing(s.options.Prefix, version.Latest, present)); err != nil {
+		return version, err
+	}
+	// The tables are created together with a version row, so an empty table means that the rows were deleted.
+	if tables > 0 && version.Latest == 0 && slices.Contains(present, s.options.Prefix+"streams") {
+		return version, storekit.LostVersionsError(addPrefix(s.options.Prefix, "{schema}"), len(migrations))
+	}
+	return version, nil
+}
+
+func (s *session) listTables(ctx context.Context) (names []string, err error) {
+	var name string
+	err = s.queryRows(ctx, "list-tables", []any{&name}, func() error {
+		names = append(names, name)
+		return nil
+	})
+	return names, err
 }
 
 func (s *sqliteStore) checkSchema(ctx context.Context) error {

@@ -50,6 +50,7 @@ var layers = map[string]layer{
 	"internal/tests/crashload": harness,
 	"internal/tests/cutoff":    harness,
 	"internal/storeparts":      kit, // other modules may import it, because .ci/api keeps it compatible
+	"internal/sqlschema":       kit, // likewise
 
 	"internal/tests/simulation": harness,
 	"internal/tests/tier":       marks,

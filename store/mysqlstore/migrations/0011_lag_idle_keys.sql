@@ -101,7 +101,8 @@ acked_runs AS (
     WHERE n.to_read = 'head,' GROUP BY n.group_id, n.part, n.step
 ),
 sums AS (
-    SELECT group_id, part, MAX(IF(to_read LIKE 'run_count,%', decoded, 0)) AS runs, SUM(to_read = 'head,' AND run_length > 0) AS runs_read,
+    SELECT numbers.group_id, numbers.part, -- qualified, because sqlc considers the plain names ambiguous
+           MAX(IF(to_read LIKE 'run_count,%', decoded, 0)) AS runs, SUM(to_read = 'head,' AND run_length > 0) AS runs_read,
            SUM(IF(to_read = 'head,', run_length - COALESCE(acked_events, 0), 0)) AS in_runs,
            MIN(CASE WHEN to_read = 'head,' AND run_length > COALESCE(acked_events, 0) THEN COALESCE(acked_through, run_last - run_length)
                     WHEN to_read LIKE 'rows_floor,%' THEN decoded - 1 END) AS before_open,
@@ -118,7 +119,7 @@ sums AS (
            MAX(to_read LIKE 'rows_due,%'
                AND decoded * IF(decoded BETWEEN 536870912 AND 8589934592, 1000000, IF(decoded <= 1 << 48, 16, 1))
                    <= now_at - 10000000) AS is_overdue
-    FROM numbers LEFT JOIN acked_runs USING (group_id, part, step) CROSS JOIN clock GROUP BY group_id, part
+    FROM numbers LEFT JOIN acked_runs USING (group_id, part, step) CROSS JOIN clock GROUP BY numbers.group_id, numbers.part
 ),
 -- No waiting row is read. If the first has just become due, one event counts as due, and if it has been due for ten seconds, all do.
 scaled AS (

@@ -40,6 +40,9 @@ SET @rheo_lock_wait_timeout = @@SESSION.lock_wait_timeout, SESSION lock_wait_tim
 -- name: restore-lock-wait
 SET SESSION lock_wait_timeout = @rheo_lock_wait_timeout;
 
+-- name: find-tables
+SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name IN ($1);
+
 -- name: view-definitions
 -- A database user sees only the views on which it has a privilege, and needs SHOW VIEW to see their definitions.
 SELECT table_name, view_definition, table_schema FROM information_schema.views WHERE table_schema = DATABASE();

@@ -7,6 +7,9 @@ SELECT coalesce(file, '') FROM pragma_database_list WHERE name = 'main';
 -- name: count-tables
 SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?;
 
+-- name: list-tables
+SELECT name FROM sqlite_master WHERE type = 'table';
+
 -- name: schema-version
 -- A row with version -N marks migration N as purely additive, and thus safe for older programs.
 SELECT coalesce(max(version), 0), coalesce(max(CASE WHEN -version NOT IN (SELECT version FROM {schema}) THEN version END), 0)

@@ -32,6 +32,7 @@ var docCommandsNotRun = regexp.MustCompile(strings.Join([]string{
 	`\brheo .*(\bdashboard|\btail|--watch|--web)\b`, // run until Ctrl-C
 	`\brheo .*\b(bench|prove)\b`,                    // take long
 	`^docker `,                                      // needs a container engine
+	`^goose `,                                       // is not a dependency of this project
 	`^curl `,                                        // needs the service of the reader
 }, "|"))
 

@@ -57,7 +57,7 @@ func TestPrintedSchemaCompletesAnOlderPostgres(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
 	s := newPostgres(t)
-	all := s.ok("migrate", "--print")
+	all := s.ok("migrate", "--print", "--after", "0")
 	old, _, _ := strings.Cut(all, "-- 0010_")
 	s.psql(old)
 	s.psql(all)

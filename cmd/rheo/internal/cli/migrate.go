@@ -21,13 +21,14 @@ date. You can run it at any time, and in several processes at once. If a dump or
 another long transaction blocks it, it says so and waits while your service
 keeps running. It also repairs what a restore or a renamed schema has broken.
 
---print changes nothing. It prints the schema for your own migration tool. The
-output is a valid file for goose and for golang-migrate, and skips what is
-already applied. For an upgrade, add --after with the last version that your
-database has. Each version number is in the comment above its statements. The
-statements fail if they cannot get a lock quickly, so that they do not block
-your service; run them again later. On PostgreSQL, let your tool commit after
-each statement.
+--print changes nothing. It prints a file for your own migration tool, such as
+goose or golang-migrate. By default this is the baseline for a new installation,
+which defines each object once and names its version in the first comment.
+
+For an upgrade, add --after with the version that your database has. With
+--after 0, the script upgrades any version on PostgreSQL and MySQL. Statements
+fail if they cannot get a lock quickly, so that they do not block your service;
+run them again later. On PostgreSQL, let your tool commit after each statement.
 
 --index payload also creates an index for the payload and the metadata. It makes
 queries that compare them with = faster, and appends slower: by about a third on
@@ -37,7 +38,8 @@ func (a *app) newMigrateCommand() *cobra.Command {
 	var printOnly bool
 	var index string
 	var after int
-	cmd := a.newCommand("migrate [--print [--after VERSION]] [--index payload]", "Prepare a store, or print its schema", cobra.NoArgs,
+	var cmd *cobra.Command
+	cmd = a.newCommand("migrate [--print [--after VERSION]] [--index payload]", "Prepare a store, or print its schema", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
 			kind, r, err := a.findStoreKind(a.storeURL(), migrating)
 			if err != nil {
@@ -50,13 +52,15 @@ func (a *app) newMigrateCommand() *cobra.Command {
 			case after != 0 && !printOnly:
 				return usagef("--after needs --print; without it, rheo migrate finds the version itself")
 			case printOnly:
-				return a.printSchema(ctx, kind, r, after)
+				// SQLite's migrations cannot skip what is already applied, so --after 0 also gets the baseline there.
+				r.wantsBaseline = after == 0 && (!cmd.Flags().Changed("after") || r.scheme == "sqlite")
+				return a.printSchema(kind, r, after)
 			}
 			return a.migrateStore(ctx, kind, r)
 		})
 	cmd.Long = migrateHelp
 	cmd.Flags().BoolVar(&printOnly, "print", false, "print the schema and change nothing")
-	cmd.Flags().IntVar(&after, "after", 0, "with --print, leave out the migrations up to this `VERSION`")
+	cmd.Flags().IntVar(&after, "after", 0, "with --print, print the migrations after this `VERSION`")
 	addChoice(cmd, &index, "index", []string{"payload"}, "also create this index")
 	return cmd
 }
@@ -99,18 +103,14 @@ func (a *app) printAdvice(ctx context.Context, c *connection) error {
 	return err
 }
 
-func (a *app) printSchema(ctx context.Context, kind storeKind, r request, after int) (err error) {
+func (a *app) printSchema(kind storeKind, r request, after int) (err error) {
 	schema := ""
 	if kind.printSchema != nil {
 		if schema, err = kind.printSchema(r); err != nil {
 			return err
 		}
 	}
-	if r.scheme == "sqlite" && after == 0 {
-		schema, err = squashSQLite(ctx, schema)
-	} else {
-		schema, err = selectMigrations(schema, after)
-	}
+	schema, err = selectMigrations(schema, after)
 	if err != nil {
 		return err
 	}

@@ -48,6 +48,9 @@ END IF;
 // title.
 func formatUpgrade(migration string) (statements []string) {
 	title, sql, _ := strings.Cut(migration, "\n")
+	if strings.HasSuffix(title, "_baseline") { // already a single statement that checks the version
+		return []string{migration}
+	}
 	check := ""
 	record := versionRecord.FindStringSubmatch(sql)
 	if record != nil {

@@ -21,7 +21,7 @@ import (
 func TestPrintAfterAVersion(t *testing.T) {
 	t.Parallel()
 	s := newPostgres(t)
-	all, rest := s.ok("migrate", "--print"), s.ok("migrate", "--print", "--after", "3")
+	all, rest := s.ok("migrate", "--print", "--after", "0"), s.ok("migrate", "--print", "--after", "3")
 	if !strings.HasPrefix(rest, "-- +goose Up\n") || strings.Contains(rest, "-- 0003_") {
 		t.Errorf("--after 3 prints:\n%.300s", rest)
 	}
@@ -45,7 +45,7 @@ func TestPrintedUpgradeGivesWayToADump(t *testing.T) {
 	t.Parallel()
 	server := testservers.Postgres(t)
 	s := &shellOf{t: t, store: server.Database(t)}
-	old, _, _ := strings.Cut(s.ok("migrate", "--print"), "-- 0010_")
+	old, _, _ := strings.Cut(s.ok("migrate", "--print", "--after", "0"), "-- 0010_")
 	s.psql(old)
 	file := filepath.Join(t.TempDir(), "upgrade.sql")
 	if err := os.WriteFile(file, []byte(s.ok("migrate", "--print", "--after", "9")), 0o600); err != nil {
@@ -82,7 +82,7 @@ func TestPrintedUpgradeCommitsAroundTheCount(t *testing.T) {
 	t.Parallel()
 	server := testservers.Postgres(t)
 	s := &shellOf{t: t, store: server.Database(t)}
-	old, _, _ := strings.Cut(s.ok("migrate", "--print"), "-- 0017_")
+	old, _, _ := strings.Cut(s.ok("migrate", "--print", "--after", "0"), "-- 0017_")
 	s.psql(old)
 	upgrade := s.ok("migrate", "--print", "--after", "16")
 	file := filepath.Join(t.TempDir(), "upgrade.sql")

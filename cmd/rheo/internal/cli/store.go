@@ -43,6 +43,9 @@ type request struct {
 	purpose      purpose
 	payloadIndex bool // create the payload index
 	logger       *slog.Logger
+
+	// wantsBaseline makes storeKind.printSchema return the baseline instead of the migrations.
+	wantsBaseline bool
 }
 
 type purpose int

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -116,5 +117,24 @@ func printMySQLSchema(r request) (string, error) {
 		limit = "SET SESSION lock_wait_timeout = 1;\n\n"
 		reset = "\nSET SESSION lock_wait_timeout = DEFAULT;\n"
 	)
-	return joinMigrations(surroundMigrations(limit, mysqlstore.Migrations(options), reset))
+	scripts := mysqlstore.Migrations(options)
+	if r.wantsBaseline {
+		scripts = mysqlstore.Baseline(options)
+	}
+	script, err := joinMigrations(surroundMigrations(limit, scripts, reset))
+	return omitReplacedViews(script), err
+}
+
+// mysqlView matches a view's definition, along with the comment above it.
+var mysqlView = regexp.MustCompile(`(?m)^(?:--.*\n)*(CREATE OR REPLACE .* VIEW \S+ AS)(?s:.*?);\n`)
+
+// omitReplacedViews keeps only the last definition of each view, because sqlc rejects an earlier one that is part of a
+// released migration.
+func omitReplacedViews(script string) string {
+	for _, match := range mysqlView.FindAllStringSubmatch(script, -1) {
+		if strings.Count(script, match[1]) > 1 {
+			script = strings.Replace(script, match[0], "-- A view is left out here, because a later migration replaces it.\n", 1)
+		}
+	}
+	return script
 }

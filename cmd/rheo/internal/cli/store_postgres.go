@@ -159,5 +159,8 @@ func printPostgresSchema(r request) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if r.wantsBaseline {
+		return joinMigrations(pgstore.Baseline(options))
+	}
 	return joinMigrations(pgstore.Migrations(options))
 }

@@ -104,6 +104,9 @@ func printSQLiteSchema(r request) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if r.wantsBaseline {
+		return joinMigrations(sqlitestore.Baseline(l.options))
+	}
 	return joinMigrations(sqlitestore.Migrations(l.options))
 }
 

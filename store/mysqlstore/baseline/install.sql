@@ -1,0 +1,86 @@
+-- Installs version @LATEST of Rheo's schema. Every statement is safe to rerun after an interruption.
+-- When you upgrade Rheo, keep this file and add the output of: rheo migrate --print --after @LATEST
+--
+-- Text is stored as bytes and times as microseconds since 1970, so that collations and time zones cannot change them.
+
+-- Two checks stop the script if an existing store has lost tables, because empty ones would not match the others.
+-- A script cannot raise an error conditionally, so a failed check tries to use its message as the sql_mode.
+SET @rheo_refusal = 'some of Rheo''s tables are missing: restore a backup or remove the others to start over (see rheo doctor)';
+SET @rheo_tables = (
+    SELECT COALESCE(GROUP_CONCAT(SUBSTRING(table_name, LENGTH('@PREFIX') + 1)), '-') FROM information_schema.tables
+    WHERE table_schema = DATABASE() AND table_name IN (
+    @TABLE_NAMES));
+SET SESSION sql_mode = IF(@rheo_tables IN ('-', 'ledgers') OR FIND_IN_SET('migrations', @rheo_tables), @@sql_mode, @rheo_refusal);
+
+-- The migrations that have been applied. A row with version -N says that older programs can ignore migration N.
+@COPY TABLE migrations
+
+-- The second check looks for the tables of each applied migration.
+SET @rheo_missing = (SELECT COUNT(*) FROM {migrations} WHERE (version, 0) IN (
+    @TABLE_CHECKS));
+SET SESSION sql_mode = IF(@rheo_missing = 0, @@sql_mode, @rheo_refusal);
+
+-- A lease that lets only one process migrate at a time.
+@COPY TABLE schema_lease
+
+-- The streams and their settings.
+@COPY TABLE streams
+
+-- Each partition's range of sequence numbers. An append locks the row, so that the numbers have no gaps.
+@COPY TABLE partitions
+
+-- The event log. It grows until retention removes old events.
+@COPY TABLE events
+
+-- An index by key for streams with IndexKeys. It is a separate table so that other streams don't pay for it.
+@COPY TABLE keys
+
+-- The outbox. Your transactions insert events here, and Rheo moves them to the log after the commit.
+@COPY TABLE pending
+
+-- Scheduled events, which wait here until they are due.
+@COPY TABLE scheduled
+
+-- Copies of events that retention has removed from the log, but that a group still needs, such as dead letters.
+@COPY TABLE kept
+
+-- The time range of each block of events, which lets a query by time skip the other blocks.
+@COPY TABLE time_marks
+
+-- The consumer groups and their settings.
+@COPY TABLE groups
+
+-- A ledger is a group's progress in one partition, encoded as a single value. The constraint stops older versions of
+-- Rheo from changing a ledger that they would misread, and its name becomes their error message.
+@GUARDED_LEDGERS;
+
+-- Rows that processes lock in order to take turns at a ledger. They contain no data.
+@COPY TABLE ledger_queues
+
+-- Waiting events that were moved out of a ledger to keep it small.
+@COPY TABLE waiting
+
+-- The dead letters: events that a group has given up on.
+@COPY TABLE rejected
+
+-- The number of dead letters in partitions that have many, so that monitoring doesn't have to count them.
+@COPY TABLE rejected_counts
+
+-- The state of rate limits, throttles and paused keys, and the leases that your transactions acknowledge.
+@COPY TABLE limits
+
+-- Deleted streams and groups whose rows are still being removed.
+@COPY TABLE deleted
+
+-- The events, with readable text and times in UTC.
+@COPY VIEW event_log
+
+-- The dead letters, with their payloads.
+@COPY VIEW dead_letters
+
+-- Each group's progress and backlog, per partition. The view is long because it decodes the ledgers.
+@COPY VIEW lag
+
+-- Record the migrations that this baseline stands for.
+INSERT IGNORE INTO {migrations} (version) VALUES
+    @VERSION_ROWS;
