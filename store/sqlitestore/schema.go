@@ -108,8 +108,8 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 		return s.checkVersion(version)
 	}
 	missing := migrations[version.Latest:]
-	if version.Latest == 0 { // readVersion has already done the work of baselineCheck
-		missing = []migration{{parsedSchema().BaselineName(), expandBaseline(baselineStart + baselineObjects)}}
+	if version.Latest == 0 {
+		missing = []migration{planInstallation()}
 	}
 	for _, m := range missing {
 		// Not every driver accepts several statements at once.

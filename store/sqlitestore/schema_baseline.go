@@ -44,6 +44,13 @@ func Baseline(options *Options) iter.Seq2[string, string] {
 	}
 }
 
+// planInstallation returns the baseline for a database that readVersion has found empty. Only the views and the version
+// table may be left over from a reset, so any other object with one of our names causes an error.
+func planInstallation() migration {
+	objects := strings.ReplaceAll(parsedSchema().Expand(baselineObjects), "CREATE VIEW ", "CREATE VIEW IF NOT EXISTS ")
+	return migration{parsedSchema().BaselineName(), expandBaseline(baselineStart) + objects}
+}
+
 var parsedSchema = sync.OnceValue(func() *sqlschema.Schema {
 	var texts []string
 	for _, m := range migrations {
@@ -54,8 +61,7 @@ var parsedSchema = sync.OnceValue(func() *sqlschema.Schema {
 
 var createKeywords = regexp.MustCompile(`(?m)^CREATE (?:UNIQUE )?\w+ `)
 
-// expandBaseline adds IF NOT EXISTS to every statement, because a script cannot skip statements in any other way, and
-// because the views survive a reset that drops only tables.
+// expandBaseline adds IF NOT EXISTS to every statement, because a script cannot skip statements in any other way.
 func expandBaseline(template string) string {
 	return createKeywords.ReplaceAllString(parsedSchema().Expand(template), "${0}IF NOT EXISTS ")
 }
