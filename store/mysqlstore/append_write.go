@@ -89,7 +89,7 @@ func (m *mysqlStore) listChecks(s *stream, c *appendCall, added []*rheo.Event) [
 	for _, partition := range partitionsOf(added) {
 		if want, isExpected := c.request.Expected[partition]; isExpected {
 			failure := fmt.Errorf("%w: %w: the last event of partition %d does not have the sequence %d", rheo.ErrConflict, store.ErrOtherLast, partition, want)
-			steps = append(steps, newCheck(m.newStatement("partition-as-expected", s.id, partition, want, c.request.OnlyKey), 1, failure))
+			steps = append(steps, newCheck(m.newStatement("partition-as-expected", s.id, partition, want, private(c.request.OnlyKey)), 1, failure))
 		}
 	}
 	return steps
@@ -114,7 +114,7 @@ func (m *mysqlStore) listInserts(s *stream, events []*rheo.Event) []step {
 		sequence := newClause("$1+$2", variables[at], counts[e.Partition])
 		rows[i] = s.newEventRow(e, sequence)
 		if s.indexKeys && e.Key != "" {
-			keys = append(keys, newRow(s.id, e.Partition, sequence, &e.Key))
+			keys = append(keys, newRow(s.id, e.Partition, sequence, private(e.Key)))
 		}
 	}
 	steps := []step{
@@ -217,7 +217,7 @@ func (s *stream) writeLog(ctx context.Context, q *session, events []*rheo.Event)
 	var rows []clause
 	for _, e := range events {
 		if e.Key != "" {
-			rows = append(rows, newRow(s.id, e.Partition, e.Sequence, e.Key))
+			rows = append(rows, newRow(s.id, e.Partition, e.Sequence, private(e.Key)))
 		}
 	}
 	return q.insertRows(ctx, "insert-keys", rows, store.MaxKeyBytes)

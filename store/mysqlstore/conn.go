@@ -161,6 +161,9 @@ func (q *session) sendText(ctx context.Context, server *server, statement clause
 		return fmt.Errorf("%w: a statement has %d bytes, which is %w; raise max_allowed_packet, and restart your program",
 			rheo.ErrRefused, size, errTooLarge)
 	}
+	if len(e.parameters) > maxParameters {
+		return fmt.Errorf("%w: a statement with %d values is %w; split the call into smaller ones", rheo.ErrRefused, len(e.parameters), errTooLarge)
+	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -311,10 +314,10 @@ func (q *session) beginTransaction(ctx context.Context, level isolation) error {
 
 // execPlain sends a statement such as COMMIT or SET unchanged. These statements neither read nor wait for rows, so they
 // need no setting overrides and no tag.
-func (q *session) execPlain(ctx context.Context, name string, does intent) error {
+func (q *session) execPlain(ctx context.Context, name string, does intent, parameters ...any) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	_, err := q.conn.ExecContext(ctx, q.store.statements[name])
+	_, err := q.conn.ExecContext(ctx, q.store.statements[name], parameters...)
 	return storeError(ctx, err, does)
 }

@@ -77,11 +77,15 @@ func (s *stream) insertEvents(ctx context.Context, q *session, statement string,
 
 // newEventRow returns an event's values for insert-events and insert-staged. The sequence can be any clause argument.
 func (s *stream) newEventRow(e *rheo.Event, sequence any) clause {
-	var metadata any
-	if len(e.Metadata) > 0 {
-		metadata = encodeJSON(e.Metadata)
+	return newRow(s.id, e.Partition, sequence, e.Timestamp.UnixMicro(), &e.ID, private(e.Key), &e.Type, encodeMetadata(e), private(e.Payload))
+}
+
+// encodeMetadata returns the clause argument for an event's metadata, which is NULL if the event has none.
+func encodeMetadata(e *rheo.Event) any {
+	if len(e.Metadata) == 0 {
+		return nil
 	}
-	return newRow(s.id, e.Partition, sequence, e.Timestamp.UnixMicro(), &e.ID, &e.Key, &e.Type, metadata, (*[]byte)(&e.Payload))
+	return private(encodeJSON(e.Metadata))
 }
 
 func eventSize(e *rheo.Event) int {

@@ -68,7 +68,7 @@ func (q *session) editGroupRow(ctx context.Context, row *groupRow, edit settings
 	if err != nil || edited.Document() == row.config.Document() {
 		return err
 	}
-	_, err = q.exec(ctx, "configure-group", row.id, []byte(edited.Document()), edited.Until)
+	_, err = q.exec(ctx, "configure-group", row.id, private(edited.Document()), edited.Until)
 	return err
 }
 
@@ -169,7 +169,7 @@ func (s *stream) createGroup(ctx context.Context, q *session, name string, wante
 		return err
 	}
 	id := storekit.RandomVersion()
-	if _, err := q.exec(ctx, "create-group", id, s.id, name, []byte(config.Document()), q.store.nowInSQL()); err != nil {
+	if _, err := q.exec(ctx, "create-group", id, s.id, name, private(config.Document()), q.store.nowInSQL()); err != nil {
 		return err
 	}
 	if err := q.createLedgers(ctx, id, cursors); err != nil {

@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 
 	"github.com/rheo-go/rheo/store/delivery"
 )
@@ -85,7 +86,9 @@ func (g *group) newUpdate(m *mysqlStore, w *delivery.Write, changes []*delivery.
 // wait for appends.
 func (g *group) addChecks(m *mysqlStore, condition clause, config string, changes []*delivery.Change) clause {
 	if config != "" {
-		condition = m.newStatement("and-has-config", condition, g.id, []byte(config))
+		// The configuration can name keys, and passing it as a private value could add a round trip to every fetch.
+		digest := sha256.Sum256([]byte(config))
+		condition = m.newStatement("and-has-config", condition, g.id, digest[:])
 	}
 	for _, c := range changes {
 		if c.Passed > 0 {

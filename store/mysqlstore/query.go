@@ -98,7 +98,7 @@ func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit
 	switch {
 	case slices.ContainsFunc(plan.Where, func(p store.Predicate) bool { return p.Field == "id" && (p.Op == "=" || p.Op == "in") }):
 		return m.throughIndex("by_id"), nil
-	case s.indexKeys && plan.Keys() != nil:
+	case s.indexKeys && plan.Keys() != nil && len(plan.Keys()) <= maxMatchedKeys:
 		return m.newStatement("through-keys"), nil
 	case plan.Within == nil && (plan.Request.ByTime || !plan.Since.IsZero() || !plan.Before.IsZero()):
 		return m.chooseSourceForTime(ctx, s, plan)

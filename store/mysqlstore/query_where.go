@@ -35,6 +35,9 @@ func translateOrder(r *store.QueryRequest) (order, following clause) {
 	return newClause(columns), newClause(condition, r.AfterPartition, r.AfterSequence, r.AfterTime.UnixMicro())
 }
 
+// maxMatchedKeys keeps a query within maxParameters. A query for more keys scans the log.
+const maxMatchedKeys = 60_000
+
 func translateQuery(plan *storekit.QueryPlan) list {
 	where := []clause{matchSequences(plan), matchTime(plan)}
 	for _, p := range plan.Where {
@@ -43,9 +46,11 @@ func translateQuery(plan *storekit.QueryPlan) list {
 		}
 		switch p.Field {
 		case "id", "type":
-			where = append(where, matchText(p.Field, p.Values))
+			where = append(where, matchText[string](p.Field, p.Values))
 		case "key":
-			where = append(where, matchText("event_key", p.Values))
+			if len(p.Values) <= maxMatchedKeys {
+				where = append(where, matchText[private]("event_key", p.Values))
+			}
 		case "metadata", "payload":
 			where = append(where, matchContained(p.Field, p.Values))
 		}
@@ -75,11 +80,11 @@ func matchTime(plan *storekit.QueryPlan) clause {
 }
 
 // matchText selects rows whose column equals one of the values. It ignores non-strings, which can never match.
-func matchText(column string, values []any) clause {
-	var texts []string
+func matchText[Text string | private](column string, values []any) clause {
+	var texts []Text
 	for _, value := range values {
 		if text, ok := value.(string); ok {
-			texts = append(texts, text)
+			texts = append(texts, Text(text))
 		}
 	}
 	if len(texts) == 0 {
@@ -101,7 +106,7 @@ func matchContained(column string, values []any) clause {
 	for _, value := range values {
 		switch value.(type) {
 		case string, bool:
-			either = append(either, newClause(contains, fmt.Sprint(value)))
+			either = append(either, newClause(contains, private(fmt.Sprint(value))))
 		default: // a number can be written in several ways
 			return newClause("TRUE")
 		}

@@ -47,12 +47,8 @@ func (q *session) insertScheduled(ctx context.Context, r store.ScheduleRequest, 
 		rows := make([]clause, len(some))
 		for i := range some {
 			e := &some[i]
-			var metadata any
-			if len(e.Metadata) > 0 {
-				metadata = encodeJSON(e.Metadata)
-			}
-			rows[i] = newRow(s.id, &e.Key, &e.Name, e.At.UnixMicro(), &e.Version, storekit.ScheduledBytes(e),
-				e.Partition, e.Timestamp.UnixMicro(), &e.ID, &e.Type, metadata, (*[]byte)(&e.Payload))
+			rows[i] = newRow(s.id, private(e.Key), private(e.Name), e.At.UnixMicro(), &e.Version, storekit.ScheduledBytes(e),
+				e.Partition, e.Timestamp.UnixMicro(), &e.ID, &e.Type, encodeMetadata(&e.Event), private(e.Payload))
 		}
 		if _, err := q.exec(ctx, "schedule", commaList(rows)); err != nil {
 			return err
@@ -65,7 +61,8 @@ func (q *session) insertScheduled(ctx context.Context, r store.ScheduleRequest, 
 func tableOfNames(events []rheo.ScheduledEvent) list {
 	rows := make([]clause, len(events))
 	for i := range events {
-		rows[i] = newClause("SELECT $1 AS number, $2 AS event_key, $3 AS name, $4 AS version", i, &events[i].Key, &events[i].Name, &events[i].Version)
+		e := &events[i]
+		rows[i] = newClause("SELECT $1 AS number, $2 AS event_key, $3 AS name, $4 AS version", i, private(e.Key), private(e.Name), &e.Version)
 	}
 	return uniteRows(rows)
 }
@@ -122,7 +119,7 @@ func (m *mysqlStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
 	s, err := t.tx.readScheduleStream(ctx, r)
 	for i := 0; i < len(events) && err == nil; i++ {
-		_, err = t.tx.exec(ctx, "reserve-name", s.id, events[i].Key, events[i].Name)
+		_, err = t.tx.exec(ctx, "reserve-name", s.id, private(events[i].Key), private(events[i].Name))
 	}
 	if err != nil {
 		return nil, err

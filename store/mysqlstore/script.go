@@ -5,6 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // script is a transaction whose statements are all known in advance. If it is sent in one round trip, the server holds
@@ -41,7 +43,8 @@ const (
 	unknownForm    scriptForm = iota
 	oneByOne                  // a round trip for each statement
 	asBlock                   // a compound statement, which only MariaDB accepts outside stored procedures
-	withSemicolons            // needs multiStatements in the connection string
+	withSemicolons            // needs multiStatements and interpolateParams in the connection string
+	withVariables             // needs only multiStatements; see sendThroughVariables
 )
 
 // findScriptForm returns the best form that the server and the pool allow, and caches it.
@@ -55,21 +58,31 @@ func (m *mysqlStore) findScriptForm(ctx context.Context) (form scriptForm, err e
 			return err
 		}
 		if server.scriptForm() == unknownForm {
-			// findServer would already have chosen asBlock if the server allowed it. Probe for multiStatements, without
-			// which two statements in one text are a syntax error.
-			switch err := q.execPlain(ctx, "two-statements", reading); {
-			case err == nil:
-				server.form.Store(int32(withSemicolons))
-			case errorCode(err) == codeSyntax:
-				server.form.Store(int32(oneByOne))
-			default:
+			found, err := q.probeScriptForm(ctx)
+			if err != nil {
 				return err
 			}
+			server.form.Store(int32(found))
 		}
 		form = server.scriptForm()
 		return nil
 	})
 	return form, err
+}
+
+// probeScriptForm finds out what the connection string allows. Two statements in one text are a syntax error without
+// multiStatements, and also if the driver has to prepare them. findServer would already have chosen asBlock if the
+// server allowed it.
+func (q *session) probeScriptForm(ctx context.Context) (scriptForm, error) {
+	err := q.execPlain(ctx, "two-statements-with-parameter", reading, 1)
+	if errorCode(err) != codeSyntax {
+		return withSemicolons, err
+	}
+	err = q.execPlain(ctx, "two-statements", reading)
+	if errorCode(err) != codeSyntax {
+		return withVariables, err
+	}
+	return oneByOne, nil
 }
 
 func (s *server) scriptForm() scriptForm { return scriptForm(s.form.Load()) }
@@ -151,9 +164,13 @@ func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (r
 	}
 	statements = append(statements, m.newStatement("commit"))
 	isSent := false
-	err = q.sendText(ctx, server, m.joinStatements(form, statements), writing, func(conn SQLExecutor, text string, _ []any) (err error) {
+	err = q.sendText(ctx, server, m.joinStatements(form, statements), writing, func(conn SQLExecutor, text string, parameters []any) (err error) {
 		isSent = true
-		result, err = readAllNumbers(ctx, conn, text)
+		if form == withVariables && len(parameters) > 0 {
+			result, err = m.sendThroughVariables(ctx, conn, text, parameters)
+		} else {
+			result, err = readAllNumbers(ctx, conn, text, parameters)
+		}
 		return err
 	})
 	if !isSent {
@@ -170,6 +187,33 @@ func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (r
 	return nil, err
 }
 
+// sendThroughVariables runs a script with private values on a pool without interpolateParams. The server can't prepare
+// several statements at once, so the values are uploaded to session variables before the script takes any locks:
+//
+//	SET @rheo_0=FROM_BASE64(?)
+//	START TRANSACTION; INSERT ... VALUES (@rheo_0); COMMIT; SET @rheo_0=NULL
+func (m *mysqlStore) sendThroughVariables(ctx context.Context, conn SQLExecutor, text string, parameters []any) ([]int64, error) {
+	pieces := strings.Split(text, bytesPlaceholder)
+	uploads := make([]string, len(parameters))
+	resets := make([]string, len(parameters))
+	for i := range parameters {
+		variable := "@rheo_" + strconv.Itoa(i)
+		pieces[i] += variable
+		uploads[i] = variable + "=" + bytesPlaceholder
+		resets[i] = variable + "=NULL"
+	}
+	if _, err := conn.ExecContext(ctx, "SET "+strings.Join(uploads, ","), parameters...); err != nil {
+		return nil, err
+	}
+	reset := ";\nSET " + strings.Join(resets, ",")
+	numbers, err := readAllNumbers(ctx, conn, strings.Join(pieces, "")+reset, nil)
+	if errorCode(err) != 0 {
+		// The script stopped before the reset, and still has its locks. If this fails too, so does sendScript's rollback.
+		_, _ = conn.ExecContext(ctx, m.statements["rollback"]+reset)
+	}
+	return numbers, err
+}
+
 func (m *mysqlStore) joinStatements(form scriptForm, statements []clause) clause {
 	whole := newClause("$1", joinList(";\n", statements))
 	if form == asBlock {
@@ -180,7 +224,7 @@ func (m *mysqlStore) joinStatements(form scriptForm, statements []clause) clause
 
 // beginAndQuery begins a transaction and runs a locking statement and a read, all in one round trip. It leaves the
 // transaction open. The snapshot is created only after the locks are granted, so the read sees what their previous
-// holder wrote.
+// holder wrote. Neither statement may have private values.
 func beginAndQuery[T any](ctx context.Context, q *session, form scriptForm, lock clause, scan scanner[T], read clause) (all []T, err error) {
 	m := q.store
 	server := m.server.Load()
@@ -211,8 +255,8 @@ func (q *session) findFailure(ctx context.Context, steps []step) error {
 }
 
 // readAllNumbers returns the rows of all result sets. It must read to the end, because the last result is the commit's.
-func readAllNumbers(ctx context.Context, conn SQLExecutor, text string) (numbers []int64, err error) {
-	rows, err := conn.QueryContext(ctx, text)
+func readAllNumbers(ctx context.Context, conn SQLExecutor, text string, parameters []any) (numbers []int64, err error) {
+	rows, err := conn.QueryContext(ctx, text, parameters...)
 	if err != nil {
 		return nil, err
 	}

@@ -25,11 +25,13 @@ func onServer[T any](mariaDB, mySQL T) T {
 	return mariaDB
 }
 
+const interpolated = "interpolateParams=true"
+
 // In the mode ORACLE, the store sends MariaDB the same as it sends MySQL.
 var (
 	oneByOne       = onServer("?sql_mode='ORACLE'", "?multiStatements=false")
 	withSemicolons = onServer("?sql_mode='ORACLE'&multiStatements=true", "?multiStatements=true")
-	inOneTrip      = onServer("", withSemicolons) // only MariaDB has blocks
+	inOneTrip      = onServer("?", withSemicolons+"&") + interpolated // only MariaDB has blocks
 )
 
 func forEachForm(t *testing.T, forms map[string]string, run func(t *testing.T, dsn string)) {
@@ -40,7 +42,7 @@ func forEachForm(t *testing.T, forms map[string]string, run func(t *testing.T, d
 }
 
 var (
-	oneTripForms = map[string]string{"block": inOneTrip, "semicolons": withSemicolons}
+	oneTripForms = map[string]string{"block": onServer("", inOneTrip), "semicolons": withSemicolons}
 	allForms     = map[string]string{"block": "", "semicolons": withSemicolons, "one by one": oneByOne}
 )
 
@@ -192,7 +194,7 @@ func commitAndAppend(ctx context.Context, db *sql.DB, stream *rheo.Stream, key s
 
 // A server that takes one statement at a time needs four round trips, and one on a second connection at the same time.
 func TestRoundTripsOneByOne(t *testing.T) {
-	p, proxy := newProxiedProcess(t, newDatabase(t)+oneByOne)
+	p, proxy := newProxiedProcess(t, newDatabase(t)+oneByOne+"&"+interpolated)
 	p.appendTo(0)
 	first, second := beginTx(t, p.db), beginTx(t, p.db) // the pool keeps both connections
 	noError(t, first.Rollback())

@@ -17,11 +17,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file loads the named statements and builds SQL text. Statements aren't prepared, because every batch size would
-// need its own. Instead, values are written into the text in forms that need no escaping:
+// This file loads the named statements and builds SQL text. Most values are written into the text, in forms that need
+// no escaping, because a statement with parameters costs a second round trip unless the pool has interpolateParams.
+// Private values are always parameters:
 //
-//	newClause("part = $1 AND id IN ($2)", 3, commaList([]string{"a", "b"}))
-//	part = 3 AND id IN (x'61',x'62')
+//	newClause("part = $1 AND id IN ($2) AND event_key = $3", 3, commaList([]string{"a", "b"}), private("ada"))
+//	part = 3 AND id IN (x'61',x'62') AND event_key = FROM_BASE64(?)
 
 //go:embed queries migrations
 var sqlFiles embed.FS
@@ -66,12 +67,16 @@ func loadStatements(prefix string) map[string]string {
 }
 
 // clause is a statement or a fragment of one, in whose text $1 to $9 stand for the arguments. An argument can be nil,
-// an int, an int64, a string, a []byte, a list or another clause. Passing a pointer to a string or []byte saves an
+// an int, an int64, a string, a []byte, a private value, a list or another clause. Passing a pointer to a string saves an
 // allocation. The text must never come from user input. In a clause without arguments, $ is literal, as in a JSON path.
 type clause struct {
 	text string
 	args []any
 }
+
+// private is a value that may contain an event's key, metadata or payload. It must stay out of the SQL text, because
+// tracing drivers export that text to places that an erasure can't reach.
+type private []byte
 
 func newClause(text string, args ...any) clause { return clause{text, args} }
 
@@ -179,11 +184,16 @@ func splitBySize[T any](items []T, size func(T) int) iter.Seq[[]T] {
 	}
 }
 
-// encoder inlines a statement's arguments, so that it needs no preparation and takes one round trip. Strings are
-// written as hexadecimal or Base64, which mean the same in every character set and SQL mode.
+const (
+	bytesPlaceholder = "FROM_BASE64(?)"
+	maxParameters    = 1<<16 - 1 // the protocol's limit for one statement
+)
+
+// encoder turns a clause into SQL text and parameters. Strings are encoded as hexadecimal or Base64, which mean the
+// same in every character set and SQL mode.
 type encoder struct {
 	text []byte
-	// usesParameters makes the encoder write placeholders instead, and collect the values in parameters.
+	// usesParameters makes the encoder pass every value as a parameter, not just the private ones.
 	usesParameters bool
 	parameters     []any
 	parameterBytes int
@@ -225,11 +235,15 @@ func (e *encoder) writeArgument(argument any) {
 		e.writeBytes(a)
 	case *string:
 		e.writeBytes([]byte(*a))
-	case *[]byte:
-		e.writeBytes(*a)
+	case private:
+		if len(a) == 0 {
+			e.writeBytes(a) // there is nothing to hide
+		} else {
+			e.writeBytesParameter(a)
+		}
 	case nil:
 		if e.usesParameters {
-			e.writeParameter("FROM_BASE64(?)", nil) // keep the text the same as for a non-nil value
+			e.writeParameter(bytesPlaceholder, nil) // keep the text the same as for a non-nil value
 		} else {
 			e.text = append(e.text, "NULL"...)
 		}
@@ -251,13 +265,19 @@ func (e *encoder) writeBytes(b []byte) {
 	const maxHex = 64 << 10
 	switch {
 	case e.usesParameters:
-		e.writeParameter("FROM_BASE64(?)", base64.StdEncoding.EncodeToString(b))
-		e.parameterBytes += base64.StdEncoding.EncodedLen(len(b))
+		e.writeBytesParameter(b)
 	case len(b) > maxHex:
 		e.text = append(base64.StdEncoding.AppendEncode(append(e.text, "FROM_BASE64('"...), b), "')"...)
 	default:
 		e.text = append(hex.AppendEncode(append(e.text, "x'"...), b), '\'')
 	}
+}
+
+func (e *encoder) writeBytesParameter(b []byte) {
+	const overhead = 12 // for the parameter's type and length, or for the name that sendThroughVariables gives it
+	encoded := base64.StdEncoding.EncodeToString(b)
+	e.writeParameter(bytesPlaceholder, encoded)
+	e.parameterBytes += len(encoded) + overhead
 }
 
 func (e *encoder) writeParameter(placeholder string, value any) {

@@ -55,8 +55,8 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err
 	}
-	// A wrapper may prepare and cache every distinct SQL text, as GORM does with PrepareStmt, so values must be passed
-	// as parameters unless this is a plain *sql.Tx.
+	// A wrapper may prepare and cache every distinct SQL text, as GORM does with PrepareStmt, so all values must be
+	// passed as parameters unless this is a plain *sql.Tx.
 	_, isPlain := t.tx.(*sql.Tx)
 	const spareBytes = 256 << 10 // an event must also fit in the longer statement that moves it to the log
 	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, usesParameters: !isPlain, spareBytes: spareBytes}

@@ -102,7 +102,7 @@ UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = IF(version < 0, -1, 1) * $4
 WHERE group_id = $1 AND part IN ($2) AND $3;
 
 -- name: and-has-config
-$1 AND (SELECT config FROM {groups} WHERE id = $2) = $3;
+$1 AND (SELECT UNHEX(SHA2(config, 256)) FROM {groups} WHERE id = $2) = $3;
 
 -- name: and-has-event
 $1 AND EXISTS (SELECT 1 FROM {events} e WHERE e.stream_id = $2 AND e.part = $3 AND e.seq = $4);

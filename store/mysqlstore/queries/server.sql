@@ -72,6 +72,9 @@ ROLLBACK AND NO CHAIN NO RELEASE;
 -- name: two-statements
 DO 1; DO 2;
 
+-- name: two-statements-with-parameter
+DO ?; DO 2;
+
 -- name: block
 BEGIN NOT ATOMIC
 DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK AND NO CHAIN NO RELEASE; RESIGNAL; END;
