@@ -160,6 +160,10 @@ linters:
       - path: _test\.go$
         linters: [errcheck]
         text: Close
+      # The deprecated forerunners of InTx must keep working, so the tests keep calling them.
+      - path: _test\.go$
+        linters: [staticcheck]
+        text: SA1019.*Handle(SQL|Pgx)Tx
       # The conformance suite is made of tests.
       - path: (^|/)storetest/
         linters: [funlen, unparam]

@@ -112,7 +112,9 @@ func openTxRheo(partitions int) func(context.Context, *TxSubject) error {
 		s.close = session.Close
 		s.append = session.Append
 		s.handle = func(ctx context.Context, handlers int, work func(context.Context, pgx.Tx) error, done func()) error {
-			handle := pgstore.HandlePgxTx(s.db.pool, func(ctx context.Context, tx pgx.Tx, _ *rheo.Delivery, _ any) error { return work(ctx, tx) })
+			handle := rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(s.db.pool), func(ctx context.Context, tx pgx.Tx, _ *rheo.Delivery, _ any) error {
+				return work(ctx, tx)
+			}))
 			return rheo.NewConsumer(session.stream.Group(rheoGroup), func(ctx context.Context, d *rheo.Delivery) error {
 				err := handle(ctx, d)
 				if err == nil {

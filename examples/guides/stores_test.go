@@ -90,10 +90,10 @@ func placeOrder(ctx context.Context, pool *pgxpool.Pool, orders *rheo.Stream, or
 }
 
 func writeInvoice(pool *pgxpool.Pool) rheo.Handler {
-	return pgstore.HandlePgxTx(pool, func(ctx context.Context, tx pgx.Tx, _ *rheo.Delivery, order Order) error {
+	return rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(pool), func(ctx context.Context, tx pgx.Tx, _ *rheo.Delivery, order Order) error {
 		_, err := tx.Exec(ctx, "INSERT INTO invoices (order_id) VALUES ($1)", order.ID)
 		return err
-	})
+	}))
 }
 
 func TestPostgres(t *testing.T) {

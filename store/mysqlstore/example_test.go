@@ -91,17 +91,6 @@ func ExampleSQLTx() {
 	_ = placeOrder
 }
 
-// The invoice is written exactly once, because the event is acknowledged in the same transaction.
-func ExampleHandleSQLTx() {
-	bill := func(db *sql.DB) rheo.Handler {
-		return mysqlstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, order Order) error {
-			_, err := tx.ExecContext(ctx, "INSERT INTO invoices (order_id, total) VALUES (?, ?)", order.ID, order.Total)
-			return err
-		})
-	}
-	_ = bill
-}
-
 // Your own migration tool can create the tables.
 func ExampleMigrations() {
 	for name, statements := range mysqlstore.Migrations(&mysqlstore.Options{Prefix: "shop_"}) {

@@ -24,7 +24,8 @@ import (
 //
 // Do not commit or roll back in handle.
 //
-// Prefer [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a [rheo.Type].
+// Deprecated: Use [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a
+// [rheo.Type]. The direct replacement is rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), handle)).
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		return storekit.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {

@@ -36,15 +36,16 @@ import (
 //
 // Do not commit or roll back in handle.
 //
-// Prefer [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a [rheo.Type].
+// Deprecated: Use [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a
+// [rheo.Type]. The direct replacement is rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), handle)).
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return storekit.HandleSQLTx(db, func(tx *sql.Tx) rheo.Tx { return SQLTx(tx) }, handle)
 }
 
 // HandlePgxTx is like [HandleSQLTx], but uses a pgx transaction.
 //
-// Prefer [rheo.InTx] with [NewTransactor], which does the same and lets the compiler check the payload of a
-// [rheo.Type].
+// Deprecated: Use [rheo.InTx] with [NewTransactor], which lets the compiler check the payload of a [rheo.Type]. The
+// direct replacement is rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(pool), handle)).
 func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(rheo.InTx(NewTransactor(pool), handle))
 }
