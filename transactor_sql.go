@@ -20,11 +20,12 @@ type SQLExecutor interface {
 }
 
 // NewTransactor returns a [Transactor] for database/sql, or for a library that is built on it. The function begin
-// starts a transaction on pool, and unwrap returns the database/sql transaction inside it. If X already behaves like
-// a [*sql.Tx], unwrap can be nil:
+// starts a transaction on pool, and unwrap returns the database/sql transaction inside it. If X has the methods
+// ExecContext, QueryContext, Commit and Rollback of a [*sql.Tx], unwrap can be nil:
 //
 //	txs := rheo.NewTransactor(db, db.BeginTx, nil)     // database/sql, sqlc
 //	txs := rheo.NewTransactor(db.DB, db.BeginTxx, nil) // sqlx
+//	txs := rheo.NewTransactor(db, orm.BeginTx, nil)    // ent, generated with --feature sql/execquery
 //
 // With bun:
 //
@@ -46,12 +47,35 @@ func NewTransactor[X any](
 	pool *sql.DB, begin func(ctx context.Context, options *sql.TxOptions) (X, error), unwrap func(tx X) SQLExecutor,
 ) Transactor[X] {
 	if unwrap == nil {
-		unwrap = func(tx X) SQLExecutor {
-			executor, _ := any(tx).(SQLExecutor) // checkUnwrapped reports a failed assertion later
-			return executor
-		}
+		unwrap = findExecutor[X]
 	}
 	return &sqlTransactor[X]{pool: pool, begin: begin, unwrap: unwrap}
+}
+
+// findExecutor is the default for unwrap. If tx can't run statements, it returns nil, which checkUnwrapped reports.
+func findExecutor[X any](tx X) SQLExecutor {
+	switch tx := any(tx).(type) {
+	case SQLExecutor:
+		return tx
+	case queryingTx:
+		return unpreparedTx{tx}
+	}
+	return nil
+}
+
+// queryingTx has the methods that Rheo calls on a user's transaction, which are also all that ent provides.
+type queryingTx interface {
+	dbpool.Tx
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// unpreparedTx adapts a queryingTx to SQLExecutor.
+type unpreparedTx struct{ queryingTx }
+
+// PrepareContext implements [SQLExecutor]. None of Rheo's stores calls it.
+func (t unpreparedTx) PrepareContext(context.Context, string) (*sql.Stmt, error) {
+	return nil, fmt.Errorf("%w: a %T cannot prepare statements", ErrUnsupported, t.queryingTx)
 }
 
 type sqlTransactor[X any] struct {
@@ -70,7 +94,7 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // makes database/sql roll back even if unwrap could not find the transaction
-	begin := func() (libraryTx[X], error) { return t.beginTx(ctx) }
+	begin := func() (dbpool.OwnedTx[X], error) { return t.beginTx(ctx) }
 	if len(deliveries) == 0 {
 		if err := t.checkWriteLock(ctx); err != nil {
 			return err
@@ -79,7 +103,7 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 		if err != nil {
 			return err
 		}
-		return dbpool.RunAndCommit(tx, func(tx libraryTx[X]) error { return work(tx.value) })
+		return dbpool.RunAndCommit(tx, func(tx dbpool.OwnedTx[X]) error { return work(tx.Value) })
 	}
 	s, err := deliveries[0].findStore()
 	if err != nil {
@@ -88,36 +112,31 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 	if _, ok := s.(dbpool.SingleWriter); ok {
 		dbpool.TakeTurns(t.pool)
 	}
-	return dbpool.RunHandlerTx(ctx, t.pool, describeHandler(deliveries, s), begin, func(tx libraryTx[X]) error {
-		if err := work(tx.value); err != nil {
+	return dbpool.RunHandlerTx(ctx, t.pool, describeHandler(deliveries, s), begin, func(tx dbpool.OwnedTx[X]) error {
+		if err := work(tx.Value); err != nil {
 			return resultAfterRollback(err)
 		}
-		return AckTx(ctx, t.Tx(tx.value), deliveries...)
+		return AckTx(ctx, t.Tx(tx.Value), deliveries...)
 	})
 }
 
-// libraryTx is a library's transaction, together with the methods that end it.
-type libraryTx[X any] struct {
-	dbpool.Tx
-	value X
-}
-
 // beginTx prefers the library's own Commit and Rollback, because they may run hooks, as bun's do.
-func (t *sqlTransactor[X]) beginTx(ctx context.Context) (libraryTx[X], error) {
+func (t *sqlTransactor[X]) beginTx(ctx context.Context) (dbpool.OwnedTx[X], error) {
 	tx, err := t.begin(ctx, nil)
 	if err != nil {
-		return libraryTx[X]{}, err
+		return dbpool.OwnedTx[X]{}, err
 	}
 	if own, ok := any(tx).(dbpool.Tx); ok {
-		return libraryTx[X]{own, tx}, nil
+		return dbpool.Own(ctx, t.pool, own, tx), nil
 	}
 	inner, err := checkUnwrapped(t.unwrap(tx))
-	return libraryTx[X]{inner, tx}, err
+	return dbpool.Own(ctx, t.pool, inner, tx), err
 }
 
 func checkUnwrapped(executor SQLExecutor) (dbpool.Tx, error) {
 	if executor == nil {
-		return nil, invalidf("NewTransactor", "needs an unwrap function that returns the database/sql transaction inside yours")
+		return nil, invalidf("NewTransactor", "needs an unwrap function that returns the database/sql transaction inside yours; "+
+			"with ent, generate your client with --feature sql/execquery instead")
 	}
 	tx, ok := executor.(dbpool.Tx)
 	if !ok {

@@ -93,12 +93,12 @@ func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, err
 		// At MySQL's default isolation level, the DELETE would lock every row that it scans and the gaps between them.
 		options.Isolation = sql.LevelReadCommitted
 	}
-	tx, err := db.BeginTx(ctx, options)
+	tx, err := dbpool.Begin(ctx, db, options)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = tx.Rollback() }() // a no-op after the commit
-	result, err := tx.ExecContext(ctx, statement, before.Unix())
+	result, err := tx.Value.ExecContext(ctx, statement, before.Unix())
 	if err == nil {
 		err = tx.Commit()
 	}

@@ -27,6 +27,13 @@ func IsLocked(err error) bool {
 	return code == codeBusy || code == codeLocked || code == codeProtocol
 }
 
+// IsConstraint reports whether a statement violated a constraint, such as a foreign key.
+func IsConstraint(err error) bool {
+	const codeConstraint = 19
+	code, known := Code(err)
+	return known && code&0xff == codeConstraint
+}
+
 // Code returns the SQLite result code in a driver's error, preferring the extended code if the driver provides it.
 //
 // Code uses reflection because each driver has its own error type, and this package imports none of the drivers.

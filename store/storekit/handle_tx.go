@@ -36,17 +36,19 @@ func HandleSQLTx[T any](
 // connection free, so that their leases can be renewed. If they have to wait for connections, the client logs the
 // pool size that would have avoided it.
 func RunHandlerTx(ctx context.Context, db *sql.DB, d *rheo.Delivery, run func(tx *sql.Tx) error) error {
-	begin := func() (*sql.Tx, error) { return db.BeginTx(ctx, nil) }
-	return dbpool.RunHandlerTx(ctx, db, storehook.HandlerOf([]*rheo.Delivery{d}), begin, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
+	begin := func() (dbpool.OwnedTx[*sql.Tx], error) { return dbpool.Begin(ctx, db, nil) }
+	return dbpool.RunHandlerTx(ctx, db, storehook.HandlerOf([]*rheo.Delivery{d}), begin, func(tx dbpool.OwnedTx[*sql.Tx]) error {
+		return RefuseContinue(run(tx.Value))
+	})
 }
 
 // RunSQLTx calls run in a transaction, and commits if it returns no error.
 func RunSQLTx(ctx context.Context, db *sql.DB, run func(tx *sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, nil)
+	tx, err := dbpool.Begin(ctx, db, nil)
 	if err != nil {
 		return err
 	}
-	return dbpool.RunAndCommit(tx, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
+	return dbpool.RunAndCommit(tx, func(tx dbpool.OwnedTx[*sql.Tx]) error { return RefuseContinue(run(tx.Value)) })
 }
 
 // RefuseContinue returns the result for a handler whose transaction was rolled back because of err. That is

@@ -57,6 +57,7 @@ func TestTransactors(t *testing.T) {
 			d := open(t)
 			checkTransactor(t, "sql", d, rheo.NewTransactor(d.db, d.db.BeginTx, nil), execSQL)
 			checkTransactor(t, "sqlx", d, rheo.NewTransactor(d.db, sqlx.NewDb(d.db, d.name).BeginTxx, nil), execSQL)
+			checkEntTransactor(t, d)
 			unwrapBun := func(tx bun.Tx) rheo.SQLExecutor { return tx.Tx }
 			checkTransactor(t, "bun", d, rheo.NewTransactor(d.db, bun.NewDB(d.db, d.forBun()).BeginTx, unwrapBun), execSQL)
 			for name, prepares := range map[string]bool{"GORM": false, "GORM with PrepareStmt": true} {
@@ -74,6 +75,27 @@ func TestTransactors(t *testing.T) {
 	}
 	d := newSQLiteDatabase(t, "&_txlock=immediate&_busy_timeout=60000")
 	checkTransactor(t, "SQLite", d, rheo.NewTransactor(d.db, d.db.BeginTx, nil), execSQL)
+	checkEntTransactor(t, d)
+}
+
+// entTx has only the SQL methods that ent generates. examples/ent uses a real client.
+type entTx interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	Commit() error
+	Rollback() error
+}
+
+func checkEntTransactor(t *testing.T, d *database) {
+	t.Helper()
+	begin := func(ctx context.Context, options *sql.TxOptions) (entTx, error) {
+		tx, err := d.db.BeginTx(ctx, options)
+		return struct{ entTx }{tx}, err
+	}
+	checkTransactor(t, "ent", d, rheo.NewTransactor(d.db, begin, nil), func(ctx context.Context, tx entTx, statement string) error {
+		_, err := tx.ExecContext(ctx, statement)
+		return err
+	})
 }
 
 // checkTransactor checks that a row, a published event and the acknowledgement commit or roll back together.
