@@ -40,7 +40,7 @@ func PgxTx(tx pgx.Tx) rheo.Tx {
 //	pgstore.SQLTx(tx.Statement.ConnPool) // GORM
 //	pgstore.SQLTx(tx.Tx)                 // bun
 //
-// It works with both the pgx and lib/pq drivers. The store itself needs pgx: see [New] and [NewSQL].
+// It works with pgx, lib/pq and bun's pgdriver. The store itself needs pgx: see [New] and [NewSQL].
 //
 // If you have a [rheo.Transactor], prefer its Tx method, which does the same on every SQL store.
 func SQLTx(tx SQLExecutor) rheo.Tx {

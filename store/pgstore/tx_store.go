@@ -47,14 +47,42 @@ func (t *txStore) txError(ctx context.Context, err error) error {
 	if errors.Is(err, pgx.ErrTxClosed) || errors.Is(err, sql.ErrTxDone) {
 		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
 	}
-	var server interface{ SQLState() string }
-	if errors.As(err, &server) { // works for any driver
-		if server.SQLState() == codeNoTable && t.names.schema == "" {
-			err = fmt.Errorf("%w; if your transaction has its own search_path, name the schema in Options.Prefix, as in %q", err, "public."+t.names.prefix)
-		}
-		return serverError(err, &pgconn.PgError{Code: server.SQLState()})
+	code := findSQLState(err)
+	switch {
+	case code == "":
+		return storeError(ctx, err, reading) // nothing takes effect until the user commits
+	case code == codeDenied:
+		return fmt.Errorf("%w: the database role lacks a required permission; %s. Don't give a tenant's role access to Rheo's tables, "+
+			"because it could then read every tenant's events: %w", rheo.ErrRefused, resetRoleAdvice, err)
+	case (code == codeNoTable || code == codeNoFunction) && t.names.schema == "":
+		// PostgreSQL ignores the schemas in search_path that the current role may not use.
+		err = fmt.Errorf("%w; if your transaction has its own search_path, name the schema in Options.Prefix, as in %q; %s",
+			err, "public."+t.names.prefix, resetRoleAdvice)
 	}
-	return storeError(ctx, err, reading) // nothing takes effect until the user commits
+	return serverError(err, &pgconn.PgError{Code: code})
+}
+
+// Rheo doesn't reset the role itself, because it can't know which role the pool normally uses, and because the user's
+// deferred triggers could then run with more privileges than the user intended.
+const resetRoleAdvice = "if your transaction switches roles, run RESET ROLE before you call Rheo and before your handler returns"
+
+// findSQLState returns the code of a server error from any driver, or "" if err didn't come from the server.
+func findSQLState(err error) string {
+	const codeField = 'C' // in the protocol's ErrorResponse message
+	var (
+		withState interface{ SQLState() string }  // pgx and lib/pq
+		withField interface{ Field(byte) string } // bun's pgdriver
+		withGet   interface{ Get(byte) string }   // old versions of lib/pq
+	)
+	switch {
+	case errors.As(err, &withState):
+		return withState.SQLState()
+	case errors.As(err, &withField):
+		return withField.Field(codeField)
+	case errors.As(err, &withGet):
+		return withGet.Get(codeField)
+	}
+	return ""
 }
 
 // Streams implements [rheo.Store].
