@@ -26,6 +26,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/bench/internal/cputime"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/mysqlstore"
@@ -62,7 +63,7 @@ func (noNetwork) SetDelay(time.Duration) {}
 // withCPUOf returns the system with the CPU time of a process as its only cost.
 func (s system) withCPUOf(pid int) system {
 	s.countWAL = func() int64 { return 0 }
-	s.measureCPU = func() time.Duration { return measureCPU(strconv.Itoa(pid)) }
+	s.measureCPU = func() time.Duration { return cputime.Measure(pid) }
 	return s
 }
 

@@ -1,12 +1,12 @@
 package retention
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/rheo-go/rheo/bench/internal/chart"
 )
 
 // sample describes one interval of a run.
@@ -52,37 +52,13 @@ func (c curve) print() {
 
 // saveCurve adds the curve to the folder, and draws the chart of all curves there.
 func saveCurve(folder string, c curve) error {
-	data, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(folder, c.Name+".json"), data, 0o644); err != nil {
-		return err
-	}
-	curves, err := loadCurves(folder)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(folder, "retention.svg"), drawChart(curves), 0o644)
-}
-
-func loadCurves(folder string) ([]curve, error) {
-	files, err := filepath.Glob(filepath.Join(folder, "R*.json"))
-	if err != nil {
-		return nil, err
-	}
-	curves := make([]curve, len(files))
-	for i, file := range files {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		if err := json.Unmarshal(data, &curves[i]); err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-	}
-	return curves, nil
+	return chart.Chart[sample]{
+		Title:    fmt.Sprintf("PostgreSQL for %s, while events are removed after %s", chart.FormatTime(*duration), chart.FormatTime(*keep)),
+		Duration: *duration,
+		Panels: []chart.Panel[sample]{
+			{Title: "Events handled per second", Value: func(s sample) float64 { return s.PerSecond }},
+			{Title: "Latency at p99, in ms", Value: func(s sample) float64 { return s.Delay.Seconds() * 1000 }},
+			{Title: "Size of the database, in MB", Value: func(s sample) float64 { return s.Megabytes }},
+		},
+	}.Save(filepath.Join(folder, "retention.svg"), chart.Run[sample]{Name: c.Name, Samples: c.Samples})
 }

@@ -1,4 +1,5 @@
-package fleet
+// Package cputime measures how much CPU time a database server has used.
+package cputime
 
 import (
 	"os"
@@ -8,9 +9,10 @@ import (
 	"time"
 )
 
-// measureCPU returns the CPU time of a process and its children, or 0 on a system without /proc.
-func measureCPU(pid string) (sum time.Duration) {
+// Measure returns the CPU time of a process and its children, or 0 on a system without /proc.
+func Measure(process int) (sum time.Duration) {
 	const tick = 10 * time.Millisecond
+	pid := strconv.Itoa(process)
 	files, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, file := range files {
 		content, err := os.ReadFile(file)
