@@ -48,7 +48,7 @@ func (r Records) ReadPlaces(ctx context.Context) (*Places, error) {
 // record in the meantime.
 func (r Records) SwapPlaces(ctx context.Context, p *Places) (isStored bool, err error) {
 	value, _ := json.Marshal(p.Table) // cannot fail: only numbers and strings
-	expires := max(p.Expires(), p.Now)
+	expires := roundExpiry(max(p.Expires(), p.Now))
 	record := store.LimitRecord{ID: PlacesRecord, Version: randomVersion(), Expires: int64(expires), Value: string(value)}
 	stored, err := r.swapRecords(ctx, []store.LimitSwap{{LimitRecord: record, Replaces: p.version}})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/rates"
@@ -62,9 +63,21 @@ func (r Records) swapRecords(ctx context.Context, swaps []store.LimitSwap) (stor
 	return r.Keeper.SwapLimits(ctx, r.Group, swaps)
 }
 
+// roundExpiry rounds a record's expiry up. Stores index the expiry, so a record that is swapped many times per second
+// would otherwise add an index entry each time. On PostgreSQL, each such swap also reads all the versions of the record
+// that an old snapshot retains.
+func roundExpiry(expires rates.Time) rates.Time {
+	const step = rates.Time(5 * time.Second / time.Microsecond) // less than the limiter's delay before a sweep
+	return (expires + step - 1) / step * step
+}
+
 func encodeState(id int64, state rates.State) store.LimitRecord {
 	value, _ := json.Marshal(state) // cannot fail: only numbers and strings
-	return store.LimitRecord{ID: id, Version: randomVersion(), Expires: int64(state.Expires()), Value: string(value)}
+	expires := state.Expires()
+	if id == groupRecord { // a key's expiry must stay exact, because ReadLongest ranks the keys by it
+		expires = roundExpiry(expires)
+	}
+	return store.LimitRecord{ID: id, Version: randomVersion(), Expires: int64(expires), Value: string(value)}
 }
 
 func decodeState(record *store.LimitRecord) (state rates.State, err error) {
