@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -69,6 +70,20 @@ func (b *backend) NextScheduled(ctx context.Context, streams []string) (next map
 	operation := observe.Operation{Name: "store.next_scheduled"}
 	err = b.observe(ctx, operation, func(ctx context.Context) error {
 		next, now, err = b.direct.scheduler.NextScheduled(ctx, streams)
+		return err
+	})
+	return next, now, err
+}
+
+// PollScheduled replaces a call to NextScheduled, and is reported to the observer as one.
+func (b *backend) PollScheduled(ctx context.Context, streams []string, within time.Duration) (next map[string]time.Time, now time.Time, err error) {
+	poller, ok := b.direct.scheduler.(storehook.SchedulePoller)
+	if !ok {
+		return b.NextScheduled(ctx, streams)
+	}
+	operation := observe.Operation{Name: "store.next_scheduled"}
+	err = b.observe(ctx, operation, func(ctx context.Context) error {
+		next, now, err = poller.PollScheduled(ctx, streams, within)
 		return err
 	})
 	return next, now, err

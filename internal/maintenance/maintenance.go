@@ -21,6 +21,7 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/heartbeat"
 	"github.com/rheo-go/rheo/internal/retention"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/timeline"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -34,18 +35,18 @@ type Config struct {
 	Heartbeats *heartbeat.Writer
 	// ScheduledSoon receives a value when this process has scheduled an event that is due within [IdleDueWait].
 	ScheduledSoon <-chan struct{}
-	// These flags say whether Store supports FindDue, FindQuiet and NextScheduled.
+	// These flags say whether Store supports FindDue, FindQuiet and PollScheduled.
 	CanFindDue, CanFindQuiet, CanSchedule bool
 }
 
 // Store contains the store methods that the tasks call directly. They are documented in packages rheo and store.
 type Store interface {
 	consumer.Store
+	storehook.SchedulePoller
 	KeepAlive(ctx context.Context, groups []store.GroupName) error
 	Notify(stream string) (notifications <-chan struct{}, stop func())
 	FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error)
 	FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasNotifications bool, err error)
-	NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error)
 }
 
 // Client contains the operations that the client has to implement, because they involve package rheo's types.

@@ -50,7 +50,7 @@ func appendDueEvents(ctx context.Context, c *Config) {
 func appendDueOnce(ctx context.Context, c *Config) (wait time.Duration, wasDue bool, failure error) {
 	names := c.listRunningStreams()
 	limited, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
-	next, now, err := c.Store.NextScheduled(limited, names)
+	next, now, err := c.Store.PollScheduled(limited, names, IdleDueWait)
 	cancel()
 	if err != nil {
 		return IdleDueWait, false, err

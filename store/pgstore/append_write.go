@@ -102,7 +102,6 @@ func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bo
 		arguments := append([]any{s.id, w.partitions[0], w.counts[0], yields}, c.partitionArguments()...)
 		batch.Queue(p.sql("append_partition"), arguments...).Query(readNumbers(w.before))
 	default:
-		batch.Queue(p.sql("append_lock"), s.id, w.partitions)
 		arguments := append([]any{s.id, w.partitions, w.counts, yields}, c.columnArguments()...)
 		batch.Queue(p.sql("append"), append(arguments, w.numbers)...).Query(readNumbers(w.before))
 	}

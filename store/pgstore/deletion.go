@@ -100,7 +100,7 @@ func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) e
 	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		// Other processes may have created a group or committed events while the stream was being deleted.
 		p.queueDisable(batch)
-		batch.Queue(p.sql("deleted_pending"))
+		batch.Queue(p.sql("deleted_pending"), false)
 		batch.Queue(p.sql("deleted_find"), stream).QueryRow(func(row pgx.Row) error { return row.Scan(&streams, &groups) })
 		p.queueRemoveScheduled(batch, &hasScheduled)
 	})

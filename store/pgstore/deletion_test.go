@@ -108,3 +108,21 @@ func TestAppendToStreamThatWasCreatedAgain(t *testing.T) {
 		d.createStream(t, "orders", 1)
 	}
 }
+
+func TestKeepAliveRemovesEventsCommittedAfterDeletion(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	old := d.createStream(t, "old", 1)
+	orders := d.createStream(t, "orders", 1, "g")
+	tx := begin(t, d.pool)
+	for _, stream := range []*rheo.Stream{old, orders} {
+		failOn(t, stream.AppendTx(t.Context(), pgstore.NewTransactor(d.pool).Tx(tx), eventsWithIDs(stream.Name())...))
+	}
+	failOn(t, old.Delete(t.Context()))
+	commit(t, tx)
+	failOn(t, d.store.KeepAlive(t.Context(), []store.GroupName{{Stream: "orders", Group: "g"}}))
+	checkIDs(t, "events", d.ids(t, "orders", 0), "orders")
+	if n := queryValue[int](t, d.pool, "SELECT count(*) FROM rheo_pending"); n != 0 {
+		t.Errorf("%d events of the deleted stream are left", n)
+	}
+}

@@ -137,7 +137,7 @@ func (p *pgStore) SetOrdering(ctx context.Context, stream, name string, ordering
 }
 
 // KeepAlive implements [rheo.Store]. It skips groups that another process has locked, and also runs the periodic
-// maintenance in moved_check.sql and rows/sweep.sql.
+// maintenance in moved_check.sql, deleted_pending.sql and rows/sweep.sql.
 func (p *pgStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -145,8 +145,10 @@ func (p *pgStore) KeepAlive(ctx context.Context, groups []store.GroupName) error
 	streams, names := splitNames(groups)
 	return p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("keep_alive"), streams, names, p.clock.NowParameter())
-		// Release the groups' locks first, because moved_check can be slow while an old snapshot is open.
+		// Release the groups' locks first, because these scans can be slow while an old snapshot is open.
 		batch.Queue("COMMIT AND CHAIN")
+		batch.Queue(p.sql("deleted_pending"), true)
+		batch.Queue(p.sql("set_local"), "enable_indexscan", "off") // other scans read each page of dead rows only once
 		batch.Queue(p.sql("moved_check"), streams)
 		batch.Queue("COMMIT AND CHAIN")
 		batch.Queue(p.sql("rows/sweep"), streams, names, p.clock.NowParameter())

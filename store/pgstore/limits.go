@@ -78,8 +78,7 @@ func (p *pgStore) SwapLimits(ctx context.Context, name store.LimitGroup, swaps [
 	}
 	var exists bool
 	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("limits_swap"), g.id, ids, versions, expires, values, replaced).
-			QueryRow(func(row pgx.Row) error { return row.Scan(&exists, &written) })
+		batch.Queue(p.sql("limits_swap"), g.id, ids, versions, expires, values, replaced).QueryRow(scanRow(&exists, &written))
 	})
 	if err != nil {
 		return nil, err

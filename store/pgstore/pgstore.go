@@ -125,6 +125,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
@@ -186,6 +187,7 @@ type backend interface {
 	store.HeartbeatKeeper
 	store.LimitKeeper
 	rheo.Scheduler
+	storehook.SchedulePoller
 	store.Notifier
 	store.GroupNotifier
 	store.DueFinder

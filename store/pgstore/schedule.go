@@ -176,39 +176,6 @@ func (p *pgStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (even
 	return events, err
 }
 
-// NextScheduled implements [rheo.Scheduler].
-func (p *pgStore) NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error) {
-	if err := p.begin(ctx); err != nil {
-		return nil, now, err
-	}
-	const few = 10
-	if len(streams) > few {
-		if next, now, ok, err := p.findAllScheduled(ctx, streams); ok || err != nil {
-			return next, now, err
-		}
-	}
-	var testTime, due *time.Time
-	if micros := p.clock.NowParameter(); micros != nil {
-		t := time.UnixMicro(*micros)
-		testTime = &t
-	}
-	var name string
-	next = make(map[string]time.Time)
-	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (bool, error) { // a single statement needs no BEGIN or COMMIT
-		rows, _ := conn.Query(ctx, p.sql("scheduled_next"), streams, testTime) // ForEachRow returns the error
-		_, err := pgx.ForEachRow(rows, []any{&name, &due}, func() error {
-			if due != nil {
-				next[name] = due.UTC()
-			}
-			return nil
-		})
-		return canRetry(err), storeError(ctx, err, reading)
-	})
-	now = next[""]
-	delete(next, "")
-	return next, now, err
-}
-
 // CountScheduled implements [rheo.Scheduler].
 func (p *pgStore) CountScheduled(ctx context.Context, name string) (n int64, err error) {
 	if err := p.begin(ctx); err != nil {
@@ -232,36 +199,4 @@ func (p *pgStore) queueRemoveScheduled(batch *pgx.Batch, more *bool) {
 		*more = tag.RowsAffected() == scheduledStep
 		return nil
 	})
-}
-
-// findAllScheduled is NextScheduled for many streams. Instead of checking each stream, it lists all streams that have
-// scheduled events. If there are more of those than the caller asked about, it gives up and ok is false.
-func (p *pgStore) findAllScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, ok bool, err error) {
-	firsts := make(map[string]time.Time)
-	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("lookups_begin"))
-		batch.Queue(p.sql("scheduled_next_all"), len(streams)+1).Query(func(rows pgx.Rows) error {
-			var name *string
-			var due time.Time
-			tag, err := pgx.ForEachRow(rows, []any{&name, &due}, func() error {
-				if name != nil {
-					firsts[*name] = due.UTC()
-				}
-				return nil
-			})
-			ok = tag.RowsAffected() <= int64(len(streams))
-			return err
-		})
-		batch.Queue("SELECT clock_timestamp()").QueryRow(scanRow(new(bool), &now))
-	})
-	if p.options.Clock != nil {
-		now = p.options.Clock.Now()
-	}
-	next = make(map[string]time.Time)
-	for _, name := range streams {
-		if due, found := firsts[name]; found {
-			next[name] = due
-		}
-	}
-	return next, now.UTC(), ok, err
 }

@@ -169,6 +169,7 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	var staged []string
 	read := func() error {
 		err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("lookups_begin"))
 			batch.Queue(p.sql("streams"), names).Query(readStreamInfos(&infos, &staged))
 		})
 		for i := range infos {

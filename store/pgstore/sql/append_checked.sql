@@ -6,17 +6,15 @@
 WITH wanted AS (
     SELECT * FROM unnest($2::integer[], $3::bigint[], $14::bigint[]) AS c(partition, events, expected)
 ), unexpected AS (
-    SELECT FROM wanted c JOIN {partitions} p ON p.stream_id = $1::bigint AND p.partition = c.partition
-    WHERE c.expected >= 0 AND p.high <> c.expected AND (p.high < c.expected OR $15::text = '' OR (
+    SELECT FROM wanted c CROSS JOIN LATERAL {find_partition}($1::bigint, c.partition) p
+    WHERE c.expected >= 0 AND p.last_sequence <> c.expected AND (p.last_sequence < c.expected OR $15::text = '' OR (
         SELECT e.sequence FROM {events} e
         WHERE e.stream_id = $1::bigint AND e.partition = c.partition AND e.sequence > c.expected AND e.key = $15::text
         ORDER BY e.sequence LIMIT 1) IS NOT NULL)
-), counted AS (
-    UPDATE {partitions} p SET high = p.high + c.events
+), counted AS MATERIALIZED (
+    SELECT c.partition, {advance_partition}($1::bigint, c.partition, c.events) AS log
     FROM wanted c
-    WHERE p.stream_id = $1::bigint AND p.partition = c.partition AND NOT ($4::boolean AND {has_pending}($1::bigint))
-      AND NOT EXISTS (SELECT FROM unexpected)
-    RETURNING p.partition, p.high - c.events AS last, p.indexed_stream
+    WHERE NOT ($4::boolean AND {has_pending}($1::bigint)) AND NOT EXISTS (SELECT FROM unexpected)
 ), input AS (
     SELECT i.ts, i.partition, i.id, i.key, i.type, i.metadata::jsonb, i.payload::jsonb, i.number
     FROM unnest($5::timestamptz[], $6::integer[], $7::text[], $8::text[], $9::text[], $10::text[], $11::text[], $12::bigint[])
@@ -28,7 +26,7 @@ WITH wanted AS (
     CROSS JOIN LATERAL (SELECT * FROM {pending} w WHERE w.stream_id = $1::bigint AND w.serial = i.serial LIMIT 1) w
 ), inserted AS (
     INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)
-    SELECT $1::bigint, c.last + i.number, i.ts, i.partition, i.id, i.key, i.type, i.metadata, i.payload, c.indexed_stream
+    SELECT $1::bigint, (c.log).last + i.number, i.ts, i.partition, i.id, i.key, i.type, i.metadata, i.payload, (c.log).indexed_stream
     FROM input i JOIN counted c ON c.partition = i.partition
 )
-SELECT partition, last FROM counted
+SELECT partition, (log).last FROM counted

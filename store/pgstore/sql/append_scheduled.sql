@@ -24,14 +24,12 @@ WITH stream AS MATERIALIZED (
     FROM unnest($7::text[], $8::boolean[], $9::timestamptz[], $10::integer[], $11::text[], $12::text[], $13::text[], $14::text[], $15::text[])
          WITH ORDINALITY AS i(version, is_new, ts, partition, id, key, type, metadata, payload, place)
     WHERE i.is_new AND (i.version IN (SELECT version FROM taken)) IS TRUE
-), counted AS (
-    UPDATE {partitions} p SET high = p.high + c.events
+), counted AS MATERIALIZED (
+    SELECT c.partition, {advance_partition}($1::bigint, c.partition, c.events) AS log
     FROM (SELECT partition, count(*) AS events FROM input GROUP BY partition) c
-    WHERE p.stream_id = $1::bigint AND p.partition = c.partition
-    RETURNING p.partition, p.high - c.events AS last, p.indexed_stream
 ), inserted AS (
     INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)
-    SELECT $1::bigint, c.last + i.number, i.ts, i.partition, i.id, i.key, i.type, i.metadata::jsonb, i.payload::jsonb, c.indexed_stream
+    SELECT $1::bigint, (c.log).last + i.number, i.ts, i.partition, i.id, i.key, i.type, i.metadata::jsonb, i.payload::jsonb, (c.log).indexed_stream
     FROM input i JOIN counted c ON c.partition = i.partition
 )
 SELECT yields, (SELECT count(*) FROM taken) FROM stream

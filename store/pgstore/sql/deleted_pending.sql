@@ -1,5 +1,8 @@
--- Removes the staged events of deleted streams. Every cleanup runs it, because a user's transaction can commit such
--- events after the deletion.
--- Callers: removeDeleted in deletion.go.
+-- Removes the staged events of deleted streams. A user's transaction can commit such events even after the deletion has
+-- finished, so KeepAlive looks for them by passing true. Other callers scan the table only during a deletion, because
+-- the scan is slow while an old snapshot is open. Adding 0 prevents an index scan, which would read a page per dead row.
+-- Callers: removeDeleted in deletion.go; KeepAlive in groups.go.
 
-DELETE FROM {pending} w WHERE NOT EXISTS (SELECT FROM {streams} s WHERE s.id = w.stream_id AND s.name IS NOT NULL)
+DELETE FROM {pending} w
+WHERE ($1::boolean OR EXISTS (SELECT FROM {streams} s WHERE s.name IS NULL))
+  AND NOT EXISTS (SELECT FROM {streams} s WHERE s.id = w.stream_id + 0 AND s.name IS NOT NULL)

@@ -1,11 +1,12 @@
 -- Removes up to $1 scheduled events of deleted streams, which a user's transaction can commit even after the deletion.
--- It finds those streams with a skip scan of the index. The caller repeats it until it deletes fewer than $1 rows.
+-- It finds those streams as scheduled_next_all.sql does. The caller repeats it until it deletes fewer than $1 rows.
 -- Callers: queueRemoveScheduled in schedule.go.
 
 WITH RECURSIVE used(id) AS (
-    (SELECT w.stream_id FROM {scheduled} w ORDER BY w.stream_id LIMIT 1)
+    (SELECT w.stream_id FROM {scheduled} w WHERE w.due > '-infinity' ORDER BY w.stream_id DESC, w.due DESC LIMIT 1)
     UNION ALL
-    SELECT (SELECT w.stream_id FROM {scheduled} w WHERE w.stream_id > u.id ORDER BY w.stream_id LIMIT 1) FROM used u WHERE u.id IS NOT NULL
+    SELECT (SELECT w.stream_id FROM {scheduled} w WHERE w.stream_id < u.id AND w.due > '-infinity' ORDER BY w.stream_id DESC, w.due DESC LIMIT 1)
+    FROM used u WHERE u.id IS NOT NULL
 ), gone AS MATERIALIZED (
     SELECT u.id FROM used u WHERE u.id IS NOT NULL AND NOT EXISTS (SELECT FROM {streams} s WHERE s.id = u.id AND s.name IS NOT NULL)
 )

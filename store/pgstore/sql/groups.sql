@@ -24,7 +24,7 @@ CROSS JOIN LATERAL (
     OFFSET 0
 ) g
 CROSS JOIN LATERAL (SELECT * FROM {ledgers} l WHERE l.group_id = g.id OFFSET 0) l
-CROSS JOIN LATERAL (SELECT * FROM {partitions} p WHERE p.stream_id = g.stream_id AND p.partition = l.partition OFFSET 0) p
+CROSS JOIN LATERAL {find_partition}(g.stream_id, l.partition) AS p(first, high)
 LEFT JOIN LATERAL (SELECT * FROM {rejected_counts} c WHERE c.group_id = l.group_id AND c.partition = l.partition OFFSET 0) c ON true
 CROSS JOIN LATERAL (
     SELECT array_agg(a.sequence) AS sequences, array_agg(a.claim) AS claims FROM {acked} a

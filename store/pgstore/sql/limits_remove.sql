@@ -3,10 +3,10 @@
 -- already replacing or removing them.
 -- Callers: SaveHeartbeat in heartbeats.go; removeLimits in limits.go.
 
-WITH page AS MATERIALIZED (
-    SELECT l.id FROM {limits} l WHERE l.group_id = $1::bigint AND l.expires >= 0 AND l.expires <= $2::bigint
-    ORDER BY l.expires LIMIT $3::bigint FOR UPDATE SKIP LOCKED
-), removed AS (
-    DELETE FROM {limits} WHERE group_id = $1::bigint AND id = ANY (ARRAY(SELECT p.id FROM page p))
+WITH removed AS (
+    DELETE FROM {limits} WHERE group_id + 0 = $1::bigint AND expires + 0 <= $2::bigint AND ctid = ANY (ARRAY(
+        SELECT l.ctid FROM {limits} l WHERE l.group_id = $1::bigint AND l.expires >= 0 AND l.expires <= $2::bigint
+        ORDER BY l.expires LIMIT $3::bigint FOR UPDATE SKIP LOCKED))
+    RETURNING id
 )
-SELECT count(*) FROM page
+SELECT count(*) FROM removed

@@ -1,5 +1,5 @@
 -- Forces index scans for the rest of the transaction, for statements that look up a few rows. With stale statistics,
 -- PostgreSQL would otherwise read whole tables or partitions.
--- Callers: groups_describe.go, kept.go, ledger_describe.go, quiet.go, schedule.go, survey.go.
+-- Callers: groups_describe.go, kept.go, ledger_describe.go, quiet.go, schedule_next.go, streams.go, survey.go.
 
 SELECT {set_local}('enable_bitmapscan', 'off'), {set_local}('enable_seqscan', 'off'), {set_local}('jit', 'off')

@@ -1,9 +1,12 @@
 -- Describes the streams in $1, or all streams if $1 is null. Deleted streams don't appear, because they have no
--- partitions. If a stream has staged events, the caller moves them and reads again.
+-- partitions. If a stream has staged events, the caller moves them and reads again. Run lookups_begin.sql first.
 -- Callers: Streams in streams.go.
 
-SELECT s.id, s.name, s.config, s.created_at, array_agg(p.first ORDER BY p.partition), array_agg(p.high ORDER BY p.partition),
-       {has_pending}(s.id)
-FROM {streams} s JOIN {partitions} p ON p.stream_id = s.id
-WHERE $1::text[] IS NULL OR s.name = ANY ($1::text[])
-GROUP BY s.id ORDER BY s.name
+SELECT s.id, s.name, s.config, s.created_at, bounds.firsts, bounds.lasts, {has_pending}(s.id)
+FROM {streams} s
+CROSS JOIN LATERAL (
+    SELECT array_agg(p.first_sequence ORDER BY n) AS firsts, array_agg(p.last_sequence ORDER BY n) AS lasts
+    FROM generate_series(0, s.partitions - 1) AS n CROSS JOIN LATERAL {find_partition}(s.id, n) p
+) bounds
+WHERE ($1::text[] IS NULL OR s.name = ANY ($1::text[])) AND bounds.lasts IS NOT NULL
+ORDER BY s.name

@@ -16,4 +16,4 @@ CROSS JOIN LATERAL (
         ORDER BY e.sequence LIMIT b.last - b.first + 1
     ) e
 ) t
-WHERE b.last <= (SELECT p.high FROM {partitions} p WHERE p.stream_id = $1::bigint AND p.partition = b.partition)
+WHERE b.last <= (SELECT p.last_sequence FROM {find_partition}($1::bigint, b.partition) p)

@@ -3,6 +3,7 @@
 -- Callers: queueTrimState in trim.go.
 
 SELECT s.config, p.first, p.high
-FROM {streams} s JOIN {partitions} p ON p.stream_id = s.id
+FROM {streams} s CROSS JOIN generate_series(0, s.partitions - 1) AS n
+CROSS JOIN LATERAL {find_partition}(s.id, n) AS p(first, high)
 WHERE s.id = $1::bigint AND s.name = $2::text
-ORDER BY p.partition
+ORDER BY n

@@ -30,6 +30,7 @@ DECLARE
     serials   bigint[];
     touched   integer[];
     is_cut    boolean;
+    locked    tid[];
     highs     bigint[];
     indexed   bigint;
     added     record;
@@ -72,8 +73,13 @@ BEGIN
         PERFORM {raise_moved}(of_stream, mark, last_serial, cardinality(locations));
     END IF;
     -- An append locks the partitions in the same order. The next statement sees all that it has added.
-    SELECT array_agg(p.partition), array_agg(p.high), max(p.indexed_stream) INTO touched, highs, indexed
-    FROM (SELECT * FROM {partitions} p WHERE p.stream_id = of_stream AND p.partition = ANY (touched) ORDER BY p.partition FOR UPDATE) p;
+    SELECT array_agg(p.partition), array_agg(p.location), array_agg(p.high), max(p.indexed_stream) INTO touched, locked, highs, indexed
+    FROM (SELECT DISTINCT unnest(touched) AS partition ORDER BY 1) wanted
+    CROSS JOIN LATERAL ( -- the same search as in find_partition
+        SELECT p.partition, p.ctid AS location, p.high, p.indexed_stream FROM {partitions} p
+        WHERE p.stream_id = of_stream AND p.partition BETWEEN wanted.partition AND wanted.partition ORDER BY p.partition DESC LIMIT 1
+        FOR UPDATE
+    ) p;
     IF highs IS NULL THEN -- the stream was deleted
         last_serial := 0;
         newest_serial := 0;
@@ -94,7 +100,8 @@ BEGIN
         )
         SELECT i.partition, count(*) AS events FROM inserted i GROUP BY i.partition
     LOOP
-        UPDATE {partitions} p SET high = p.high + added.events WHERE p.stream_id = of_stream AND p.partition = added.partition;
+        UPDATE {partitions} p SET high = p.high + added.events
+        WHERE p.ctid = locked[array_position(touched, added.partition)] AND p.stream_id + 0 = of_stream AND p.partition + 0 = added.partition;
         missing := missing - added.events;
     END LOOP;
     IF missing > 0 THEN

@@ -1,5 +1,4 @@
--- next_due returns the earliest due time of the stream's scheduled events, or null. It is polled for every stream, so
--- it must remain a single lookup.
+-- next_due is next_due_by without a deadline. Only earlier releases call it.
 CREATE OR REPLACE FUNCTION {next_due}(of_stream bigint) RETURNS timestamptz LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
