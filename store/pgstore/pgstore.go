@@ -125,7 +125,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
@@ -187,7 +186,7 @@ type backend interface {
 	store.HeartbeatKeeper
 	store.LimitKeeper
 	rheo.Scheduler
-	storehook.SchedulePoller
+	storeparts.SchedulePoller
 	store.Notifier
 	store.GroupNotifier
 	store.DueFinder

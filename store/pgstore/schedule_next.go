@@ -12,7 +12,7 @@ func (p *pgStore) NextScheduled(ctx context.Context, streams []string) (next map
 	return p.findNextScheduled(ctx, streams, nil)
 }
 
-// PollScheduled implements storehook.SchedulePoller.
+// PollScheduled implements storeparts.SchedulePoller.
 func (p *pgStore) PollScheduled(ctx context.Context, streams []string, within time.Duration) (next map[string]time.Time, now time.Time, err error) {
 	micros := within.Microseconds()
 	return p.findNextScheduled(ctx, streams, &micros)
