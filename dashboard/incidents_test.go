@@ -75,6 +75,7 @@ func TestFilteredGroupShowsItsOwnWork(t *testing.T) {
 			}
 		}
 
+		b.pass(time.Second / 2) // an event at the very instant of a heartbeat could be counted on either side of it
 		feed(200)
 		b.see(billingPage, "handled 1/s")
 		isDown.Store(true)
