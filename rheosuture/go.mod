@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/rheosuture
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270102095853-503649277949
+	github.com/rheo-go/rheo v0.0.0-20270102155022-264f4bda6b29
 	github.com/thejerf/suture/v4 v4.0.6
 	go.uber.org/goleak v1.3.0
 )

@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270102095853-503649277949
+	github.com/rheo-go/rheo v0.0.0-20270102155022-264f4bda6b29
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
