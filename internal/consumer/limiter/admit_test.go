@@ -151,6 +151,19 @@ func TestSweepsContinueWhileTheGroupHasLimits(t *testing.T) {
 	})
 }
 
+func TestSteadyChargesCauseOneSweepPerMinute(t *testing.T) {
+	t.Parallel()
+	withLimits(t, store.Limits{RatePerKey: store.Rate{Events: 20, Per: time.Second}}, func(b *testbed) {
+		for range 270 {
+			b.MayBegin(b.t.Context(), b.admit(b.fetch("a")))
+			b.pass(time.Second)
+		}
+		if b.sweeps != 5 {
+			b.t.Errorf("%d sweeps in four and a half minutes, want one at the start and one per minute", b.sweeps)
+		}
+	})
+}
+
 func TestThrottleOfLongAgoCausesNoSweep(t *testing.T) {
 	t.Parallel()
 	withLimits(t, store.Limits{WaitsUntil: 1_000_000}, func(b *testbed) {

@@ -37,6 +37,7 @@ type testbed struct {
 	latency   time.Duration
 	losesSwap bool
 	swaps     int
+	sweeps    int
 	expired   int // how many records a sweep can remove
 
 	isFailing   bool
@@ -166,6 +167,7 @@ func (b *testbed) SwapLimits(_ context.Context, _ store.LimitGroup, swaps []stor
 }
 
 func (b *testbed) RemoveLimits(_ context.Context, _ store.LimitGroup, limit int) (int, error) {
+	b.sweeps++
 	removed := min(limit, b.expired)
 	b.expired -= removed
 	return removed, nil

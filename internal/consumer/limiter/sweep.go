@@ -10,6 +10,7 @@ import (
 // An expired record is equivalent to a missing one. Consumers delete expired records so that they don't pile up.
 const (
 	sweepDelay    = 10 * time.Second // after one of our charges expires (TestKeysWithRateLeaveNothingBehind)
+	minSweepDelay = time.Minute      // after the charge itself
 	sweepInterval = 5 * time.Minute  // while the group has limits, and after an error
 )
 
@@ -18,8 +19,12 @@ type sweepPlan struct {
 	hadLimits bool // at the last call of planSweep
 }
 
-// noteExpiry schedules a sweep for a record that expires after delay.
-func (p *sweepPlan) noteExpiry(delay time.Duration) { p.at.Tighten(timing.After(delay + sweepDelay)) }
+// noteExpiry schedules a sweep for a record that expires after delay. Under a high rate, records expire within seconds,
+// but sweeping that often would delete the records of keys that are about to be charged again. While an old snapshot is
+// open, PostgreSQL would also read all their dead versions for each sweep, and again to recreate each record.
+func (p *sweepPlan) noteExpiry(delay time.Duration) {
+	p.at.Tighten(timing.After(max(delay+sweepDelay, minSweepDelay)))
+}
 
 // planSweep returns when to sweep. A sweep is due immediately when the group gains or loses its limits, because a
 // consumer may stop before the next regular sweep (TestShortRunsRemoveRecords), and a group without limits has none.
