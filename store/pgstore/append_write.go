@@ -95,7 +95,7 @@ func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bo
 	case len(w.request.Expected) > 0 || w.serials != nil:
 		p.queueCheckedWrite(batch, s, w, yields)
 	case c.len() == 1 && yields:
-		batch.Queue(p.sql("set_local"), "enable_seqscan", "off")
+		batch.Queue(p.sql("lookups_begin"))
 		batch.Queue(p.sql("append_one"), s.id, c.partition[0], c.ts[0], c.id[0], c.key[0], c.kind[0], c.metadata[0], string(c.payload[0])).
 			Query(readNumbers(w.before))
 	case len(w.partitions) == 1:

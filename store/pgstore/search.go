@@ -57,6 +57,7 @@ func (l searchLog) queryMarks(ctx context.Context, statement string, blocks []st
 	err = l.db.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		marks = nil
 		l.db.queueSettings(batch, txSettings{usesGenericPlans: true})
+		batch.Queue(l.db.sql("lookups_begin"))
 		batch.Queue(l.db.sql(statement), l.stream.id, c.partitions, c.firsts, c.lasts).Query(func(rows pgx.Rows) error {
 			var m store.TimeMark
 			_, err := pgx.ForEachRow(rows, []any{&m.Partition, &m.First, &m.Last, &m.Oldest, &m.Newest}, func() error {
@@ -79,6 +80,7 @@ func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error 
 	}
 	return l.db.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		l.db.queueSettings(batch, txSettings{commitsAsync: true, usesGenericPlans: true})
+		batch.Queue(l.db.sql("lookups_begin"))
 		batch.Queue(l.db.sql("time_marks_save"), l.stream.id, c.partitions, c.firsts, c.lasts, oldest, newest)
 		for _, partition := range slices.Compact(slices.Sorted(slices.Values(c.partitions))) {
 			batch.Queue(l.db.sql("time_marks_trim"), l.stream.id, partition)

@@ -2,6 +2,7 @@
 -- enter the log first, nothing is stored or returned. A duplicate ID must fail on the unique index.
 --
 -- The condition is a copy of has_pending, because calling the function would make the statement a fifth slower.
+-- Run lookups_begin.sql first.
 -- Callers: queueWrite in append_write.go.
 
 WITH counted AS MATERIALIZED (

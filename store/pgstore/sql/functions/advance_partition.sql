@@ -7,7 +7,7 @@
 --
 -- Call it in a select list, where PostgreSQL evaluates it only for the rows that pass the WHERE clause.
 CREATE OR REPLACE FUNCTION {advance_partition}(of_stream bigint, in_partition integer, events bigint)
-RETURNS TABLE (last bigint, indexed_stream bigint) LANGUAGE plpgsql ROWS 1 SET enable_seqscan = off AS $$
+RETURNS TABLE (last bigint, indexed_stream bigint) LANGUAGE plpgsql ROWS 1 SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
     location tid;
 BEGIN

@@ -4,7 +4,8 @@
 -- An upsert reads all the versions of the row that an old snapshot retains twice, while an update reads them once. A
 -- single event, which often moves a reminder, therefore tries an update first, and finds the row as find_cursor does.
 -- A SERIALIZABLE transaction skips that search, because it would conflict with transactions that schedule other events.
-CREATE OR REPLACE FUNCTION {schedule}(of_stream bigint, events jsonb) RETURNS json LANGUAGE plpgsql SET enable_seqscan = off AS $$
+CREATE OR REPLACE FUNCTION {schedule}(of_stream bigint, events jsonb) RETURNS json LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
     given {scheduled};
 BEGIN

@@ -5,7 +5,7 @@
 -- existing record is therefore found the same way as in find_cursor, and updated by ctid.
 CREATE OR REPLACE FUNCTION {swap_limits}(
     of_group bigint, ids bigint[], versions bigint[], expiries bigint[], contents text[], replaced bigint[], OUT written bigint[]
-) LANGUAGE plpgsql SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
+) LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     given record;
 BEGIN

@@ -1,7 +1,7 @@
 -- These functions skip the row versions that an old snapshot retains. The files in sql/functions say what they do.
 
 CREATE OR REPLACE FUNCTION {advance_partition}(of_stream bigint, in_partition integer, events bigint)
-RETURNS TABLE (last bigint, indexed_stream bigint) LANGUAGE plpgsql ROWS 1 SET enable_seqscan = off AS $$
+RETURNS TABLE (last bigint, indexed_stream bigint) LANGUAGE plpgsql ROWS 1 SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
     location tid;
 BEGIN
@@ -126,7 +126,7 @@ CALL {set_search_path}($n${next_due_by}$n$);
 
 CREATE OR REPLACE FUNCTION {swap_limits}(
     of_group bigint, ids bigint[], versions bigint[], expiries bigint[], contents text[], replaced bigint[], OUT written bigint[]
-) LANGUAGE plpgsql SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
+) LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     given record;
 BEGIN
@@ -154,7 +154,8 @@ END $$;
 
 CALL {set_search_path}($n${swap_limits}$n$);
 
-CREATE OR REPLACE FUNCTION {schedule}(of_stream bigint, events jsonb) RETURNS json LANGUAGE plpgsql SET enable_seqscan = off AS $$
+CREATE OR REPLACE FUNCTION {schedule}(of_stream bigint, events jsonb) RETURNS json LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
     given {scheduled};
 BEGIN
