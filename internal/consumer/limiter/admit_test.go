@@ -155,11 +155,36 @@ func TestSteadyChargesCauseOneSweepPerMinute(t *testing.T) {
 	t.Parallel()
 	withLimits(t, store.Limits{RatePerKey: store.Rate{Events: 20, Per: time.Second}}, func(b *testbed) {
 		for range 270 {
-			b.MayBegin(b.t.Context(), b.admit(b.fetch("a")))
+			b.startEvent("a")
 			b.pass(time.Second)
 		}
 		if b.sweeps != 5 {
 			b.t.Errorf("%d sweeps in four and a half minutes, want one at the start and one per minute", b.sweeps)
+		}
+	})
+}
+
+// A sweep at the first expiry would leave the other record behind until the next regular sweep.
+func TestOneSweepRemovesRecordsThatExpireTogether(t *testing.T) {
+	t.Parallel()
+	withLimits(t, store.Limits{RatePerKey: store.Rate{Events: 1, Per: 2 * time.Minute}}, func(b *testbed) {
+		b.must(b.TakeStep(b.t.Context())) // the sweep at the start
+		for _, key := range []string{"a", "b"} {
+			b.startEvent(key)
+			b.pass(5 * time.Second)
+		}
+		for b.sweeps < 2 {
+			b.pass(time.Second)
+			b.must(b.TakeStep(b.t.Context()))
+		}
+		expired := 0
+		for _, record := range b.records {
+			if record.Expires <= time.Now().UnixMicro() {
+				expired++
+			}
+		}
+		if expired != 2 {
+			b.t.Errorf("%d records have expired at the time of the sweep, want 2", expired)
 		}
 	})
 }

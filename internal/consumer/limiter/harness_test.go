@@ -111,6 +111,15 @@ func (b *testbed) admit(l *lease.Lease) *lease.Lease {
 	return l
 }
 
+// startEvent admits an event and starts its handler, so that its charge is never refunded.
+func (b *testbed) startEvent(key string) {
+	b.t.Helper()
+	l := b.admit(b.fetch(key))
+	if !b.MayBegin(b.t.Context(), l) || !l.BeginWork(func(error) {}) {
+		b.t.Fatalf("the event of %s may not start", key)
+	}
+}
+
 func (b *testbed) listReleased() []store.Settlement {
 	synctest.Wait()
 	b.mu.Lock()
