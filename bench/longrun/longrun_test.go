@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/riverqueue/river"
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo/bench/internal/chart"
@@ -28,10 +29,11 @@ var (
 )
 
 // River fetches at most as many jobs as it has idle workers, and an open snapshot makes each fetch expensive. Many
-// workers therefore let it keep up for longer.
+// workers therefore let it keep up for longer. A cooldown below River's default lowers its latency on an idle server,
+// but also its highest rate.
 var (
-	riverWorkers  = flag.Int("river-workers", 100, "River's MaxWorkers for each process and queue")
-	riverCooldown = flag.Duration("river-cooldown", 20*time.Millisecond, "River's FetchCooldown")
+	riverWorkers  = flag.Int("river-workers", 1000, "River's MaxWorkers for each process and queue")
+	riverCooldown = flag.Duration("river-cooldown", river.FetchCooldownDefault, "River's FetchCooldown")
 )
 
 func TestMain(m *testing.M) {
