@@ -30,7 +30,7 @@ var (
 
 // River fetches at most as many jobs as it has idle workers, and an open snapshot makes each fetch expensive. Many
 // workers therefore let it keep up for longer. A cooldown below River's default lowers its latency on an idle server,
-// but also its highest rate.
+// but also its highest rate. A longer one adds latency, but makes fewer of the expensive fetches.
 var (
 	riverWorkers  = flag.Int("river-workers", 1000, "River's MaxWorkers for each process and queue")
 	riverCooldown = flag.Duration("river-cooldown", river.FetchCooldownDefault, "River's FetchCooldown")
