@@ -131,9 +131,11 @@ func (p *pgStore) SetOrdering(ctx context.Context, stream, name string, ordering
 		return err
 	}
 	p.groups.Delete(groupKey{stream, name}) // the cached layout may be outdated
-	return p.changeProgress(ctx, stream, name,
-		func(*rowsGroup) error { return nil }, // the next fetch picks up the new ordering
-		func() error { return p.ledgers.RewriteLedgers(ctx, stream, name) })
+	err := p.ledgers.RewriteLedgers(ctx, stream, name)
+	if isSwitched(err) {
+		return nil // the group uses rows, whose next fetch picks up the new ordering
+	}
+	return err
 }
 
 // KeepAlive implements [rheo.Store]. It skips groups that another process has locked, and also runs the periodic

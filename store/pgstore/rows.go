@@ -20,7 +20,7 @@ import (
 //
 // A process caches the layout, but a switch can happen at any time, so every call that depends on the layout should go
 // through withProgress. The exceptions are txStore.Settle and commitStatements, which run in the user's transaction and
-// can't be retried.
+// can't be retried, and SetOrdering, which has nothing to do for rows.
 
 // errSwitched means that a group is gone or no longer has the cached layout. The call changed nothing.
 var errSwitched = fmt.Errorf("%w: the group is being switched between ledgers and rows; try again", rheo.ErrUnavailable)
@@ -54,10 +54,14 @@ func withProgress[T any](
 }
 
 func (g *group) isOutdatedBy(err error) bool {
-	isSwitched := errors.Is(err, errSwitched) || hasCode(err, codeInRows)
 	// For groups in ledgers, package delivery repeats the lookup itself.
 	mayBeCreatedAgain := g.rows != nil && errors.Is(err, rheo.ErrNotFound)
-	return isSwitched || mayBeCreatedAgain
+	return isSwitched(err) || mayBeCreatedAgain
+}
+
+// isSwitched reports whether a call failed because the group doesn't have the layout that the call assumed.
+func isSwitched(err error) bool {
+	return errors.Is(err, errSwitched) || hasCode(err, codeInRows)
 }
 
 // changeProgress is withProgress for a call without a result.

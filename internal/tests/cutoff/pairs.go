@@ -81,6 +81,7 @@ var alwaysTried = []string{
 	"plain/redrive/settle",
 	"plain/move staged/move staged",
 	"plain/move scheduled/reschedule",
+	"plain/change the ordering/switch",
 }
 
 // RunPairs tries a fixed set of pairs, plus a random sample of the others in the long tier. With -cutoff.all, it tries
