@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270102190257-5bf701a41d0c
+	github.com/rheo-go/rheo v0.0.0-20270103012833-571ced5a35d3
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
