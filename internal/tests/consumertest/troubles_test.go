@@ -165,7 +165,9 @@ func TestStopKeepsEventsDeferred(t *testing.T) {
 			run.stop()
 			for _, call := range b.store.Calls(faultstore.Settle)[before:] {
 				for _, s := range call.Settlements {
-					if !s.Lease.WasHeld {
+					// A handler that was running at the stop has failed, and the breaker judges that like any other failure.
+					wasHandled := s.Reason != ""
+					if !s.Lease.WasHeld || wasHandled {
 						continue
 					}
 					checked++
