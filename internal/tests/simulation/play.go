@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testhook"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -238,8 +239,11 @@ func (s *service) failOn(err error) {
 	}
 }
 
+// newClient returns the client of a separate process. Otherwise, one suspected poison message would stop all consumers.
 func newClient(s rheo.Store, name string) *rheo.Client {
-	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler), ProcessName: name})
+	client := rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler), ProcessName: name})
+	testhook.SimulateProcess(client)
+	return client
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
