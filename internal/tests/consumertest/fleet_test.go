@@ -282,14 +282,14 @@ func TestSlowRenewalsLeaveTimeForOtherCalls(t *testing.T) {
 	withPlainStore(t, func(b *testbed) {
 		const renewalTime, span = 2 * time.Second, 2 * time.Minute
 		b.append("long")
-		b.store.Inject(faultstore.Delay(5*time.Second), faultstore.Fetch) // lengthens the leases
 		b.store.Inject(faultstore.Delay(renewalTime), faultstore.Renew)
 		_, stop := b.startFleet(1, time.Millisecond, func(_ context.Context, d *rheo.Delivery) error {
 			if d.ID == "long" {
 				passTime(span + time.Minute)
 			}
+			passTime(time.Second) // makes the backlog last, because an idle process doesn't know that the ledger is shared
 			return nil
-		}, nil)
+		}, &rheo.ConsumerOptions{LeaseDuration: 30 * time.Second})
 		b.append(numbered("e", 2000)...)
 		passTime(time.Minute)
 		before := b.store.Count(faultstore.Renew)
