@@ -42,6 +42,7 @@ func TestConformanceThroughSocket(t *testing.T) {
 	storetest.Run(t, storetest.Config{
 		Scale:            0.1,
 		UnlimitedWaiting: tier.IsLong(),
+		Timeout:          10 * time.Minute, // with the race detector, encoding large events takes half a minute of CPU
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(t, makeShortDir(t), clock)
