@@ -24,6 +24,7 @@ const (
 	testkit     layer = "testkit"     // for the tests of users
 	harness     layer = "harness"     // for the tests of stores; no code imports it
 	marks       layer = "marks"       // says in which tier a test runs
+	hooks       layer = "hooks"       // lets tests reach into package rheo
 	command     layer = "command"     // the CLI
 	example     layer = "example"
 	bench       layer = "bench"
@@ -54,6 +55,7 @@ var layers = map[string]layer{
 
 	"internal/tests/simulation": harness,
 	"internal/tests/tier":       marks,
+	"internal/testhook":         hooks,
 
 	"diagnosis":         analysis,
 	"dashboard/reasons": analysis,
@@ -86,7 +88,7 @@ var singlePackages = map[string]layer{
 
 // mayImport says what the code of a layer, tests apart, may import of this repository beyond its own directory.
 var mayImport = map[layer][]layer{
-	core:        {contract, internal},
+	core:        {contract, internal, hooks},
 	contract:    {},
 	ledger:      {},
 	kit:         {core, contract, ledger, kit, internal},
@@ -97,7 +99,7 @@ var mayImport = map[layer][]layer{
 	integration: {core, contract, kit, internal, analysis},
 	command:     {core, contract, suite, store, integration, analysis}, // rheo prove runs the suite
 	testkit:     {core, contract, store, testkit},
-	harness:     {core, contract, store, integration, marks},
+	harness:     {core, contract, store, integration, marks, hooks},
 	example:     {core, contract, store, integration},
 	bench:       {core, contract, ledger, kit, internal, suite, store, integration},
 }
