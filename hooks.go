@@ -11,7 +11,6 @@ import (
 func init() {
 	storehook.CommitsAfter = func(delivery any) int64 { return delivery.(*Delivery).held.CommitsAfter() }
 	storehook.HandlerOf = func(deliveries any) dbpool.Handler { return describeHandler(deliveries.([]*Delivery), nil) }
-	storehook.ListOpenTxs = listOpenTxs
 	storehook.StoreOf = func(delivery any) (any, error) { return delivery.(*Delivery).findStore() }
 	storehook.ResultAfterRollback = resultAfterRollback
 	// The compiler can't check these signatures. diagnosis/reader.go type-asserts them, and panics on a mismatch.

@@ -58,9 +58,6 @@ type ScheduleInfo struct {
 // Append, and [ErrUnsupported] if the store does not implement [Scheduler].
 func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]ScheduledEvent, error) {
 	scheduled, err := s.scheduleIn(ctx, s.client.store, events)
-	if slices.ContainsFunc(events, func(e ScheduledEvent) bool { return e.ID == "" && e.Name == "" }) {
-		notePublishedOutside(ctx, err)
-	}
 	if err != nil && scheduled == nil {
 		scheduled = slices.Clone(events) // callers retry with the result, so it must not be empty
 	}

@@ -2,7 +2,6 @@ package rheo
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -50,9 +49,9 @@ type Transactor[X any] interface {
 // Errors mean the same as in any [Handler], except for [Continue]. Returning Continue rolls back the step's work like
 // any other error, so the event is rejected.
 //
-// Leave the commit and the rollback to Rheo, and publish with [Stream.AppendTx]. If handle ends the transaction itself,
-// or fails after publishing an event without an ID outside it, a retry could repeat its effect. The event then becomes
-// a dead letter at once. With [GroupConfig].StrictOrder, it blocks its key and waits for an operator instead.
+// Leave the commit to Rheo. If handle commits, the attempt fails with an error that says so, and each retry can repeat
+// its writes. An event that you publish with [Stream.AppendTx] rolls back with the transaction, whereas one that you
+// publish with [Stream.Append] stays, and is published again by a retry unless it has an ID.
 //
 // Consumers need a connection to renew leases, so the InTx handlers that share a pool leave one of its connections
 // free. On SQLite, these handlers run one at a time, and pause regularly during a backlog so that your application can
@@ -100,10 +99,11 @@ func describeHandler(deliveries []*Delivery, s Store) dbpool.Handler {
 		return dbpool.Handler{Logger: slog.Default(), Meter: new(dbpool.Meter)}
 	}
 	run := consumer.RunOf(d.held)
-	return dbpool.Handler{
-		Logger: groupOf(run).stream.client.logger, Meter: &run.Pool, BeginQueueing: d.held.BeginQueueing,
-		Guard: func(pool *sql.DB, run dbpool.GuardedFunc) error {
-			return guardTx(deliveries, &dbpool.OpenTx{Pool: pool, Store: s}, run)
-		},
+	h := dbpool.Handler{Logger: groupOf(run).stream.client.logger, Meter: &run.Pool, BeginQueueing: d.held.BeginQueueing, Store: s}
+	for _, d := range deliveries {
+		if d != nil && d.held != nil { // AckTx will return an error for a delivery without a lease
+			h.TxRecords = append(h.TxRecords, &d.held.OpenTx)
+		}
 	}
+	return h
 }

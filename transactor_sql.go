@@ -4,8 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/sqliteerr"
 )
 
 // This file implements Transactor for libraries built on database/sql. It contains no SQL, because each transaction is
@@ -96,14 +99,7 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 	defer cancel() // makes database/sql roll back even if unwrap could not find the transaction
 	begin := func() (dbpool.OwnedTx[X], error) { return t.beginTx(ctx) }
 	if len(deliveries) == 0 {
-		if err := t.checkWriteLock(ctx); err != nil {
-			return err
-		}
-		tx, err := begin()
-		if err != nil {
-			return err
-		}
-		return dbpool.RunAndCommit(tx, func(tx dbpool.OwnedTx[X]) error { return work(tx.Value) })
+		return t.explainLock(ctx, runInTx(begin, work))
 	}
 	s, err := deliveries[0].findStore()
 	if err != nil {
@@ -118,6 +114,24 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 		}
 		return AckTx(ctx, t.Tx(tx.Value), deliveries...)
 	})
+}
+
+func runInTx[X any](begin func() (dbpool.OwnedTx[X], error), work func(X) error) error {
+	tx, err := begin()
+	if err != nil {
+		return err
+	}
+	return dbpool.RunAndCommit(tx, func(tx dbpool.OwnedTx[X]) error { return work(tx.Value) })
+}
+
+// explainLock names the likely mistake if SQLite's busy timeout has run out while the calling handler holds the lock.
+func (t *sqlTransactor[X]) explainLock(ctx context.Context, err error) error {
+	isOnPool := func(tx *dbpool.OpenTx) bool { return tx.Limiter == dbpool.LimiterOf(t.pool) }
+	if sqliteerr.IsLocked(err) && slices.ContainsFunc(lease.ListOpenTxs(ctx), isOnPool) {
+		return fmt.Errorf("%w: the handler's transaction holds SQLite's only write lock; if the handler began a transaction inside "+
+			"its transaction, use the one that it was given: %w", ErrInvalid, err)
+	}
+	return err
 }
 
 // beginTx prefers the library's own Commit and Rollback, because they may run hooks, as bun's do.

@@ -9,21 +9,12 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/wording"
-	"github.com/rheo-go/rheo/store"
 )
 
 func (d *diagnosis) adviseRetry(f *Finding) {
-	// Under StrictOrder, an event whose handler misused its transaction is parked with the maximum delay until an
-	// operator decides, because a retry could repeat its effect.
-	isStopped := func(e rheo.PendingEvent) bool { return e.Attempts > 0 && e.Until.Sub(d.Now) > store.MaxDelay/2 }
 	f.Advice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
 	f.Command = d.command("retry-now")
-	switch {
-	case d.g.Config.StrictOrder && slices.ContainsFunc(d.Pending, isStopped):
-		f.Advice = `Some events are waiting for you, and retrying them may repeat their effects. Read each one's error, and then ` +
-			`run "rheo give-up --id" or "rheo retry-now --id". To see them:`
-		f.Command = d.command("pending")
-	case f.Cause == KeyBlocked:
+	if f.Cause == KeyBlocked {
 		f.Advice = `If an event can never succeed, skip it with "rheo give-up --id". Otherwise, fix the cause, and the ` +
 			"consumers will continue in order by themselves. To skip the remaining backoff:"
 	}

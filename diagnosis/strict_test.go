@@ -12,7 +12,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
 	"github.com/rheo-go/rheo/internal/tests/tier"
-	"github.com/rheo-go/rheo/store"
 )
 
 var (
@@ -41,11 +40,6 @@ func TestVerdictWithStrictOrder(t *testing.T) {
 		s.add(5, "ann")
 		s.add(20, "")
 		s.expect(12*time.Minute, diagnosis.Critical)
-	})
-	simulate(t, "an event that waits for an operator is not retried in bulk", strict, func(s *service) {
-		s.add(2, "acme")
-		s.start(take(0, rheo.RetryAfter(store.MaxDelay, errors.New("the handler ended its own transaction"))), nil)
-		s.expect(3*time.Minute, diagnosis.Warning, blocked, "may repeat their effects", `"pending"`)
 	})
 	simulate(t, "a process of an earlier release is named", strict, func(s *service) {
 		stop := s.start(succeed, nil)

@@ -94,9 +94,6 @@ func (r *Consumer) chooseDecision(ctx context.Context, err error, l *lease.Lease
 	if d.Outcome == store.Acknowledge || d.Outcome == store.Release { // neither uses up an attempt
 		return d
 	}
-	if l.Mistake() != nil { // even a release would repeat the handler's effect
-		return d
-	}
 	cause := context.Cause(ctx)
 	if errors.Is(cause, errInterrupted) {
 		return r.decideInterrupted(l, 0)

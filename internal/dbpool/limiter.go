@@ -3,7 +3,6 @@ package dbpool
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"log/slog"
 	"slices"
 	"sync"
@@ -20,8 +19,8 @@ type Handler struct {
 	Meter  *Meter
 	// BeginQueueing pauses the HandlerTimeout clock until end is called. It may be nil.
 	BeginQueueing func() (end func())
-	// Guard keeps a handler that misuses its transaction from being retried. It may be nil.
-	Guard func(pool *sql.DB, run GuardedFunc) error
+	TxRecords     []*TxRecord // one for each event in the transaction
+	Store         any         // see [OpenTx]
 }
 
 func (h Handler) beginQueueing() (end func()) {
@@ -47,6 +46,9 @@ type Limiter struct {
 // Begin waits for a slot and then calls beginTx, which takes a connection. If Begin succeeds, call release after the
 // transaction has ended.
 func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool, beginTx func() error) (release func(), err error) {
+	if err := h.checkNotNested(l); err != nil {
+		return nil, err
+	}
 	pool := describePool()
 	if granted, mustWait := l.requestSlot(pool); mustWait {
 		if err := l.awaitSlot(ctx, h, describePool, granted); err != nil {
@@ -74,7 +76,9 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 		return nil, cmp.Or(describePool().ExplainTimeout(ctx), err)
 	}
 	beganAt := time.Now()
+	endTx := h.recordTx(l)
 	return func() {
+		endTx()
 		l.freeSlot()
 		h.Meter.addWork(time.Since(beganAt))
 	}, nil

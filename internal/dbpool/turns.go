@@ -45,9 +45,6 @@ func TakeTurns(db *sql.DB) {
 	}
 }
 
-// TakesTurns reports whether [TakeTurns] was called for the pool.
-func TakesTurns(db *sql.DB) bool { return LimiterOf(db).turns.Load() != nil }
-
 // turns is the queue of handlers on one pool. Waiting here is not reported, because a larger pool would not help.
 type turns struct {
 	current chan struct{} // full while a handler has its turn; guards the fields below

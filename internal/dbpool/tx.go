@@ -3,6 +3,7 @@ package dbpool
 import (
 	"context"
 	"database/sql"
+	"errors"
 )
 
 // Every transactional handler on a database/sql pool runs through this file, whatever its store and library are.
@@ -30,21 +31,6 @@ func RunAndCommit[T Tx](tx T, work func(T) error) error {
 
 // RunHandlerTx waits until a handler may use the pool, and then runs work in the transaction that begin returns.
 func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func() (T, error), work func(T) error) error {
-	return h.RunGuarded(db, func(noteEnded func(bool)) error {
-		return runWhenAdmitted(ctx, db, h, begin, func(tx T) error {
-			watched := &watchedTx{Tx: tx}
-			defer func() {
-				if watched.hadEnded && ctx.Err() == nil { // database/sql rolls back by itself when ctx is cancelled
-					noteEnded(false)
-				}
-			}()
-			return RunAndCommit(watched, func(*watchedTx) error { return watched.noteWork(work(tx)) })
-		})
-	})
-}
-
-// runWhenAdmitted relies on finish to end the transaction.
-func runWhenAdmitted[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func() (T, error), finish func(T) error) error {
 	var tx T
 	limiter := LimiterOf(db)
 	beginTx := func() (Tx, func(), error) {
@@ -54,8 +40,17 @@ func runWhenAdmitted[T Tx](ctx context.Context, db *sql.DB, h Handler, begin fun
 		})
 		return tx, release, err
 	}
-	finishTx := func() error { return finish(tx) }
+	finishTx := func() error {
+		err := RunAndCommit(tx, work)
+		if errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil { // database/sql rolls back by itself when ctx is cancelled
+			return ExplainEndedTx(err)
+		}
+		return err
+	}
 	if turns := limiter.turns.Load(); turns != nil {
+		if err := h.checkNotNested(limiter); err != nil { // a nested transaction would never get its turn
+			return err
+		}
 		return turns.run(ctx, h, beginTx, finishTx)
 	}
 	_, release, err := beginTx()

@@ -5,11 +5,7 @@
 // use type assertions, which panic at run time on a mismatch.
 package storehook
 
-import (
-	"context"
-
-	"github.com/rheo-go/rheo/internal/dbpool"
-)
+import "github.com/rheo-go/rheo/internal/dbpool"
 
 // StoreOf returns the rheo.Store that a *rheo.Delivery came from. It returns rheo.ErrInvalid if the delivery did not
 // come from a consumer or receiver.
@@ -34,6 +30,3 @@ var SampleDeadLetters any
 
 // NextScheduled is like rheo.Client.ScheduleInfos, but does not count the events. Package diagnosis uses it.
 var NextScheduled any
-
-// ListOpenTxs returns the transactions that are open for the handler to which ctx belongs.
-var ListOpenTxs func(ctx context.Context) []*dbpool.OpenTx

@@ -38,15 +38,12 @@ func HandleSessionTx[T any](client *mongo.Client, handle func(ctx context.Contex
 }
 
 func handleAndAck(ctx context.Context, session *mongo.Session, d *rheo.Delivery, handle func() error) error {
-	return storeparts.GuardHandlerTx([]*rheo.Delivery{d}, func(noteEnded func(isAcked bool)) error {
-		defer func() {
-			if !session.TransactionRunning() {
-				noteEnded(false)
-			}
-		}()
-		if err := handle(); err != nil {
-			return storekit.RefuseContinue(err)
-		}
-		return rheo.AckTx(ctx, SessionTx(session), d)
-	})
+	if err := handle(); err != nil {
+		return storekit.RefuseContinue(err)
+	}
+	err := rheo.AckTx(ctx, SessionTx(session), d)
+	if err != nil && !session.TransactionRunning() {
+		return storeparts.ExplainEndedTx(err)
+	}
+	return err
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -21,9 +20,9 @@ import (
 // errNeedsLedger means that the lease rows can't decide a request, and were left unchanged.
 var errNeedsLedger = errors.New("the acknowledgement needs the ledger")
 
-var errTxEnded = storeparts.MarkTxEnded(fmt.Errorf("%w: the server has already ended the transaction, either after a deadlock or "+
+var errTxEnded = fmt.Errorf("%w: the server has already ended the transaction, either after a deadlock or "+
 	"because a statement such as TRUNCATE or CREATE TABLE committed it; avoid such statements, check the error of each statement, "+
-	"roll back, and try again", rheo.ErrUnavailable))
+	"roll back, and try again", rheo.ErrUnavailable)
 
 // Settle implements [rheo.Store].
 func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {

@@ -100,30 +100,20 @@ func (t pgxTransactor) runForOne(ctx context.Context, work func(pgx.Tx) error, d
 func (t pgxTransactor) runHandler(
 	ctx context.Context, deliveries []*rheo.Delivery, options pgx.TxOptions, work, commit func(pgx.Tx) error,
 ) error {
-	return storeparts.GuardHandlerTx(deliveries, func(noteEnded func(isAcked bool)) error {
-		tx, release, err := beginHandlerTx(ctx, t.pool, deliveries[0], options)
-		if err != nil {
-			return err
-		}
-		defer release()
-		var commitErr error
-		hasWorked := false
-		defer func() {
-			err := tx.Rollback(ctx) // does nothing after the commit
-			if hasWorked {
-				err = commitErr
-			}
-			if errors.Is(err, pgx.ErrTxClosed) {
-				noteEnded(options.CommitQuery != "")
-			}
-		}()
-		if err := work(tx); err != nil {
-			return storekit.RefuseContinue(err)
-		}
-		hasWorked = true
-		commitErr = commit(tx)
-		return commitErr
-	})
+	tx, release, err := beginHandlerTx(ctx, t.pool, deliveries, options)
+	if err != nil {
+		return err
+	}
+	defer release()
+	defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
+	if err := work(tx); err != nil {
+		return storekit.RefuseContinue(err)
+	}
+	err = commit(tx)
+	if errors.Is(err, pgx.ErrTxClosed) {
+		return storeparts.ExplainEndedTx(err)
+	}
+	return err
 }
 
 func storeOf(d *rheo.Delivery) (*pgStore, error) {

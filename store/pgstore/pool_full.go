@@ -19,9 +19,11 @@ func describePool(pool *pgxpool.Pool) storeparts.Pool {
 
 // beginHandlerTx begins a handler's transaction, waiting if necessary so that one connection stays free for the store.
 // Call release after the transaction has ended.
-func beginHandlerTx(ctx context.Context, pool *pgxpool.Pool, d *rheo.Delivery, options pgx.TxOptions) (tx pgx.Tx, release func(), err error) {
+func beginHandlerTx(
+	ctx context.Context, pool *pgxpool.Pool, deliveries []*rheo.Delivery, options pgx.TxOptions,
+) (tx pgx.Tx, release func(), err error) {
 	describe := func() storeparts.Pool { return describePool(pool) }
-	release, err = storeparts.BeginHandlerTx(ctx, pool, d, describe, func() (err error) {
+	release, err = storeparts.BeginTx(ctx, pool, deliveries, describe, func() (err error) {
 		tx, err = pool.BeginTx(ctx, options)
 		return err
 	})

@@ -112,7 +112,8 @@ type Options struct {
 	// your pool's connections while a consumer is running. While no events arrive, it checks up to 25 times less
 	// often. Set it to -1 to disable the check and rely on PollInterval. Default: 10ms.
 	WatchInterval time.Duration
-	// Logger receives warnings about database settings that can break Rheo's guarantees. Default: [slog.Default].
+	// Logger receives warnings about database settings that can break Rheo's guarantees, and about writes that keep
+	// waiting for a handler's transaction. Default: [slog.Default].
 	Logger *slog.Logger
 	// Clock replaces the clock in the conformance suite. Default: the system clock.
 	Clock storekit.Clock
@@ -182,7 +183,7 @@ func New(db *sql.DB, options *Options) *Store {
 		err:     err,
 		life:    life,
 		session: &session{queryer: db, texts: texts, prepares: true, lockTimeout: math.MaxInt64},
-		write:   newWriter(db, texts, life, files).write,
+		write:   newWriter(db, texts, life, files, cmp.Or(o.Logger, slog.Default())).write,
 		files:   files,
 		watcher: &watcher{
 			db: db, texts: texts, life: life, interval: o.WatchInterval,

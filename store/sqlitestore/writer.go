@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
-	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -25,17 +25,19 @@ import (
 // transaction on a local file is short, so the writer can afford to wait until the commit begins and a moment longer,
 // and can then nearly always tell whether the change took effect.
 type writer struct {
-	db    *sql.DB
-	texts statements
-	life  *storekit.Lifetime
-	files *databaseFiles
+	db     *sql.DB
+	texts  statements
+	life   *storekit.Lifetime
+	files  *databaseFiles
+	logger *slog.Logger
 
 	mu      sync.Mutex
 	waiting []*writeCall
 	running bool          // the writer's goroutine is running
 	arrived chan struct{} // signals a new call
 
-	isConnecting atomic.Bool // the writer's goroutine is waiting for a connection
+	isConnecting atomic.Bool  // the writer's goroutine is waiting for a connection
+	busyTimeout  atomic.Int64 // the busy timeout of the latest connection, as a time.Duration
 
 	// Only the writer's goroutine uses these fields.
 	ledgers  ledgerCache
@@ -58,8 +60,8 @@ type batch struct {
 	committing chan struct{} // closed when the commit begins
 }
 
-func newWriter(db *sql.DB, texts statements, life *storekit.Lifetime, files *databaseFiles) *writer {
-	return &writer{db: db, texts: texts, life: life, files: files, ledgers: make(ledgerCache), arrived: make(chan struct{}, 1)}
+func newWriter(db *sql.DB, texts statements, life *storekit.Lifetime, files *databaseFiles, logger *slog.Logger) *writer {
+	return &writer{db: db, texts: texts, life: life, files: files, logger: logger, ledgers: make(ledgerCache), arrived: make(chan struct{}, 1)}
 }
 
 // write runs change in a transaction on the writer's goroutine, and returns after the commit. If another call causes
@@ -68,28 +70,22 @@ func (w *writer) write(ctx context.Context, change func(ctx context.Context, tx 
 	if err := w.files.checkNotLost(); err != nil {
 		return err
 	}
-	if w.isLockedByCaller(ctx) {
-		return errWriteOutsideTx
-	}
 	call := &writeCall{ctx: ctx, change: change, done: make(chan struct{})}
+	handlerTx := w.findHandlerTx(ctx)
 	w.addCall(call)
+	if handlerTx != nil {
+		return w.awaitBesideHandler(call, handlerTx)
+	}
+	return w.await(call)
+}
+
+func (w *writer) await(call *writeCall) error {
 	select {
 	case <-call.done:
 		return call.err
-	case <-ctx.Done():
+	case <-call.ctx.Done():
 		return w.awaitCanceled(call)
 	}
-}
-
-var errWriteOutsideTx = fmt.Errorf("%w: a handler cannot write outside its transaction, which holds SQLite's only write lock; "+
-	"use AppendTx, ScheduleTx or CancelTx, or make the call after the transaction", rheo.ErrInvalid)
-
-// isLockedByCaller reports whether ctx belongs to a handler with an open transaction on this database.
-func (w *writer) isLockedByCaller(ctx context.Context) bool {
-	return slices.ContainsFunc(storehook.ListOpenTxs(ctx), func(tx *dbpool.OpenTx) bool {
-		own, ok := tx.Store.(*Store)
-		return tx.Pool == w.db || ok && own.sqlite.life == w.life
-	})
 }
 
 func (w *writer) addCall(call *writeCall) {

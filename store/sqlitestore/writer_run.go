@@ -69,7 +69,7 @@ func (w *writer) refuseWaiting(ctx context.Context, err error) {
 func (w *writer) writeOnConn(ctx context.Context, conn *sql.Conn) {
 	const maxTime = 50 * time.Millisecond
 	s := &session{queryer: conn, texts: w.texts, prepares: true}
-	restore, err := disableBusyTimeout(context.WithoutCancel(ctx), s)
+	restore, err := w.disableBusyTimeout(context.WithoutCancel(ctx), s)
 	if err != nil {
 		w.refuseWaiting(ctx, err)
 	}
@@ -89,11 +89,12 @@ func (w *writer) writeOnConn(ctx context.Context, conn *sql.Conn) {
 // disableBusyTimeout makes SQLite report a lock immediately. The store does its own waiting, because SQLite's busy
 // handler sleeps ever longer and ignores a cancelled context. The returned function restores the connection's timeout,
 // and reports whether it succeeded.
-func disableBusyTimeout(ctx context.Context, s *session) (restore func() bool, err error) {
+func (w *writer) disableBusyTimeout(ctx context.Context, s *session) (restore func() bool, err error) {
 	var milliseconds int
 	if _, err := s.queryRow(ctx, "busy-timeout", []any{&milliseconds}); err != nil || milliseconds == 0 {
 		return func() bool { return true }, err
 	}
+	w.busyTimeout.Store(int64(time.Duration(milliseconds) * time.Millisecond))
 	set := func(milliseconds int) error {
 		var result any
 		return s.queryText(ctx, s.texts["busy-timeout"]+" = "+strconv.Itoa(milliseconds), []any{&result}, func() error { return nil })

@@ -14,8 +14,8 @@ import (
 // implements that for all database/sql drivers.
 
 // ErrRolledBack means that the database has rolled back a transaction that the caller is still using.
-var ErrRolledBack = dbpool.MarkTxEnded(fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
-	"roll back and begin again", rheo.ErrUnavailable))
+var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk, "+
+	"or a statement such as COMMIT has ended it; roll back and begin again", rheo.ErrUnavailable)
 
 // HandleSQLTx returns a handler that begins a transaction, calls handle, acknowledges the event in the transaction,
 // and commits. The bind function adapts the transaction for your store.

@@ -45,8 +45,7 @@ type Lease struct {
 	tx    atomicEnum[txProgress]  // progress of rheo.AckTx
 	inbox atomicEnum[inboxResult] // what rheo.AckTx found in the deduplication inbox
 
-	openTx  atomic.Pointer[dbpool.OpenTx]
-	mistake atomic.Pointer[error]
+	OpenTx dbpool.TxRecord // the transaction that Rheo has begun for the handler
 
 	mu       sync.Mutex // guards the following fields, and writes to state, tx and inbox
 	begun    time.Time  // when a handler or a caller of Receive got the event

@@ -1,6 +1,10 @@
 package lease
 
-import "github.com/rheo-go/rheo/internal/dbpool"
+import (
+	"context"
+
+	"github.com/rheo-go/rheo/internal/dbpool"
+)
 
 // A handler can acknowledge its event in its own transaction with rheo.AckTx. The consumer can't see whether that
 // transaction commits, so the lease records what AckTx did, and the settler uses that to interpret the store's replies.
@@ -74,22 +78,13 @@ func (l *Lease) NoteInbox(wasInInbox bool) (ok bool) {
 // IsRepeated reports whether an earlier delivery added the event to the inbox.
 func (l *Lease) IsRepeated() bool { return l.inbox.load() == inboxRepeated }
 
-// IsInInbox reports whether this delivery added the event to the inbox, in a transaction that may still be open.
-func (l *Lease) IsInInbox() bool { return l.inbox.load() == inboxAdded }
-
-// SetOpenTx records the transaction that Rheo started for the handler, or nil when it ends.
-func (l *Lease) SetOpenTx(tx *dbpool.OpenTx) { l.openTx.Store(tx) }
-
-// OpenTx returns the value set by SetOpenTx.
-func (l *Lease) OpenTx() *dbpool.OpenTx { return l.openTx.Load() }
-
-// NoteMistake records that the handler misused its transaction, so that a retry could repeat its effects.
-func (l *Lease) NoteMistake(err error) { l.mistake.Store(&err) }
-
-// Mistake returns the error recorded by NoteMistake, or nil.
-func (l *Lease) Mistake() error {
-	if l.mistake.Load() == nil {
-		return nil
+// ListOpenTxs returns the transactions that Rheo has open for the handler to which ctx belongs.
+func ListOpenTxs(ctx context.Context) (txs []*dbpool.OpenTx) {
+	for _, l := range FromContext(ctx) {
+		tx := l.OpenTx.Load()
+		if tx != nil {
+			txs = append(txs, tx)
+		}
 	}
-	return *l.mistake.Load()
+	return txs
 }

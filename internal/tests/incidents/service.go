@@ -125,7 +125,7 @@ func inTransaction(poolSize int, handle rheo.Handler) rheo.Handler {
 		return storeparts.Pool{Size: poolSize, InUse: int(inUse.Load()), Setting: "pool_max_conns"}
 	}
 	return func(ctx context.Context, d *rheo.Delivery) error {
-		release, err := storeparts.BeginHandlerTx(ctx, inUse, d, describe, func() error {
+		release, err := storeparts.BeginTx(ctx, inUse, []*rheo.Delivery{d}, describe, func() error {
 			inUse.Add(1)
 			return nil
 		})

@@ -203,6 +203,13 @@ func useKit(t *testing.T, s kitStore) {
 	expectResult(rheotest.HandleIn(t, s.client, handler, stored), "acknowledge", 3634)
 	expectResult(rheotest.HandleIn(t, s.client, handler, soldInCents.New("bob", -1)), "retry: the sum is negative", 3634)
 	expectResult(rheotest.Payloads(t, sales, soldInCents), "[1200 34]", 3634)
+
+	commit := func(_ context.Context, tx *sql.Tx, _ *rheo.Delivery, _ int) error { return tx.Commit() }
+	commits := rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(s.db, s.db.BeginTx, nil), commit))
+	result := rheotest.HandleIn(t, s.client, commits, stored)
+	if result.Outcome != "retry" || !strings.Contains(result.String(), saysEnded) {
+		t.Errorf("a handler that commits: %v", result)
+	}
 }
 
 // fatalRecorder keeps the message with which the kit ends a test.

@@ -3,6 +3,7 @@ package txtest_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,15 +15,15 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// misuse is a mistake that a handler makes in its first call, after it has written its effect. Later calls are correct.
+// misuse is something unusual that a handler does in its first call, after it has written its effect. Later calls only
+// write the effect.
 type misuse struct {
 	name string
 	make func(ctx context.Context, tx *givenTx, other *rheo.Stream) error
 	on   []string // the databases; all if empty
 
-	says      string // part of the error
-	stops     bool   // the event is not retried
-	effects   int    // how often the handler's write is stored in the end
+	says      string // part of the first call's error
+	commits   bool   // the first call stores its effect without the acknowledgement, so the retry repeats it
 	published int    // events in the other stream
 
 	isStrict     bool // the group has StrictOrder
@@ -30,16 +31,16 @@ type misuse struct {
 }
 
 const (
-	saysEnded   = "the handler ended its own transaction"
-	saysOutside = "published an event outside its transaction"
-	saysLocked  = "cannot write outside its transaction"
-	saysNested  = "began a transaction inside its transaction"
+	saysEnded  = "the handler ended its own transaction"
+	saysLocked = "cannot write outside its transaction"
+	saysNested = "began a transaction inside its transaction"
 )
 
 func listMisuses() []misuse {
 	type tx = *givenTx
 	servers := []string{"PostgreSQL", "MySQL", "MongoDB"}
 	sqlite := []string{"SQLite"}
+	failed := errTest.Error()
 	commitAnd := func(result error) func(context.Context, tx, *rheo.Stream) error {
 		return func(_ context.Context, tx tx, _ *rheo.Stream) error { return cmp.Or(tx.commit(), result) }
 	}
@@ -60,50 +61,41 @@ func listMisuses() []misuse {
 		return cmp.Or(err, errTest)
 	}
 	return []misuse{
-		{name: "commit", make: commitAnd(nil), says: saysEnded, stops: true, effects: 1},
-		{name: "commit and fail", make: commitAnd(errTest), says: saysEnded, stops: true, effects: 1},
-		{name: "commit and release", make: commitAnd(rheo.Release(0)), says: saysEnded, stops: true, effects: 1},
-		{name: "commit under StrictOrder", make: commitAnd(nil), says: saysEnded, stops: true, effects: 1, isStrict: true},
-		{name: "commit and panic", says: saysEnded, stops: true, effects: 1, make: func(_ context.Context, tx tx, _ *rheo.Stream) error {
+		{name: "commit", make: commitAnd(nil), says: saysEnded, commits: true},
+		{name: "commit and fail", make: commitAnd(errTest), says: failed, commits: true},
+		{name: "commit and release", make: commitAnd(rheo.Release(0)), says: "release", commits: true},
+		{name: "commit under StrictOrder", make: commitAnd(nil), says: saysEnded, commits: true, isStrict: true},
+		{name: "commit and panic", commits: true, make: func(_ context.Context, tx tx, _ *rheo.Stream) error {
 			panic(cmp.Or(tx.commit(), errTest))
 		}},
-		{name: "roll back", make: rollBackAnd(nil), says: saysEnded, stops: true},
-		{name: "roll back and fail", make: rollBackAnd(errTest), says: saysEnded, stops: true},
-		{name: "DDL", on: []string{"MySQL"}, make: execute("DROP TABLE IF EXISTS scratch"), says: "TRUNCATE", stops: true, effects: 1},
-		{name: "COMMIT statement", on: sqlite, make: execute("COMMIT"), says: saysEnded, stops: true, effects: 1},
-		{name: "append", on: servers, make: appendAnd("", nil), effects: 1, published: 1},
-		{name: "append and fail", on: servers, make: appendAnd("", errTest), says: saysOutside, stops: true, published: 1},
-		{name: "append with an ID and fail", on: servers, make: appendAnd("a", errTest), says: errTest.Error(), effects: 1, published: 1},
-		{name: "schedule and fail", on: servers, make: schedule, says: saysOutside, stops: true},
-		{name: "append", on: sqlite, make: appendAnd("", nil), says: saysLocked, effects: 1},
-		{name: "schedule", on: sqlite, make: schedule, says: saysLocked, effects: 1},
-		{name: "create a group", on: sqlite, says: saysLocked, effects: 1, make: func(ctx context.Context, _ tx, other *rheo.Stream) error {
-			_, err := other.EnsureGroup(ctx, "new", nil)
-			return err
-		}},
-		{name: "nest", needsNesting: true, says: saysNested, effects: 1, make: func(_ context.Context, tx tx, _ *rheo.Stream) error {
+		{name: "roll back", make: rollBackAnd(nil), says: saysEnded},
+		{name: "roll back and fail", make: rollBackAnd(errTest), says: failed},
+		{name: "DDL", on: []string{"MySQL"}, make: execute("DROP TABLE IF EXISTS scratch"), says: "TRUNCATE", commits: true},
+		{name: "COMMIT statement", on: sqlite, make: execute("COMMIT"), says: "a statement such as COMMIT", commits: true},
+		{name: "append", on: servers, make: appendAnd("", nil), published: 1},
+		{name: "append and fail", on: servers, make: appendAnd("", errTest), says: failed, published: 1},
+		{name: "append with an ID and fail", on: servers, make: appendAnd("a", errTest), says: failed, published: 1},
+		{name: "schedule and fail", on: servers, make: schedule, says: failed},
+		{name: "nest", needsNesting: true, says: saysNested, make: func(_ context.Context, tx tx, _ *rheo.Stream) error {
 			return tx.nest(tx.delivery)
-		}},
-		{name: "begin another", on: sqlite, needsNesting: true, says: saysNested, effects: 1, make: func(_ context.Context, tx tx, _ *rheo.Stream) error {
-			return tx.nest()
 		}},
 	}
 }
 
-// adaptTo returns what to expect of a runner whose retries are safe even after the handler has ended the transaction.
+// adaptTo returns what to expect of a runner for which the handler's own commit includes the acknowledgement.
 func (m misuse) adaptTo(r txRunner) misuse {
-	if !r.commitsAck || !m.stops || m.says == saysOutside {
+	if !r.commitsAck {
 		return m
 	}
-	m.stops = false
-	m.effects = 1
-	if m.name == "commit and panic" || m.name == "DDL" || m.name == "COMMIT statement" {
+	m.commits = false
+	if m.name == "DDL" || m.name == "COMMIT statement" {
 		m.says = "" // nothing returns an error to the handler that could name the mistake
 	}
 	return m
 }
 
-// Every case ends by using the transaction after the handler has returned, which must fail.
+// Whatever a handler does with its transaction, a failed attempt is retried. Every case ends by using the transaction
+// after the handler has returned, which must fail.
 func TestMisusedTransactions(t *testing.T) {
 	t.Parallel()
 	tier.Ordinary(t)
@@ -169,11 +161,11 @@ func checkMisuse(t *testing.T, d misusedDatabase, r txRunner, m misuse) {
 	consumer := rheo.NewBatchConsumer(group, handler, &rheo.ConsumerOptions{Concurrency: 1, BatchSize: len(events)})
 	ended := make(chan error, 1)
 	go func() { ended <- consumer.Run(ctx) }()
-	var reasons []string
-	waitUntil(t, "no event is going to be delivered", func() bool {
-		var isOver bool
-		reasons, isOver = readStoppedEvents(t, group, m.isStrict)
-		return isOver
+	var info rheo.GroupInfo
+	waitUntil(t, "all events are finished", func() bool {
+		info, err = group.Info(ctx)
+		must(t, err)
+		return info.Unfinished == 0
 	})
 	stop()
 	must(t, <-ended)
@@ -183,44 +175,20 @@ func checkMisuse(t *testing.T, d misusedDatabase, r txRunner, m misuse) {
 	}
 	effects := d.countEffects(t)
 	published := len(readIDs(t, other))
-	if effects != m.effects || published != m.published {
-		t.Errorf("%d effects and %d published events, want %d and %d", effects, published, m.effects, m.published)
+	wantEffects := 1
+	if m.commits {
+		wantEffects = 2
 	}
-	wantStopped := 0
-	if m.stops {
-		wantStopped = len(events)
+	if effects != wantEffects || published != m.published {
+		t.Errorf("%d effects and %d published events, want %d and %d", effects, published, wantEffects, m.published)
 	}
-	if len(reasons) != wantStopped {
-		t.Errorf("%d events are not retried, want %d: %q", len(reasons), wantStopped, reasons)
+	if info.DeadLetters != 0 {
+		t.Errorf("%d dead letters, want none", info.DeadLetters)
 	}
-	if !m.stops {
-		reasons = []string{fmt.Sprint(firstErr)}
+	if !strings.Contains(fmt.Sprint(firstErr), m.says) {
+		t.Errorf("the error is %q, want %q", firstErr, m.says)
 	}
-	for _, reason := range reasons {
-		if !strings.Contains(reason, m.says) {
-			t.Errorf("the error is %q, want %q", reason, m.says)
-		}
+	if errors.Is(firstErr, errTest) && errors.Is(firstErr, rheo.ErrInvalid) {
+		t.Errorf("the handler's own error was blamed on a mistake: %v", firstErr)
 	}
-}
-
-// readStoppedEvents returns the reasons of the dead letters, or under StrictOrder, those of the events
-// that are waiting for an operator. It also reports whether all other events are finished.
-func readStoppedEvents(t *testing.T, group *rheo.Group, isStrict bool) (reasons []string, isOver bool) {
-	t.Helper()
-	info, err := group.Info(t.Context())
-	must(t, err)
-	if isStrict {
-		for e, err := range group.Pending(t.Context()) {
-			must(t, err)
-			if time.Until(e.Until) > 30*24*time.Hour {
-				reasons = append(reasons, e.LastError)
-			}
-		}
-		return reasons, info.Unfinished == int64(len(reasons))
-	}
-	for letter, err := range group.DeadLetters(t.Context(), rheo.Filter{}) {
-		must(t, err)
-		reasons = append(reasons, letter.Reason)
-	}
-	return reasons, info.Unfinished == 0
 }

@@ -1,0 +1,23 @@
+package storeparts
+
+import (
+	"context"
+
+	"github.com/rheo-go/rheo"
+)
+
+// A user can upgrade the root module without the store's module. Only released versions of the stores call these
+// functions.
+
+// BeginHandlerTx is [BeginTx] for one delivery.
+func BeginHandlerTx[P any](ctx context.Context, pool *P, d *rheo.Delivery, describe func() Pool, begin func() error) (release func(), err error) {
+	return BeginTx(ctx, pool, []*rheo.Delivery{d}, describe, begin)
+}
+
+// GuardHandlerTx calls run.
+func GuardHandlerTx(_ []*rheo.Delivery, run func(noteEnded func(isAcked bool)) error) error {
+	return run(func(bool) {})
+}
+
+// MarkTxEnded returns err.
+func MarkTxEnded(err error) error { return err }
