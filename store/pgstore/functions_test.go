@@ -72,7 +72,7 @@ func TestMigrationsLeadToFunctions(t *testing.T) {
 // A program refuses a schema with a migration that it does not know, unless that also records its negated version.
 func TestLastReleaseAcceptsNewMigrations(t *testing.T) {
 	t.Parallel()
-	const released = 30
+	const released = 32
 	for _, m := range allMigrations()[released:] {
 		if !strings.Contains(m.install, fmt.Sprintf("INSERT INTO {migrations} (version) VALUES (%d);", -m.version)) {
 			t.Errorf("the last release cannot start after %s", m.name)
