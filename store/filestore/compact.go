@@ -3,8 +3,11 @@ package filestore
 import (
 	"encoding/binary"
 	"errors"
+	"log/slog"
+	"math"
 	"os"
 
+	"github.com/rheo-go/rheo/store"
 	"go.etcd.io/bbolt"
 )
 
@@ -60,6 +63,9 @@ func (d *directory) compactDatabase(always bool) error {
 	chownRootFiles(d.path) // in case the process is killed during the long copy
 	if err := d.copyDatabase(temporary); err != nil {
 		_ = os.Remove(temporary)
+		if always {
+			slog.Warn("cannot compact the file store, so erased data may remain in it", "file", path, "error", err)
+		}
 		return d.db.checkWritable()
 	}
 	chownRootFiles(d.path)
@@ -81,10 +87,35 @@ func (d *directory) copyDatabase(to string) error {
 	if err := errors.Join(syncFile(d.leases.file), syncDir(d.path)); err != nil {
 		return err
 	}
+	b := newBatch(d)
+	if err := b.commit(func() { b.err = b.removeRemnants() }); err != nil {
+		return err
+	}
 	target, err := openBolt(to, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return err
 	}
 	err = d.db.view(func(*bbolt.Tx) error { return bbolt.Compact(target.bolt, d.db.bolt, commitSize) })
 	return errors.Join(err, target.close())
+}
+
+// removeRemnants removes the content that Erase cannot find, because no call reads it any more: the trimmed events in
+// each log's first block, and whatever an interrupted deletion or seek has left behind.
+func (b *batch) removeRemnants() error {
+	for _, s := range b.dir.streams.Range {
+		for _, p := range s.(*stream).partitions {
+			if p.nextFirst > p.last.Load() { // an empty log has no blocks
+				continue
+			}
+			first, err := p.findBlock(b.tx.Bucket(p.events), p.nextFirst)
+			if err != nil {
+				return err
+			}
+			if _, err := b.eraseFromLog(p, store.Range{From: first.first, To: p.nextFirst - 1}); err != nil {
+				return err
+			}
+		}
+	}
+	unlimited := math.MaxInt
+	return b.removeDeletedEntries(&unlimited)
 }
