@@ -213,7 +213,7 @@ func (m *mongoStore) indexError(ctx context.Context, index Index, err error) err
 		return fmt.Errorf("%w: two documents in %q have the same stream, partition and first sequence, because the unique index was missing; "+
 			"docs/reference/mongo.md says how to find them: %w", rheo.ErrRefused, index.Collection, err)
 	case server.HasErrorCode(codeIndexOptionsConflict), server.HasErrorCode(codeIndexKeysConflict):
-		return fmt.Errorf("%w: %q has a different index with the name %q or on the same fields; drop it and call EnsureSchema again: %w",
+		return fmt.Errorf("%w: %q has a different index with the name %q or on the same fields; drop it, so that Rheo can create its own: %w",
 			rheo.ErrRefused, index.Collection, index.Name, err)
 	}
 	return m.writeError(ctx, err)

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -53,7 +55,16 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 // If a long transaction is using a table or view that has to change, EnsureSchema logs a message and retries later,
 // without blocking other transactions. Finally, it repairs or logs any defects that [Store.Inspect] finds.
 func (s *Store) EnsureSchema(ctx context.Context) error {
-	m := s.mysql
+	err := s.mysql.ensureSchema(ctx)
+	if code := errorCode(err); code == codeNoTable || code == codeNoColumn { // serverError would advise a migration
+		server, _ := errors.AsType[*mysql.MySQLError](err)
+		return fmt.Errorf("%w: the schema is not as Rheo left it; restore what was dropped or renamed, or choose another prefix "+
+			"if the tables belong to another program: %w", rheo.ErrRefused, server)
+	}
+	return err
+}
+
+func (m *mysqlStore) ensureSchema(ctx context.Context) error {
 	if err := m.settings.Run(ctx); err != nil {
 		return err
 	}

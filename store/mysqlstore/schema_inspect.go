@@ -48,7 +48,7 @@ func describeBadView(view string) store.Defect {
 	return store.Defect{
 		Severity: store.SeverityWarning,
 		Text:     "The view " + view + " is missing, or reads the tables of another store.",
-		Remedy:   "To repair it, call EnsureSchema or run rheo migrate, with a user that may create views and the newest Rheo that uses them.",
+		Remedy:   "The repair needs a user that may create views, and EnsureSchema or rheo migrate from the newest Rheo that uses them.",
 	}
 }
 

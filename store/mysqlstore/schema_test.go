@@ -3,6 +3,7 @@ package mysqlstore_test
 import (
 	"database/sql"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -70,6 +71,18 @@ func TestUnusableDatabases(t *testing.T) {
 	noError(t, ensureSchema(db, "")) // on a new connection
 	noError(t, db.Close())
 	checkError(t, ensureSchema(db, ""), rheo.ErrClosed, "your pool is closed")
+}
+
+// Other calls blame a missing schema for this error, and advise a migration.
+func TestEnsureSchemaDoesNotAdviseItself(t *testing.T) {
+	db := openPool(t, newDatabase(t))
+	execSQL(t, db, "CREATE TABLE rheo_migrations (name text)")
+	s := mysqlstore.New(db, nil)
+	err := errors.Join(s.EnsureSchema(t.Context()), s.Close())
+	checkError(t, err, rheo.ErrRefused, "another prefix")
+	if said := fmt.Sprint(err); strings.Contains(said, "EnsureSchema") || strings.Contains(said, "rheo migrate") {
+		t.Errorf("EnsureSchema advises itself: %v", err)
+	}
 }
 
 func TestViews(t *testing.T) {

@@ -130,37 +130,37 @@ func (n names) createMigrationsTable() string {
 //
 // If a dump or another long transaction is using a table that has to change, EnsureSchema logs a message and waits,
 // without blocking other transactions. Finally, it repairs or logs any defects that [Store.Inspect] finds.
-func (s *Store) EnsureSchema(ctx context.Context) error { return s.store.ensureSchema(ctx) }
+func (s *Store) EnsureSchema(ctx context.Context) error {
+	hasMigrated, err := s.store.ensureSchema(ctx)
+	err = explainSchemaError(err)
+	if err != nil && hasMigrated && !errors.Is(err, rheo.ErrAmbiguous) {
+		return fmt.Errorf("%w: some migrations were applied, but a later step failed: %w", rheo.ErrAmbiguous, err)
+	}
+	return err
+}
 
-func (p *pgStore) ensureSchema(ctx context.Context) error {
+func (p *pgStore) ensureSchema(ctx context.Context) (hasMigrated bool, err error) {
 	if err := p.begin(ctx); err != nil {
-		return err
+		return false, err
 	}
 	if err := p.settings.Run(ctx); err != nil {
-		return err
+		return false, err
 	}
 	state, err := p.readSchemaState(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
-	for i, plans := range p.planMigrations(state) {
-		err := p.changeSchema(ctx, plans...)
-		if err != nil && i > 0 && !errors.Is(err, rheo.ErrAmbiguous) {
-			return fmt.Errorf("%w: only some migrations were applied; call EnsureSchema again: %w", rheo.ErrAmbiguous, err)
+	for _, plans := range p.planMigrations(state) {
+		if err := p.changeSchema(ctx, plans...); err != nil {
+			return hasMigrated, err
 		}
-		if err != nil {
-			return err
-		}
+		hasMigrated = true
 	}
-	err = p.repairSchema(ctx)
-	if err == nil {
-		p.logDueSwitch(ctx)
-		err = p.ensurePayloadIndex(ctx)
+	if err := p.repairSchema(ctx); err != nil {
+		return hasMigrated, err
 	}
-	if err != nil && len(state.missing) > 0 && !errors.Is(err, rheo.ErrAmbiguous) {
-		return fmt.Errorf("%w: the schema was migrated, but not checked; call EnsureSchema again: %w", rheo.ErrAmbiguous, err)
-	}
-	return err
+	p.logDueSwitch(ctx)
+	return hasMigrated, p.ensurePayloadIndex(ctx)
 }
 
 // planMigrations returns one plan for each transaction of each missing migration.

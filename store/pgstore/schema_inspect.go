@@ -178,7 +178,7 @@ func (p *pgStore) repairDefect(ctx context.Context, d defect) (isRepaired bool, 
 }
 
 func repairable(severity store.Severity, text string, repair ...string) defect {
-	const remedy = "To repair it, call EnsureSchema or run rheo migrate, with the role that owns the tables and the newest Rheo that uses them."
+	const remedy = "The repair needs the role that owns the tables, and EnsureSchema or rheo migrate from the newest Rheo that uses them."
 	return defect{Defect: store.Defect{Severity: severity, Text: text, Remedy: remedy}, repair: repair}
 }
 
@@ -205,7 +205,7 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 		return d
 	case "missing":
 		return unrepairable(problem, "The schema of Rheo's tables lacks "+r.Object+".",
-			"Move whatever is in another schema, or restore it from a dump. Then run rheo migrate.", r.Detail)
+			"Move whatever is in another schema, or restore it from a dump.", r.Detail)
 	case "later in the path":
 		return unrepairable(warning,
 			"The search_path begins with "+r.Detail+", but leads to the store in the schema "+r.Object+", which others may use, too.",

@@ -126,7 +126,7 @@ func TestEnsureSchemaRepairs(t *testing.T) {
 		runSQL(t, d.url, damage)
 		checkContains(t, "Inspect after "+damage, d.inspect(t), text)
 		log, err := startProgram(t, roleURL, "")
-		if err != nil || !strings.Contains(log, text) || !strings.Contains(log, "rheo migrate") {
+		if err != nil || !strings.Contains(log, text) || !strings.Contains(log, "rheo migrate") || strings.Contains(log, "run rheo migrate") {
 			t.Errorf("after %s, a role that owns nothing gets %v, and logs:\n%s", damage, err, log)
 		}
 		log, err = startProgram(t, d.url, "")
@@ -164,7 +164,7 @@ func TestEnsureSchemaNamesWhatItCannotRepair(t *testing.T) {
 			url = roleURL // it does not apply to the owner
 		}
 		log, err := startProgram(t, url, "")
-		if err != nil || !strings.Contains(log, c.text) || strings.Contains(log, "repaired") {
+		if err != nil || !strings.Contains(log, c.text) || strings.Contains(log, "repaired") || strings.Contains(log, "rheo migrate") {
 			t.Errorf("after %s: %v, and the log:\n%s", c.damage, err, log)
 		}
 		if c.undo == "" {

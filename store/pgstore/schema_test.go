@@ -221,6 +221,32 @@ func TestUnusableDatabases(t *testing.T) {
 	}
 }
 
+// Other calls blame a missing schema for these errors, and advise a migration.
+func TestEnsureSchemaDoesNotAdviseItself(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	check := func(url string, kind error, text string) {
+		t.Helper()
+		_, err := startProgram(t, url, "")
+		checkError(t, "EnsureSchema", err, kind, text)
+		if said := fmt.Sprint(err); strings.Contains(said, "EnsureSchema") || strings.Contains(said, "rheo migrate") {
+			t.Errorf("EnsureSchema advises itself: %v", err)
+		}
+	}
+	url := testservers.Postgres(t).Database(t)
+	role := fmt.Sprint("outsider_", prefixes.Add(1))
+	runSQL(t, url, "CREATE ROLE "+role+" LOGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC")
+	check(strings.Replace(url, "postgres@", role+"@", 1), rheo.ErrRefused, "USAGE")
+
+	runSQL(t, url, "CREATE TABLE rheo_migrations (name text)")
+	check(url, rheo.ErrRefused, "another prefix")
+
+	runSQL(t, url, "DROP TABLE rheo_migrations")
+	applyMigrations(t, url, pgstore.Options{}, 1)
+	runSQL(t, url, "ALTER TABLE rheo_events RENAME payload TO body") // migration 2 succeeds, and migration 3 fails
+	check(url, rheo.ErrAmbiguous, "payload")
+}
+
 func TestInvalidOptions(t *testing.T) {
 	t.Parallel()
 	pool := newPool(t, "postgres://nobody@127.0.0.1:1/none", nil)
