@@ -246,13 +246,13 @@ func TestStoreLaterInThePath(t *testing.T) {
 
 // Logical replication copies the marks and the pending events, but not the sequence. No program starts again after the move.
 func TestCopiedMarkHidesNoEvents(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, left := range []int{0, 1200} {
-		d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+		d := newDatabaseForMarks(t, testservers.Postgres(t))
 		orders := d.createStream(t, "orders", 1)
 		for range 3 {
-			d.addPending(t, "orders", 2000)
-			d.ids(t, "orders", 0)
+			d.moveBurst(t)
 		}
 		d.addPending(t, "orders", left)
 		runSQL(t, d.url, `WITH old AS (DELETE FROM rheo_moved RETURNING *) INSERT INTO rheo_moved SELECT * FROM old;

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -68,10 +69,29 @@ func (d *database) measureStep(t *testing.T, stream string) cost {
 	return cost{(plan.Hit + plan.Read) / events, rows / events}
 }
 
+// newDatabaseForMarks is for tests that need the low-water mark of the moved table to rise. In copies of the template,
+// the pending table has the same OID, so raise_moved would mistake other tests' transactions for late commits.
+func newDatabaseForMarks(t *testing.T, server *testservers.Cluster) *database {
+	t.Helper()
+	return openDatabase(t, server.Database(t), pgstore.Options{WithoutNotify: true}, nil)
+}
+
+// moveBurst moves 2,000 events of the stream "orders" in several steps, and fails if the mark doesn't rise.
+func (d *database) moveBurst(t *testing.T) {
+	t.Helper()
+	const readMark = "SELECT coalesce(max(through), 0) FROM rheo_moved"
+	before := d.queryNumber(t, readMark)
+	d.addPending(t, "orders", 2000)
+	d.ids(t, "orders", 0)
+	if d.queryNumber(t, readMark) <= before {
+		t.Fatalf("the mark has stayed at %d, so it could not have hidden an event", before)
+	}
+}
+
 func TestMovingAnEventCostsTheSame(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	d := newDatabaseForMarks(t, testservers.Postgres(t))
 	runSQL(t, d.url, "ALTER TABLE rheo_events SET (autovacuum_enabled = false); ALTER TABLE rheo_pending SET (autovacuum_enabled = false)")
 	var usual cost
 	check := func(what, stream string, backlog int) {
@@ -116,30 +136,40 @@ func TestMovingAnEventCostsTheSame(t *testing.T) {
 }
 
 // A search for pending events begins after those that were moved. It must not begin after an event that is committed late.
+// raise_moved takes a shortcut unless an older transaction is open anywhere in the server, so the test needs its own.
 func TestLateCommitIsFound(t *testing.T) {
 	t.Parallel()
-	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	d := newDatabaseForMarks(t, testservers.OwnPostgres(t))
 	orders := d.createStream(t, "orders", 1)
-	moveBurst := func() {
+	checkEnd := func(want ...string) {
+		t.Helper()
+		ids := d.ids(t, "orders", 0)
+		checkIDs(t, "the end of the log", ids[len(ids)-len(want):], want...)
+	}
+	commitLate := func(late pgx.Tx, id string) {
+		t.Helper()
+		d.mustAppendTx(t, late, 0, id)
 		d.addPending(t, "orders", 2000)
 		d.ids(t, "orders", 0)
+		commit(t, late)
+		failOn(t, errorOf(orders.Append(t.Context(), rheo.Event{ID: "after " + id})))
+		checkEnd(id, "after "+id)
 	}
-	moveBurst()
-	late := begin(t, d.pool)
-	d.mustAppendTx(t, late, 0, "late")
-	moveBurst()
-	commit(t, late)
-	if _, err := orders.Append(t.Context(), rheo.Event{ID: "next"}); err != nil {
-		t.Fatal(err)
-	}
-	checkIDs(t, "the end of the log", d.ids(t, "orders", 0)[4000:], "late", "next")
+	d.moveBurst(t)
+	commitLate(begin(t, d.pool), "younger than the mark")
+
+	old := begin(t, d.pool)
+	defer func() { _ = old.Rollback(t.Context()) }()
+	queryValue[string](t, old, "SELECT pg_current_xact_id()::text")
+	d.moveBurst(t)
+	commitLate(begin(t, d.pool), "beside an older transaction")
+	d.moveBurst(t)
+	commitLate(old, "older than the mark")
 
 	runSQL(t, d.url, "SELECT setval('rheo_pending_serial_seq', 1)") // as on a logical replica
 	d.commitEvents(t, orders, rheo.Event{ID: "after the move"})
-	if err := d.store.KeepAlive(t.Context(), []store.GroupName{{Stream: "orders", Group: "g"}}); err != nil {
-		t.Fatal(err)
-	}
-	checkIDs(t, "the end of the log", d.ids(t, "orders", 0)[4002:], "after the move")
+	failOn(t, d.store.KeepAlive(t.Context(), []store.GroupName{{Stream: "orders", Group: "g"}}))
+	checkEnd("after the move")
 }
 
 // A consumer's first calls make one step each. They neither move a whole backlog nor wait for another process that does.
