@@ -70,7 +70,7 @@ func chooseDialector(address string) (gorm.Dialector, error) {
 		if err != nil {
 			return nil, errors.New("cannot parse --database; write mysql://USER:PASSWORD@HOST:PORT/DATABASE") // err would show the password
 		}
-		const defaults = "parseTime=true&interpolateParams=true&wait_timeout=30&timeout=5s&readTimeout=30s"
+		const defaults = "parseTime=true&wait_timeout=30&timeout=5s&readTimeout=30s"
 		password, _ := u.User.Password()
 		return mysql.Open(fmt.Sprintf("%s:%s@tcp(%s)%s?%s&%s", u.User.Username(), password, u.Host, u.Path, defaults, u.RawQuery)), nil
 	}

@@ -16,7 +16,7 @@ import (
 func TestGuide(t *testing.T) {
 	ctx, dsn := t.Context(), newDatabase(t)+"?wait_timeout=30&timeout=5s&readTimeout=10s"
 
-	db, err := sql.Open("mysql", dsn) // "app:secret@tcp(localhost)/shop?interpolateParams=true&wait_timeout=30&timeout=5s&readTimeout=10s"
+	db, err := sql.Open("mysql", dsn) // "app:secret@tcp(localhost)/shop?wait_timeout=30&timeout=5s&readTimeout=10s"
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -20,7 +20,7 @@ type Order struct {
 
 // Save an order together with its event, and then write its invoice exactly once.
 // To run this program, set MYSQL_DSN to a scratch database, such as
-// "app:secret@tcp(localhost)/shop?interpolateParams=true&wait_timeout=30&timeout=5s&readTimeout=10s".
+// "app:secret@tcp(localhost)/shop?wait_timeout=30&timeout=5s&readTimeout=10s".
 func Example() {
 	ctx := context.Background()
 	db, err := sql.Open("mysql", os.Getenv("MYSQL_DSN")) // importing mysqlstore registers the driver

@@ -10,7 +10,7 @@
 //
 // Then create a store from your pool, and let it create or upgrade its tables:
 //
-//	db, err := sql.Open("mysql", "app:secret@tcp(localhost)/shop?interpolateParams=true&wait_timeout=30&timeout=5s&readTimeout=10s")
+//	db, err := sql.Open("mysql", "app:secret@tcp(localhost)/shop?wait_timeout=30&timeout=5s&readTimeout=10s")
 //	...
 //	defer db.Close()
 //	db.SetMaxOpenConns(20)
@@ -23,7 +23,7 @@
 //	client := rheo.New(store, nil)
 //
 // Set wait_timeout as shown, because by default the server keeps the locks of a frozen or disconnected client for
-// hours. The interpolateParams setting saves a round trip in each statement that carries keys or payloads.
+// hours.
 //
 // To create the tables with your own migration tool, see [Migrations].
 //
