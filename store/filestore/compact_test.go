@@ -101,6 +101,7 @@ func TestNothingErasedIsLeftAfterRandomSteps(t *testing.T) {
 	t.Parallel()
 	for run := range uint64(tier.Size(6, 60)) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
+			t.Parallel()
 			random := rand.New(rand.NewPCG(tier.Seed(t), run))
 			s := openStore(t, t.TempDir(), storetest.NewClock())
 			s.must(s.EnsureStream(t.Context(), "s", rheo.StreamConfig{Partitions: 1, IndexKeys: run%2 == 0}))

@@ -56,8 +56,8 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 // without blocking other transactions. Finally, it repairs or logs any defects that [Store.Inspect] finds.
 func (s *Store) EnsureSchema(ctx context.Context) error {
 	err := s.mysql.ensureSchema(ctx)
-	if code := errorCode(err); code == codeNoTable || code == codeNoColumn { // serverError would advise a migration
-		server, _ := errors.AsType[*mysql.MySQLError](err)
+	var server *mysql.MySQLError
+	if errors.As(err, &server) && (server.Number == codeNoTable || server.Number == codeNoColumn) { // serverError advises a migration
 		return fmt.Errorf("%w: the schema is not as Rheo left it; restore what was dropped or renamed, or choose another prefix "+
 			"if the tables belong to another program: %w", rheo.ErrRefused, server)
 	}
