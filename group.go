@@ -96,10 +96,10 @@ type GroupConfig struct {
 	// from reverting a deploy or an operator's change. A call with revision 0 always applies its settings, and leaves
 	// the stored revision unchanged. Default: 0.
 	//
-	// The filter is an exception, so that a group does not skip events if you forget to increase Revision or roll back:
-	// a call adds its Filter.Types to the stored ones whatever its revision, and at the same revision, any wider filter
-	// replaces the stored one. The exception does not apply if the stored filter was set by a call without a revision.
-	// If the group has never had a revision, a call keeps the stored types that other running processes ask for.
+	// The filter is an exception, so that a group does not skip events if you forget to increase Revision: a call with
+	// the stored revision adds its Filter.Types to the stored ones, and any wider filter replaces the stored one. The
+	// exception does not apply if the stored filter was set by a call without a revision. If the group has never had a
+	// revision, a call that returns to an earlier list of types keeps the others while running processes ask for them.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -274,11 +274,15 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		c.MaxAttempts = -1 // stores and older releases ignore StrictOrder, but obey MaxAttempts
 	}
 	own := c.Filter
+	var types *ownTypes
+	var before *GroupInfo
 	start := c.Start
 	if start != Beginning || !c.Filter.isEmpty() {
 		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
 			start = Beginning // an existing group ignores Start, so skip resolving it
-			if err := g.keepTypesOfPeers(ctx, &info.Config, &c); err != nil {
+			before = &info
+			types = g.newOwnTypes(&info, &c)
+			if err := g.keepTypesOfPeers(ctx, types, &info, &c); err != nil {
 				return err
 			}
 			if err := g.noteWantedFilter(ctx, &info, &c); err != nil {
@@ -298,11 +302,8 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		return err
 	}
 	// Remember the filter first, because running consumers receive the additional events as soon as it is stored.
-	g.rememberFilter(&own)
-	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
-		ctx = changes.WithRole(ctx, g.stream.client.role)
-		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, c, after)
-	})
+	g.rememberFilter(&own, types)
+	result, err := g.storeConfig(ctx, &c, after, before)
 	if result == nil {
 		return err
 	}
@@ -311,8 +312,6 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	if result.IsNew {
 		g.logCreation(ctx, start, &stream, after)
-	} else {
-		err = g.noteFilterChange(ctx, &result.Before.Filter, &result.After.Filter)
 	}
 	hidesEvents := !result.After.Filter.covers(&c.Filter)
 	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
@@ -322,6 +321,24 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	// Apply a changed RatePerKey even if err is set, because a retried call would no longer see the change.
 	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), err)
+}
+
+// storeConfig calls the store's EnsureGroup, and records and logs what the call changed. A new group starts after the
+// given sequence numbers. before is a recent description of the group, or nil. The result is nil if the changes are
+// unknown, and may come with an error.
+func (g *Group) storeConfig(ctx context.Context, c *GroupConfig, after []int64, before *GroupInfo) (*changes.Result[GroupConfig], error) {
+	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
+		ctx = changes.WithRole(ctx, g.stream.client.role)
+		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, *c, after)
+	})
+	if result == nil || result.IsNew {
+		return result, err
+	}
+	err = g.noteFilterChange(ctx, &result.Before.Filter, &result.After.Filter)
+	if before != nil {
+		g.warnOfLostTypes(ctx, before, &result.After.Filter)
+	}
+	return result, err
 }
 
 // changeConfig runs call and logs the settings that it changed.

@@ -1,12 +1,10 @@
 package rheo
 
 import (
-	"context"
 	"encoding/json"
 	"slices"
 	"sync"
 
-	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -16,20 +14,24 @@ import (
 
 // ownFilters holds the filter that the client last requested for each group.
 type ownFilters struct {
-	byGroup sync.Map // store.GroupName → ownFilter
+	byGroup sync.Map // store.GroupName → *ownFilter
 }
 
 type ownFilter struct {
 	where   []store.Predicate
-	encoded string // the Filter as JSON, for the heartbeat
+	encoded string    // the Filter as JSON, for the heartbeat
+	types   *ownTypes // nil unless the filter follows the running processes
 }
 
-// find returns the zero value if the program has not set a filter.
-func (f *ownFilters) find(name store.GroupName) ownFilter {
-	found, _ := f.byGroup.Load(name)
-	filter, _ := found.(ownFilter)
-	return filter
+// find returns an empty filter if the program has not set one.
+func (f *ownFilters) find(name store.GroupName) *ownFilter {
+	if found, ok := f.byGroup.Load(name); ok {
+		return found.(*ownFilter)
+	}
+	return &noOwnFilter
 }
+
+var noOwnFilter ownFilter
 
 func (f *ownFilters) forgetGroup(name store.GroupName) { f.byGroup.Delete(name) }
 
@@ -43,11 +45,11 @@ func (f *ownFilters) forgetStream(stream string) {
 
 // rememberFilter records the validated filter from an EnsureGroup call. As in the store, an empty filter changes
 // nothing.
-func (g *Group) rememberFilter(filter *Filter) {
+func (g *Group) rememberFilter(filter *Filter, types *ownTypes) {
 	where, _ := filter.parse()
 	if len(where) > 0 {
 		g.ownFilter = &where
-		g.stream.client.ownFilters.byGroup.Store(g.storeName(), ownFilter{where: where, encoded: string(JSON(filter))})
+		g.stream.client.ownFilters.byGroup.Store(g.storeName(), &ownFilter{where: where, encoded: string(JSON(filter)), types: types})
 	}
 }
 
@@ -90,28 +92,4 @@ func decodeFilter(encoded string) *Filter {
 		return nil
 	}
 	return &filter
-}
-
-// keepTypesOfPeers adds to wanted the stored types that other running processes ask for. It applies only to a group
-// that has never had a Revision, where nothing else stops an old process that restarts from removing a new type.
-func (g *Group) keepTypesOfPeers(ctx context.Context, stored, wanted *GroupConfig) error {
-	client := g.stream.client
-	isRemoved := func(name string) bool { return !slices.Contains(wanted.Filter.Types, name) }
-	removesTypes := len(wanted.Filter.Types) > 0 && slices.ContainsFunc(stored.Filter.Types, isRemoved)
-	if !removesTypes || stored.Revision > 0 || wanted.Revision > 0 || client.role == changes.Operator {
-		return nil
-	}
-	peers, err := client.heartbeats.ReadPeers(ctx, g.storeName())
-	if err != nil && !lacksHeartbeats(err) {
-		return err
-	}
-	for _, peer := range peers[g.storeName()] {
-		filter := decodeFilter(peer.Filter)
-		for _, name := range stored.Filter.Types {
-			if filter != nil && slices.Contains(filter.Types, name) && isRemoved(name) {
-				wanted.Filter.Types = append(slices.Clip(wanted.Filter.Types), name)
-			}
-		}
-	}
-	return nil
 }

@@ -81,6 +81,9 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 	if errors.As(result, &outcome) && !errors.Is(refused.err, outcome) {
 		return result
 	}
+	if errors.Is(result, errUnwanted) && client.ownFilters.find(run.Name).types.noteEvent(l.Event.Type) {
+		return run.HandOver(result, client.refusals.chooseDelay())
+	}
 	mayHandle := func(p heartbeat.Process) bool { return p.MayHandle(refused.Refusal, l.Event.Partition) }
 	peers, err := client.heartbeats.ListPeers(ctx, run.Name)
 	isLastAttempt := outcome != nil || run.MaxAttempts() > 0 && l.Event.Attempt >= run.MaxAttempts()

@@ -54,7 +54,7 @@ func (s *traceShop) expectState(group *rheo.Group, e rheo.Event, want rheo.State
 
 func TestStateAfterInterruptedFilterChange(t *testing.T) {
 	t.Parallel()
-	for _, revision := range []int{0, 1, 2, 3} {
+	for _, revision := range []int{0, 2, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTraceShop(t)
 			config := &rheo.GroupConfig{Revision: 2, Filter: withTypes("a"), RatePerKey: rheo.Rate{Events: 1, Per: time.Second}}

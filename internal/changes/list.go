@@ -51,6 +51,13 @@ func listFields[C any](before, after C, counts func(after reflect.Value) bool) [
 	return list
 }
 
+// UniteTypes returns a new, sorted list of the event types that are in any of the lists.
+func UniteTypes(lists ...[]string) []string {
+	types := slices.Concat(lists...)
+	slices.Sort(types)
+	return slices.Compact(types)
+}
+
 // formatValue shows both 0 and -1 as "none", since both mean that a limit is not set.
 func formatValue(value reflect.Value) string {
 	const none = "none"

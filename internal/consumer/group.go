@@ -19,7 +19,7 @@ import (
 //
 //	awaitConfig     before the first fetch
 //	refreshGroup    once a minute
-//	refreshFilter   if a fetched event shows that the filter has changed (unwanted.go)
+//	refreshFilter   if the program's filter excludes a fetched event (unwanted.go)
 //	followOrdering  after each nonempty fetch, to preserve the order (TestConsumersFollowSetOrdering)
 //
 // Other goroutines read the copy without a lock, so always replace it instead of modifying it.
@@ -38,6 +38,8 @@ type groupState struct {
 
 	partitions []int        // empty means all; only a drain changes this after the start
 	blocked    map[int]bool // partitions that were blocked when the group was last read
+
+	filterReadAt time.Time // of the last successful refreshFilter
 }
 
 // awaitConfig reads the group's configuration, retrying while the store is unreachable. It also returns nil if the run
@@ -134,6 +136,7 @@ func (r *Run) refreshFilter(ctx context.Context) error {
 		return err
 	}
 	config := *r.config.Load()
+	r.filterReadAt = time.Now()
 	config.Filter = info.Config.Filter
 	r.config.Store(&config)
 	return nil

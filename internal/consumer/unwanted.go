@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Suppose that a canary adds refunds to a group's filter. The store then also leases refunds to the old version, whose
@@ -16,6 +17,9 @@ import (
 //
 // The fetch loop refuses an unwanted event without calling the handler, and rheo's refusal.go decides its outcome. A
 // refusal says nothing about the services behind the handler, so neither the circuit breaker nor the limiter sees it.
+//
+// A store applies a new filter only to events that the group has not reached. If the stored filter excludes an unwanted
+// event too, a deploy has removed its type, so the loop skips the event instead of letting it block its key.
 
 // refuseUnwanted removes unwanted events from the batches, along with the events ordered behind them.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {
@@ -36,7 +40,7 @@ func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wan
 			r.leases.ReleaseLater(batch[0], time.Second)
 			r.leases.ReleaseUnstarted(batch[1:])
 		default:
-			r.refuseEvent(ctx, batch[0])
+			r.settleUnwanted(ctx, batch[0])
 			r.leases.ReleaseUnstarted(batch[1:])
 		}
 	}
@@ -46,9 +50,10 @@ func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wan
 // findUnwanted returns the foreign events that no operator has asked for. If it also returns an error, the result is
 // based on an outdated filter.
 func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwanted map[*lease.Lease]bool, err error) {
+	const maxFilterAge = 2 * time.Second
 	stored := r.config.Load().Filter
 	showsNewFilter := func(l *lease.Lease) bool { return !r.Group.Selects(stored.Where, l) }
-	if slices.ContainsFunc(foreign, showsNewFilter) {
+	if slices.ContainsFunc(foreign, showsNewFilter) || time.Since(r.filterReadAt) > maxFilterAge {
 		err = r.refreshFilter(ctx)
 		stored = r.config.Load().Filter
 	}
@@ -59,10 +64,17 @@ func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwante
 	return unwanted, err
 }
 
-// refuseEvent settles an unwanted event. Like a handler's result, the refusal counts in the heartbeat and in a drain's
-// result.
-func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
+// settleUnwanted skips or refuses an unwanted event. Like a handler's result, a refusal counts in the heartbeat and in
+// a drain's result.
+func (r *Run) settleUnwanted(ctx context.Context, l *lease.Lease) {
 	if !l.BeginWork(nil) || !l.DecideOutcome() { // lost or released in the meantime
+		return
+	}
+	if !r.Group.Selects(r.config.Load().Filter.Where, l) {
+		r.report.warnOfSkipped(ctx, l)
+		skip := []lease.Settlement{{Lease: l, Decision: lease.Decision{Outcome: store.Acknowledge}}}
+		r.drain.noteDecisions(skip)
+		r.leases.Submit(skip...)
 		return
 	}
 	l.BlockLater()

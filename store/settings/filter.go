@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// Suppose that a deploy adds a handler, so the program's filter gains a type. If nobody raised the revision, or if the
-// deploy is a rollback to a lower one, the stored filter would skip every event of that type. Since a wider filter
-// loses nothing, a program adds its types to the stored ones whatever its revision, and it takes a higher revision to
-// remove one. The result is the same in whichever order processes with the same revision start.
+// Suppose that a deploy adds a handler, so the program's filter gains a type. If nobody raised the revision, the stored
+// filter would skip every event of that type. Since a wider filter loses nothing, a program with the stored revision adds
+// its types to the stored ones, in whichever order its processes start. A lower revision changes nothing, because an old
+// process that restarts would otherwise bring back a type that the deploy has removed.
 //
 // However, an operator may have narrowed the filter on purpose, and a restart must not undo that. A filter that was set
 // by a call without a revision is therefore pinned, until a call with a higher revision sets a filter.
@@ -27,21 +28,18 @@ type FilterOrigin struct {
 
 func hasFilter(c *rheo.GroupConfig) bool { return !reflect.ValueOf(c.Filter).IsZero() }
 
-// widenFilter returns the group's filter after a call whose revision is too low for its settings to be applied. If the
-// result still excludes events that the caller asks for, the diagnosis reports the conflict.
+// widenFilter returns the group's filter after a call with the stored revision. If the result still excludes events
+// that the caller asks for, the diagnosis reports the conflict.
 func (g Group) widenFilter(wanted *rheo.GroupConfig) rheo.Filter {
 	stored := g.Filter
 	if !hasFilter(wanted) || g.isPinned() || covers(stored, wanted.Filter) {
 		return stored
 	}
-	lacksOnlyTypes := covers(withoutTypes(stored), withoutTypes(wanted.Filter))
-	if covers(wanted.Filter, stored) && (lacksOnlyTypes || wanted.Revision == g.Revision) {
+	if covers(wanted.Filter, stored) {
 		return wanted.Filter
 	}
-	if lacksOnlyTypes && len(wanted.Filter.Types) > 0 {
-		stored.Types = slices.Concat(stored.Types, wanted.Filter.Types)
-		slices.Sort(stored.Types)
-		stored.Types = slices.Compact(stored.Types)
+	if covers(withoutTypes(stored), withoutTypes(wanted.Filter)) && len(wanted.Filter.Types) > 0 {
+		stored.Types = changes.UniteTypes(stored.Types, wanted.Filter.Types)
 	}
 	return stored
 }

@@ -37,9 +37,10 @@ func TestWhichFiltersAreUnited(t *testing.T) {
 		revision       int
 		want           string
 	}{
-		{`{"keys":["k"],"types":["a"]}`, `{"keys":["k"],"types":["b"]}`, 1, `{"keys":["k"],"types":["a","b"]}`},
+		{`{"keys":["k"],"types":["a"]}`, `{"keys":["k"],"types":["b"]}`, 2, `{"keys":["k"],"types":["a","b"]}`},
+		{`{"types":["a"]}`, `{"types":["a","b"]}`, 1, `{"types":["a"]}`},
 		{`{"types":["a"]}`, `{"keys":["k"],"types":["b"]}`, 2, `{"types":["a","b"]}`},
-		{`{"types":["a"]}`, all, 1, all},
+		{`{"types":["a"]}`, all, 2, all},
 		{all, `{"types":["a"]}`, 2, all},
 		{`{"keys":["k"]}`, `{"keys":["k","l"]}`, 2, `{"keys":["k","l"]}`},
 		{`{"keys":["k"]}`, `{"keys":["k","l"]}`, 1, `{"keys":["k"]}`},

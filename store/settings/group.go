@@ -86,7 +86,7 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		if err != nil {
 			return Group{}, err
 		}
-		if wanted.Revision > 0 && wanted.Revision <= g.Revision {
+		if wanted.Revision > 0 && wanted.Revision == g.Revision {
 			config.Filter = g.widenFilter(&wanted)
 		}
 		return g.withConfig(ctx, config, &wanted)
@@ -126,6 +126,7 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 	}
 	change := describeChange(trace, g.GroupConfig, config)
 	g.FilterOrigin = g.originAfter(&config, wanted, change)
+	g.History.EarlierTypes = g.earlierTypesAfter(&config)
 	g.LastChange = change
 	g.GroupConfig = config
 	return g.encode()

@@ -209,8 +209,8 @@ func widerFilterApplies(s *subject) {
 	step("another such deploy", "a b c", 1, "a b c")
 	step("a filter that does not cover the stored one", "a d", 1, "a b c d")
 	step("a higher revision", "a b", 2, "a b")
-	step("a rollback to a lower revision", "a c", 1, "a b c")
-	step("a restart at the higher revision", "a b", 2, "a b c")
+	step("a restart of a process with a lower revision", "a c", 1, "a b")
+	step("a restart at the higher revision", "a b", 2, "a b")
 	step("an operator", "a", 0, "a")
 	step("a restart", "a b", 2, "a")
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 7})
@@ -228,7 +228,7 @@ func typesAreUnited(s *subject) {
 	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"a"}}, Revision: 2})
 	added := strings.Fields("b c d e")
 	s.runTogether(len(added), func(i int) error {
-		config := &rheo.GroupConfig{Filter: rheo.Filter{Types: added[i : i+1]}, Revision: 1 + i%2}
+		config := &rheo.GroupConfig{Filter: rheo.Filter{Types: added[i : i+1]}, Revision: 2}
 		_, err := newClient(s.store).Stream(s.stream.Name()).EnsureGroup(s.Context(), "g", config)
 		return err
 	})
