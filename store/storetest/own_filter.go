@@ -98,6 +98,58 @@ func newTypeIsLeftToCanary(s *subject) {
 	equal(s, "dead letters without the canary", len(s.deadLetters("g")), 1)
 }
 
+// ensureTypes ensures the group "g" as a process that is starting.
+func (s *subject) ensureTypes(config rheo.GroupConfig, types ...string) *rheo.Group {
+	s.Helper()
+	config.Filter.Types = types
+	group, err := newClient(s.store).Stream(s.stream.Name()).EnsureGroup(s.Context(), "g", &config)
+	s.noError(err)
+	return group
+}
+
+func (s *subject) expectReceived(receiver *rheo.Receiver, eventType string, outcome error) {
+	s.Helper()
+	deliveries, err := receiver.Receive(s.Context(), 1)
+	s.noError(err)
+	equal(s, "type", deliveries[0].Type, eventType)
+	s.noError(receiver.Settle(s.Context(), outcome, deliveries...))
+}
+
+func oldProcessKeepsTypesOfPeers(s *subject) {
+	s.createStream(1)
+	s.ensureTypes(rheo.GroupConfig{}, "a")
+	running := rheo.NewReceiver(s.ensureTypes(rheo.GroupConfig{}, "a", "b"), nil)
+	s.Cleanup(func() { _ = running.Close() })
+	s.appendEvents(rheo.Event{Type: "b"})
+	s.expectReceived(running, "b", nil)
+	s.awaitProcesses("g", func(processes []rheo.ProcessInfo) bool { return len(processes) > 0 && processes[0].Filter != nil })
+
+	s.ensureTypes(rheo.GroupConfig{}, "a")
+	equalList(s, "the filter after an old process", s.groupInfo("g").Config.Filter.Types, []string{"a", "b"})
+	s.noError(running.Close())
+	s.ensureTypes(rheo.GroupConfig{}, "a")
+	equalList(s, "the filter after a rollback", s.groupInfo("g").Config.Filter.Types, []string{"a"})
+}
+
+func removedTypeIsSkipped(s *subject) {
+	s.createStream(1)
+	config := rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 1, Revision: 1}
+	old := rheo.NewReceiver(s.ensureTypes(config, "placed", "viewed"), nil)
+	s.Cleanup(func() { _ = old.Close() })
+	s.appendEvents(rheo.Event{Type: "viewed", Key: "ann"})
+	s.expectReceived(old, "viewed", rheo.Release(0))
+	s.noError(old.Close())
+
+	next := config
+	next.Revision++
+	current := rheo.NewReceiver(s.ensureTypes(next, "placed"), nil)
+	s.Cleanup(func() { _ = current.Close() })
+	s.ensureTypes(config, "placed", "viewed") // an old process restarts
+	s.appendEvents(rheo.Event{Type: "viewed", Key: "ann"}, rheo.Event{Type: "placed", Key: "ann"})
+	s.expectReceived(current, "placed", nil)
+	equal(s, "dead letters", len(s.deadLetters("g")), 0)
+}
+
 // awaitProcesses polls until the group lists the expected processes, which save their first heartbeat in the
 // background.
 func (s *subject) awaitProcesses(group string, isExpected func([]rheo.ProcessInfo) bool) {
