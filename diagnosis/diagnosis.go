@@ -153,7 +153,7 @@ const (
 	Released           Cause = "released"            // handlers keep releasing the same events
 	ConcurrencyLimited Cause = "concurrency_limited" // events are held back by MaxConcurrent
 	LimitIgnored       Cause = "limit_ignored"       // an old process ignores MaxConcurrent or StrictOrder
-	FilterConflict     Cause = "filter_conflict"     // the stored filter excludes events that a process wants
+	FilterConflict     Cause = "filter_conflict"     // the stored filter is not what the processes ask for
 	ScheduleLate       Cause = "schedule_late"       // scheduled events are overdue although consumers are running
 	NoProgress         Cause = "no_progress"         // work is not getting done, and no other cause explains it
 	StoreSlow          Cause = "store_slow"          // handlers are idle because store calls are slow

@@ -40,6 +40,26 @@ func TestFilterConflictLastsAsLongAsItsCause(t *testing.T) {
 		stop()
 		expectConflict(s, false)
 	})
+	older := rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed"}}, Revision: 1}
+	newer := rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed", "refunded"}}, Revision: 2}
+	simulate(t, "an added type is rolled back", newer, func(s *service) {
+		stop := deploy(s, newer)
+		deploy(s, older)
+		stop()
+		expectConflict(s, false)
+		_, err := s.newClient().Stream("orders").Append(s.Context(), rheo.Event{Type: "refunded"})
+		s.must(err)
+		time.Sleep(10 * time.Second)
+		expectConflict(s, true)
+		deploy(s, rheo.GroupConfig{Filter: older.Filter, Revision: 3})
+		expectConflict(s, false)
+	})
+	simulate(t, "a removed type is rolled back", older, func(s *service) {
+		deploy(s, rheo.GroupConfig{Filter: older.Filter, Revision: 3})
+		expectConflict(s, false)
+		deploy(s, newer)
+		expectConflict(s, true)
+	})
 	simulate(t, "the revision is raised", stored, func(s *service) {
 		deploy(s, wanted)
 		expectConflict(s, true)
