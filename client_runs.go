@@ -43,7 +43,7 @@ func (c *Client) addRun(ctx context.Context, r *consumer.Run) error {
 	if c.runs.maintenance == nil {
 		c.runs.maintenance = c.startMaintenance(context.WithoutCancel(ctx))
 	}
-	c.runs.maintenance.NoteNewRun()
+	c.runs.maintenance.SaveHeartbeatSoon()
 	// Also register the run process-wide, so that all clients can stop fetching while a suspected poison message is
 	// handled in isolation.
 	c.consumers.Add(r)
@@ -87,6 +87,14 @@ func (c *Client) noteEnd(r *consumer.Run, err error) {
 	c.runs.mu.Lock()
 	defer c.runs.mu.Unlock()
 	c.runs.failed[r.Name] = checkHealth(r)
+}
+
+func (c *Client) saveHeartbeatSoon() {
+	c.runs.mu.Lock()
+	defer c.runs.mu.Unlock()
+	if c.runs.maintenance != nil {
+		c.runs.maintenance.SaveHeartbeatSoon()
+	}
 }
 
 func (c *Client) listRunning() []store.GroupName { return maintenance.GroupsOf(c.listRuns()) }

@@ -126,6 +126,9 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 			work.Partitions = ""
 		}
 		work.Refusals = c.refusals.find(r.Name)
+		if r.IsBusy() {
+			work.BusyProgram = c.heartbeats.Program()
+		}
 		work.Concurrency += r.Concurrency
 		work.FullPool = cmp.Or(work.FullPool, r.Pool.Shortage(), shortage)
 		work.CallLimit = max(work.CallLimit, r.Activity.CallLimit)

@@ -22,6 +22,10 @@ import (
 // Each process lists the types that it has refused in its heartbeat. While some other process of the group has not
 // refused the type, a refusal releases the event without using an attempt. Once every running process has refused it, a
 // refusal counts as a failed attempt, and the event ends up as a dead letter.
+//
+// A process that is busy with long jobs fetches nothing, so it cannot refuse anything. Nobody leaves a bad payload to
+// such a process if it runs the same program, because it has the same decoders. An unknown type still waits for it,
+// since a feature flag may have given it another handler.
 
 // errUnwanted is the stored reason for an event that the program's filter excludes. Don't change the text before the
 // colon, because other processes match on it.
@@ -76,16 +80,28 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 	}
 	run := consumer.RunOf(l)
 	client := groupOf(run).stream.client
-	client.refusals.add(run.Name, refused.Refusal)
+	if client.refusals.add(run.Name, refused.Refusal) {
+		client.saveHeartbeatSoon()
+	}
 	var outcome *consumer.OutcomeError
 	if errors.As(result, &outcome) && !errors.Is(refused.err, outcome) {
 		return result
 	}
-	if errors.Is(result, errUnwanted) && client.ownFilters.find(run.Name).types.noteEvent(l.Event.Type) {
+	isUnwanted := errors.Is(result, errUnwanted)
+	if isUnwanted && client.ownFilters.find(run.Name).types.noteEvent(l.Event.Type) {
 		return run.HandOver(result, client.refusals.chooseDelay())
 	}
-	mayHandle := func(p heartbeat.Process) bool { return p.MayHandle(refused.Refusal, l.Event.Partition) }
+	isBadPayload := refused.IsTypeKnown && !isUnwanted
+	mayHandle := func(p heartbeat.Process) bool {
+		if isBadPayload && p.BusyProgram != "" && p.BusyProgram == client.heartbeats.Program() {
+			return false
+		}
+		return p.MayHandle(refused.Refusal, l.Event.Partition)
+	}
 	peers, err := client.heartbeats.ListPeers(ctx, run.Name)
+	if isBadPayload && slices.ContainsFunc(peers, mayHandle) { // no deploy may be under way, so keep the key's wait short
+		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-time.Second))
+	}
 	isLastAttempt := outcome != nil || run.MaxAttempts() > 0 && l.Event.Attempt >= run.MaxAttempts()
 	if isLastAttempt && !slices.ContainsFunc(peers, mayHandle) { // the cached list may miss a newly started process
 		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-l.TimeSinceFetch()))
@@ -123,7 +139,7 @@ type refusals struct {
 	pacedUntil time.Time
 }
 
-func (r *refusals) add(group store.GroupName, refusal heartbeat.Refusal) {
+func (r *refusals) add(group store.GroupName, refusal heartbeat.Refusal) (isNew bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byGroup == nil {
@@ -131,7 +147,9 @@ func (r *refusals) add(group store.GroupName, refusal heartbeat.Refusal) {
 	}
 	refused := r.byGroup[group]
 	refused.Add(refusal)
+	isNew = refused != r.byGroup[group]
 	r.byGroup[group] = refused
+	return isNew
 }
 
 func (r *refusals) find(group store.GroupName) heartbeat.Refusals {

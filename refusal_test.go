@@ -212,3 +212,48 @@ func TestRestartWithoutRevisionKeepsTypesOfRunningProcesses(t *testing.T) {
 		restartOld(filters[0])
 	})
 }
+
+func TestBadPayloadBesideAnotherProcess(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		job, build, eventType string
+		waits                 bool
+	}{
+		"idle":                {job: "0", eventType: "job"},
+		"busy":                {job: "30", eventType: "job"},
+		"busy, another build": {job: "30", eventType: "job", build: "canary", waits: true},
+		"busy, unknown type":  {job: "30", eventType: "refund", waits: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				r := &rollout{t: t, store: memstore.New(nil)}
+				handler := rheo.Route(rheo.NewType[int]("job").Handle(func(ctx context.Context, d *rheo.Delivery, minutes int) error {
+					select {
+					case <-time.After(time.Duration(minutes) * time.Minute):
+					case <-ctx.Done():
+					}
+					return r.record(ctx, d, minutes)
+				}))
+				config := rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 2}
+				options := &rheo.ConsumerOptions{Concurrency: 1, MaxInFlight: 1, HandlerTimeout: time.Hour}
+				group := r.ensure(config, rheo.Options{Build: c.build})
+				r.consume("consumer", group, handler, options)
+				r.must(group.Stream().Append(t.Context(), rheo.Event{Type: "job", Key: "bob", Payload: []byte(c.job)}))
+				synctest.Wait()
+				before := len(r.listHandled())
+
+				r.consume("consumer", r.ensure(config, rheo.Options{}), handler, options)
+				r.must(group.Stream().Append(t.Context(),
+					rheo.Event{Type: c.eventType, Key: "ann", Payload: rheo.JSON("two")}, rheo.Event{Type: "job", Key: "ann", Payload: rheo.JSON(0)}))
+				if c.waits {
+					time.Sleep(time.Minute)
+					r.expectCounts(group, before, 0)
+					return
+				}
+				time.Sleep(8 * time.Second)
+				r.expectCounts(group, before+1, 1)
+			})
+		})
+	}
+}

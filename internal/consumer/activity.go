@@ -15,6 +15,16 @@ func (r *Run) ReportActivity() *activity.Report {
 	return report
 }
 
+// IsBusy reports whether the run has no free handler, and has a call that is taking longer than a second.
+func (r *Run) IsBusy() bool {
+	leases := r.leases.List()
+	if len(leases) < r.Concurrency {
+		return false
+	}
+	report := r.Activity.Report(leases)
+	return report.Running >= int64(r.Concurrency) && report.OldestCall > time.Second
+}
+
 // IsDrain reports whether the run ends by itself.
 func (r *Run) IsDrain() bool { return r.drain != nil }
 

@@ -1,8 +1,13 @@
 package heartbeat
 
 import (
+	"crypto/sha256"
+	"io"
+	"os"
 	"runtime/debug"
 	"sync"
+
+	"github.com/rheo-go/rheo/store"
 )
 
 // ReadBuild returns the commit that this program was built from, or else the version of its main module. It returns ""
@@ -31,3 +36,29 @@ func describeBuild(info *debug.BuildInfo) string {
 	}
 	return revision + suffix
 }
+
+// Program returns a digest that is equal for two processes only if they run the same executable with the same Build.
+// Build alone proves nothing, because it is often empty. The result is "" if the executable cannot be read.
+func (w *Writer) Program() string {
+	if hashExecutable() == "" {
+		return ""
+	}
+	return digestOf(store.GroupName{Stream: hashExecutable(), Group: w.Build})
+}
+
+var hashExecutable = sync.OnceValue(func() string {
+	file, err := os.Open("/proc/self/exe") // still the running program if a deploy has replaced its file
+	if err != nil {
+		path, _ := os.Executable() // on an error, Open fails too
+		file, err = os.Open(path)
+	}
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	hash := sha256.New()
+	if _, err := io.Copy(hash, file); err != nil {
+		return ""
+	}
+	return string(hash.Sum(nil))
+})

@@ -76,6 +76,8 @@ type Work struct {
 	// Partitions lists the partitions that the process fetches from, separated by spaces, or is empty for all of them.
 	Partitions string   `json:"partitions,omitempty"`
 	Refusals   Refusals `json:"refusals,omitzero"`
+	// BusyProgram is the process's [Writer.Program] while long calls occupy all its handlers, and is empty otherwise.
+	BusyProgram string `json:"busy_program,omitempty"`
 }
 
 // usage says how a process runs a group.

@@ -93,7 +93,7 @@ type Log interface {
 type Tasks struct {
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
-	joined  chan struct{} // signalled when a run starts
+	joined  chan struct{} // signalled when a run starts or first refuses a type
 	trimmer *trimmer
 }
 
@@ -117,8 +117,8 @@ func Start(ctx context.Context, config Config) *Tasks {
 	return t
 }
 
-// NoteNewRun asks for the heartbeat to be saved immediately, without waiting for the save.
-func (t *Tasks) NoteNewRun() { timing.TrySend(t.joined) }
+// SaveHeartbeatSoon asks for the heartbeat to be saved immediately, without waiting for the save.
+func (t *Tasks) SaveHeartbeatSoon() { timing.TrySend(t.joined) }
 
 // Stop cancels the tasks and waits for them to exit.
 func (t *Tasks) Stop() {
