@@ -104,7 +104,7 @@ rolling-deploy: servers ## replace processes of earlier releases under load, and
 
 .PHONY: incidents
 incidents: ## play INCIDENTS (500) generated incidents with and without the circuit breaker, in simulated time; SEED=0 is the first
-	@go test -v -count=1 -cpu 1 -timeout 0 -run '^TestHealthyEventsGoOn$$' ./internal/tests/simulation -args -seed=$(SEED) -incidents=$(INCIDENTS)
+	@go test -v -count=1 -cpu 1 -timeout 0 -run '^Test(HealthyEventsGoOn|RecoveredKeyGoesOn)$$' ./internal/tests/simulation -args -seed=$(SEED) -incidents=$(INCIDENTS)
 
 .PHONY: twins
 twins: ## compare INCIDENTS (500) groups after an incident, or with one more process, with their twins; SEED=0 is the first

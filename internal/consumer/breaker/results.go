@@ -62,8 +62,8 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 		b.speed.NoteSuccess(call.Took, now)
 	}
 	call.IsSlow = b.isSlow(call.Took)
-	if b.circuits.NoteSuccess(&call, now) {
-		b.waker.requestPass()
+	for _, c := range b.circuits.NoteSuccess(&call, now) {
+		b.noteRecovery(c, now)
 	}
 	if call.IsSlow {
 		b.noteSlow(l, &call, now)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -13,7 +14,8 @@ import (
 
 // Deferred events may be delayed by half an hour, and a success doesn't tell us which of them would work now. The
 // breaker therefore wakes them all (makes them due), and defers again those whose circuit is still open. Because such a
-// "pass" loads the store, the time between passes grows with the backlog.
+// "pass" loads the store, the time between passes grows with the backlog. A circuit that has recovered doesn't
+// wait for that, because the backlog may belong to a key that stays down.
 
 const (
 	// A wake-up times out after maxWakeTime plus timePerPass. The limit is generous because a retry would wake the same
@@ -21,11 +23,14 @@ const (
 	maxWakeTime = time.Minute
 	// Wake-ups must fail warnAtFailure times in a row before we log it, so that a brief outage causes no warning.
 	warnAtFailure = 5
+	// A circuit that keeps opening and closing skips the wait only once in the time of passesPerEarlyWake passes.
+	passesPerEarlyWake = 10
 )
 
 // waker runs one wake-up at a time, in its own goroutine because the store call may take seconds.
 type waker struct {
 	wantsAll   bool
+	keys       []string // recovered keys, whose events are woken ahead of the pass
 	nextCallAt time.Time
 	isCalling  bool
 
@@ -54,14 +59,37 @@ func (b *Breaker) noteWoken(now time.Time) {
 	}
 }
 
+// noteRecovery plans the wake-up for a circuit that has improved. The store can wake events by key but not by type, so
+// any other circuit brings the next pass forward. The caller holds the lock.
+func (b *Breaker) noteRecovery(c *circuits.Circuit, now time.Time) {
+	w := &b.waker
+	w.requestPass()
+	if !c.TakeEarlyWake(passesPerEarlyWake*b.backlog.timePerPass(), now) {
+		return
+	}
+	if c.Field == circuits.Key && len(w.keys) < store.MaxBatch {
+		w.keys = append(w.keys, c.Value)
+	} else {
+		b.backlog.passBegan = time.Time{}
+	}
+}
+
 // wakeIfDue must be called with the lock held.
 func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	w := &b.waker
-	if !w.wantsAll || w.isCalling || now.Before(w.nextCallAt) || !b.backlog.isPassDue(now) {
+	if !w.wantsAll || w.isCalling || now.Before(w.nextCallAt) {
 		return
 	}
-	w.wantsAll = false
-	b.backlog.beginPass(now)
+	keys := w.keys
+	w.keys = nil
+	switch {
+	case b.backlog.isPassDue(now):
+		keys = nil
+		w.wantsAll = false
+		b.backlog.beginPass(now)
+	case len(keys) == 0:
+		return
+	}
 	if !b.config.CanWake { // the events have to wait out their delays
 		return
 	}
@@ -70,12 +98,13 @@ func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	w.cancel = cancel
 	w.running.Go(func() {
 		defer cancel()
-		b.wakeEvents(ctx)
+		b.wakeEvents(ctx, keys)
 	})
 }
 
-func (b *Breaker) wakeEvents(ctx context.Context) {
-	_, err := b.config.Owner.Repair(ctx, store.RepairRequest{Action: store.Wake})
+// wakeEvents wakes the deferred events with these keys, or all deferred events if there are no keys.
+func (b *Breaker) wakeEvents(ctx context.Context, keys []string) {
+	_, err := b.config.Owner.Repair(ctx, store.RepairRequest{Action: store.Wake, Keys: keys})
 	b.logWake(ctx, err)
 	timing.TrySend(b.config.Events)
 	b.mu.Lock()

@@ -1,6 +1,7 @@
 package breaker
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -76,6 +77,28 @@ func TestWakeUpsAreSpacedByBacklog(t *testing.T) {
 			c.poll(Progress{Waiting: waiting})
 			expect(t, "the first wake-up", c.timeNextWake(), 0)
 			expect(t, "the second", c.timeNextWake(), want)
+		})
+	}
+}
+
+func TestRecoveredCircuitSkipsTheWait(t *testing.T) {
+	for wantKeys, down := range map[string]event{"[down]": {key: "down"}, "[]": {kind: "down"}} {
+		withConsumer(t, func(c *testConsumer) {
+			c.poll(Progress{Waiting: 30_000})
+			c.timeNextWake()
+			c.repairs = nil
+			for range 2 {
+				c.open(down)
+				c.succeed(down)
+				c.idle(3 * time.Second)
+				if len(c.repairs) != 1 {
+					t.Fatalf("%+v: %d wake-ups, want one for the first recovery only", down, len(c.repairs))
+				}
+			}
+			expect(t, "woken keys", fmt.Sprint(c.repairs[0].Keys), wantKeys)
+			c.idle(2 * time.Minute)
+			expect(t, "wake-ups after the wait", len(c.repairs), 2)
+			expect(t, "keys of the pass", len(c.repairs[1].Keys), 0)
 		})
 	}
 }

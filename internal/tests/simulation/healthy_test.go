@@ -51,6 +51,18 @@ func TestHealthyEventsGoOn(t *testing.T) {
 	}
 }
 
+// A key that recovers must not wait for the backlog of a key that stays down. These incidents are costly to play, so
+// there is one for every 25 of the others.
+func TestRecoveredKeyGoesOn(t *testing.T) {
+	tier.Ordinary(t)
+	for i := range uint64(max(*incidents/25, 2)) {
+		incident := simulation.GenerateRecovery(*firstSeed + i)
+		if left := simulation.CountUnrecovered(t, incident); left > 0 {
+			t.Errorf("%v: %d events are still waiting 30 seconds after their key has recovered", &incident, left)
+		}
+	}
+}
+
 func logSummary(t *testing.T, side string, results []simulation.Result) {
 	t.Helper()
 	var waits, recoveries []time.Duration

@@ -23,6 +23,7 @@ type Incident struct {
 	Partitions  int // 0 for the default
 	Config      rheo.GroupConfig
 
+	Bursts   []Burst
 	Troubles []Trouble
 	Restarts []Restart
 	Operation
@@ -34,6 +35,7 @@ type Scope string
 // The scopes.
 const (
 	Keys       Scope = "keys"
+	OneKey     Scope = "key"
 	Types      Scope = "types"
 	Payloads   Scope = "payloads" // individual events, on every attempt
 	Calls      Scope = "calls"    // individual attempts
@@ -45,6 +47,7 @@ const (
 type Trouble struct {
 	Scope       Scope
 	Share       float64 // the affected fraction of keys, types, payloads or calls
+	Key         int     // for OneKey
 	From, Until time.Duration
 	CallTime    time.Duration
 	Succeeds    bool // the calls are slow, but don't fail
@@ -153,6 +156,8 @@ func (in *Incident) isInScope(trouble Trouble, e *Event, process int) bool {
 			return e.payload < trouble.Share
 		}
 		return float64(e.Key) < trouble.Share*float64(in.Traffic.Keys)
+	case OneKey:
+		return e.Key == trouble.Key
 	case Types:
 		return float64(e.Type) < trouble.Share*float64(in.Traffic.Types)
 	case Payloads:

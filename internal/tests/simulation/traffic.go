@@ -1,8 +1,10 @@
 package simulation
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -15,6 +17,12 @@ type Traffic struct {
 	// LargeKey gets LargeShare of the events on top of its even share.
 	LargeKey   int
 	LargeShare float64
+}
+
+// Burst is a number of events with one key that are appended at once, on top of the traffic.
+type Burst struct {
+	At          time.Duration
+	Key, Events int
 }
 
 // Event describes an event and its handler calls.
@@ -69,5 +77,11 @@ func (in *Incident) listEvents() []*Event {
 			at += toDuration(random.ExpFloat64() / traffic.PerSecond)
 		}
 	}
+	for _, burst := range in.Bursts {
+		for range burst.Events {
+			events = append(events, &Event{Key: burst.Key, Appended: burst.At, callTime: in.CallTime})
+		}
+	}
+	slices.SortStableFunc(events, func(a, b *Event) int { return cmp.Compare(a.Appended, b.Appended) })
 	return events
 }

@@ -182,8 +182,8 @@ func (all *Circuits) SharesOutage(e *Event, group *Group) bool {
 	return group.Failed >= Threshold && all.LastSuccess.Before(e.Time)
 }
 
-// NoteSuccess counts a successful call, and reports whether it improved a circuit that deferred events are waiting for.
-func (all *Circuits) NoteSuccess(call *Call, now time.Time) (needsWake bool) {
+// NoteSuccess counts a successful call. It returns the circuits that it improved and that deferred events wait for.
+func (all *Circuits) NoteSuccess(call *Call, now time.Time) (recovered []*Circuit) {
 	all.noteSpeed(call)
 	all.LastSuccess = now
 	for c := range all.circuitsOf(&call.Event) {
@@ -191,10 +191,10 @@ func (all *Circuits) NoteSuccess(call *Call, now time.Time) (needsWake bool) {
 		c.addSuccess(call, now)
 		if c.State < before && c.history.needsWake {
 			c.history.needsWake = false
-			needsWake = true
+			recovered = append(recovered, c)
 		}
 	}
-	return needsWake
+	return recovered
 }
 
 func (all *Circuits) noteSpeed(call *Call) {

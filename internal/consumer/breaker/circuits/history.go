@@ -16,6 +16,7 @@ type history struct {
 	triedAt         time.Time
 	deferredAgainAt time.Time
 	needsWake       bool
+	wokenEarlyAt    time.Time
 	// The event that will probe the circuit next was deferred at probePlannedAt, and becomes due at probeDueAt.
 	probePlannedAt, probeDueAt time.Time
 }
@@ -53,3 +54,13 @@ func (c *Circuit) PlanProbe(delay time.Duration, allWokenAt, now time.Time) time
 
 // WakeOnRecovery records that deferred events are waiting for the circuit's state to improve.
 func (c *Circuit) WakeOnRecovery() { c.history.needsWake = true }
+
+// TakeEarlyWake reports whether the circuit's events may be woken ahead of the next pass, which it allows once per
+// interval.
+func (c *Circuit) TakeEarlyWake(interval time.Duration, now time.Time) bool {
+	if now.Sub(c.history.wokenEarlyAt) < interval {
+		return false
+	}
+	c.history.wokenEarlyAt = now
+	return true
+}
