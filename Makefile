@@ -102,6 +102,10 @@ rolling-deploy: servers ## replace processes of earlier releases under load, and
 	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 60m -run '^TestRollingDeploy$$' ./rolling \
 		-args -stores=$(STORES)
 
+.PHONY: programs
+programs: servers ## play ordinary programs through ordinary troubles; AT=commit tests an earlier release, TESTFLAGS=-all
+	@bash .ci/test-programs '$(AT)' $(TESTFLAGS)
+
 .PHONY: incidents
 incidents: ## play INCIDENTS (500) generated incidents with and without the circuit breaker, in simulated time; SEED=0 is the first
 	@go test -v -count=1 -cpu 1 -timeout 0 -run '^Test(HealthyEventsGoOn|RecoveredKeyGoesOn)$$' ./internal/tests/simulation -args -seed=$(SEED) -incidents=$(INCIDENTS)
