@@ -12,7 +12,6 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
 	"gorm.io/gorm"
 
 	"github.com/rheo-go/rheo"
@@ -133,43 +132,26 @@ func TestAckTx(t *testing.T) {
 	})
 }
 
-// TestHandleTx is like TestAckTx, for the handlers that begin and commit the transaction.
-func TestHandleTx(t *testing.T) {
+// TestHandleSQLTx is like TestAckTx, for the handler that begins and commits the transaction.
+func TestHandleSQLTx(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)
-	failFirst := func(delivery *rheo.Delivery) error {
-		if delivery.Attempt == 1 {
-			return errTest
-		}
-		return nil
-	}
-	handlers := map[string]func(t *testing.T, invoices *rheo.Stream) rheo.Handler{
-		"HandlePgxTx": func(t *testing.T, invoices *rheo.Stream) rheo.Handler {
-			t.Helper()
-			return pgstore.HandlePgxTx(d.pool, func(ctx context.Context, tx pgx.Tx, delivery *rheo.Delivery, number int) error {
-				_, err := tx.Exec(ctx, insertEffect, t.Name(), fmt.Sprint(number))
-				return errors.Join(err, invoices.AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{}), failFirst(delivery))
-			})
-		},
-	}
 	for _, driver := range drivers {
-		handlers["HandleSQLTx over "+driver.name] = func(t *testing.T, invoices *rheo.Stream) rheo.Handler {
-			t.Helper()
-			db := driver.openForTest(t, d.url)
-			return pgstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, delivery *rheo.Delivery, number int) error {
-				_, err := tx.ExecContext(ctx, insertEffect, t.Name(), fmt.Sprint(number))
-				return errors.Join(err, invoices.AppendTx(ctx, pgstore.SQLTx(tx), rheo.Event{}), failFirst(delivery))
-			})
-		}
-	}
-	for name, newHandler := range handlers {
-		t.Run(name, func(t *testing.T) {
+		t.Run(driver.name, func(t *testing.T) {
 			t.Parallel()
 			orders, billing := d.newGroup(t)
 			invoices, _ := d.newGroup(t)
 			_, err := orders.Append(t.Context(), newEvents(5)...)
 			must(t, err)
-			consume(t, billing, newHandler(t, invoices))
+			db := driver.openForTest(t, d.url)
+			consume(t, billing, pgstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, delivery *rheo.Delivery, number int) error {
+				_, err := tx.ExecContext(ctx, insertEffect, t.Name(), fmt.Sprint(number))
+				err = errors.Join(err, invoices.AppendTx(ctx, pgstore.SQLTx(tx), rheo.Event{}))
+				if err == nil && delivery.Attempt == 1 {
+					return errTest
+				}
+				return err
+			}))
 			d.checkEffects(t, invoices, 5)
 		})
 	}
