@@ -49,6 +49,6 @@ func (h Handler) recordTx(l *Limiter) (end func()) {
 // ExplainEndedTx adds the likely causes to the error from a handler's transaction that had already ended. No driver
 // tells a commit from a rollback afterwards, so the attempt is retried like any other.
 func ExplainEndedTx(err error) error {
-	return fmt.Errorf("%w: the transaction ended before Rheo could commit it; unless its deadline expired, the handler ended its own "+
-		"transaction, and each retry can repeat its writes; leave the commit to Rheo, and return nil: %w", errkind.ErrInvalid, err)
+	return fmt.Errorf("%w: the transaction ended before Rheo could commit it; unless its deadline expired, "+
+		"the handler ended its own transaction, and each retry can repeat its writes; leave the commit to Rheo: %w", errkind.ErrInvalid, err)
 }
