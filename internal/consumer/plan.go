@@ -48,7 +48,7 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor
 		return nil, nil
 	case plan.Max == 0:
 		return &waitFor{reason: size.Reason, room: true, until: plan.Retry.Time()}, nil
-	case !l.from.hasPartitionToFetch():
+	case l.leases.RenewIfOverdue(), !l.from.hasPartitionToFetch():
 		return &waitFor{reason: reasons.RenewalsFail, room: true}, nil
 	case plan.LeasesNothing():
 		return nil, l.sortNewEvents(ctx, plan)

@@ -98,6 +98,7 @@ func NewManager(c *Config) *Manager {
 func (m *Manager) Start(ctx context.Context) (end func(grace time.Duration) int64) {
 	settling, stopSettling := context.WithCancel(ctx)
 	renewing, stopRenewing := context.WithCancel(ctx)
+	m.renewer.noteRenewal(time.Now(), m.config.Duration)
 	var settler, renewer sync.WaitGroup
 	settler.Go(func() { m.settler.settleWaiting(settling) })
 	renewer.Go(func() { m.renewer.renewRegularly(renewing) })

@@ -41,6 +41,24 @@ type renewer struct {
 	leases  *Manager
 	now     chan struct{}         // triggers a renewal, because one lost lease often means more
 	failure atomic.Pointer[error] // error of the last renewal
+	// overdueAt is when leases start to expire without another renewal, in Unix nanoseconds. It uses the wall clock,
+	// because the monotonic clock can stand still while the machine sleeps.
+	overdueAt atomic.Int64
+}
+
+// RenewIfOverdue triggers a renewal if leases may have expired since the last one, as when a debugger has suspended the
+// process. It reports whether they may have, in which case a fetch could take events from the process's own handlers.
+func (m *Manager) RenewIfOverdue() (isOverdue bool) {
+	if time.Now().UnixNano() < m.renewer.overdueAt.Load() || m.Len() == 0 {
+		return false
+	}
+	timing.TrySend(m.renewer.now)
+	return true
+}
+
+func (r *renewer) noteRenewal(at time.Time, leaseTime time.Duration) {
+	margin := leaseTime / 10 // for a fetch to reach the store
+	r.overdueAt.Store(at.Add(leaseTime - margin).UnixNano())
 }
 
 // LeaseTime returns how long a new or renewed lease lasts. It exceeds the configured duration while the store is so
@@ -80,6 +98,12 @@ func (r *renewer) renewRegularly(ctx context.Context) {
 		began := time.Now()
 		leaseTime := r.leases.LeaseTime()
 		failures := r.renewAll(ctx, leases)
+		if failures == 0 {
+			r.noteRenewal(began, leaseTime)
+		} else { // the failed leases are marked, so that only their partitions have to wait
+			r.noteRenewal(time.Now(), leaseTime)
+		}
+		timing.TrySend(r.Room) // the fetch loop may be waiting for this renewal
 		due = began.Add(r.usualInterval()) // count from the start, so that a slow store doesn't delay it
 		earliest := began
 		if failures > 0 {
@@ -114,9 +138,7 @@ func (r *renewer) renewAll(ctx context.Context, all []*Lease) (failures int) {
 		return 0
 	}
 	r.failure.Store(&failure)
-	failures = r.Renewals.Record(ctx, failure)
-	timing.TrySend(r.Room) // the fetch loop skips partitions whose renewals are failing
-	return failures
+	return r.Renewals.Record(ctx, failure)
 }
 
 // renewLeases renews leases in one call and drops those that were lost. It returns the first error of any other kind.

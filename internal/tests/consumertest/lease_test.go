@@ -156,6 +156,29 @@ func TestOutageKeepsLeases(t *testing.T) {
 	})
 }
 
+// A suspended process can't renew its leases. When it continues, its fetch must not overtake its renewal.
+func TestNoFetchWhileRenewalIsOverdue(t *testing.T) {
+	t.Parallel()
+	withEachStore(t, func(b *testbed) {
+		b.timing.LeaseDuration = 15 * time.Second
+		b.append("debugged")
+		suspend := func(ctx context.Context, c *faultstore.Call, next faultstore.Next) error {
+			time.Sleep(20 * time.Second)
+			return next(context.WithoutCancel(ctx), c)
+		}
+		b.store.Inject(faultstore.Times(1, suspend), faultstore.Renew)
+		seen := newCalls()
+		run := b.start(seen.of(newBlocked(30*time.Second).handle), nil)
+		b.pass(20 * time.Second)
+		b.append("next")
+		b.pass(5 * time.Second)
+		expectEqual(b.t, "handled", seen.events(), []string{"debugged/1", "next/1"})
+		b.pass(time.Minute)
+		run.stop()
+		expectEqual(b.t, "settled", b.settlements(), []string{"acknowledge debugged", "acknowledge next"})
+	})
+}
+
 // While renewals fail, the consumer does not fetch. It would get the events of its own handlers when their leases expire.
 func TestNoFetchWhileRenewalsFail(t *testing.T) {
 	t.Parallel()
