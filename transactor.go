@@ -53,6 +53,9 @@ type Transactor[X any] interface {
 // its writes. An event that you publish with [Stream.AppendTx] rolls back with the transaction, whereas one that you
 // publish with [Stream.Append] stays, and is published again by a retry unless it has an ID.
 //
+// If the database refuses or drops the connection before handle is called, the event keeps its attempt. If handle
+// hangs, its transaction is rolled back ten seconds after HandlerTimeout at the latest.
+//
 // Consumers need a connection to renew leases, so the InTx handlers that share a pool leave one of its connections
 // free. On SQLite, these handlers run one at a time, and pause regularly during a backlog so that your application can
 // write too.
@@ -99,7 +102,10 @@ func describeHandler(deliveries []*Delivery, s Store) dbpool.Handler {
 		return dbpool.Handler{Logger: slog.Default(), Meter: new(dbpool.Meter)}
 	}
 	run := consumer.RunOf(d.held)
-	h := dbpool.Handler{Logger: groupOf(run).stream.client.logger, Meter: &run.Pool, BeginQueueing: d.held.BeginQueueing, Store: s}
+	h := dbpool.Handler{
+		Logger: groupOf(run).stream.client.logger, Meter: &run.Pool, Store: s,
+		BeginQueueing: d.held.BeginQueueing, AfterAbandon: d.held.AfterAbandon,
+	}
 	for _, d := range deliveries {
 		if d != nil && d.held != nil { // AckTx will return an error for a delivery without a lease
 			h.TxRecords = append(h.TxRecords, &d.held.OpenTx)

@@ -101,6 +101,10 @@ func (d *diagnosis) checkHolds() {
 		Detail: joinSentences(d.describeLastProgress(), "The affected events have been failing since "+d.formatTime(holds.Since())+":"),
 		Error:  first.Reason,
 	}
+	failed := slices.DeleteFunc(slices.Clone(d.Pending), func(e rheo.PendingEvent) bool { return e.LastError == "" || !d.isHeld(&e) })
+	if len(failed) == 1 && !d.MorePending {
+		f.Detail = joinSentences(fmt.Sprintf("Event %.60q keeps failing.", failed[0].ID), f.Detail)
+	}
 	d.adviseRetry(&f)
 	if first.Kind == rheo.HoldEverything {
 		f.Summary += fmt.Sprintf(" in process %.60q", first.Consumer)

@@ -45,6 +45,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -117,7 +118,11 @@ func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, err
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	known := new(knownDialect)
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
-		kind, err := known.find(ctx, db)
+		var kind dialect
+		err := dbpool.LimiterOf(db).Connect(ctx, storehook.HandlerOf([]*rheo.Delivery{d}), func() (err error) {
+			kind, err = known.find(ctx, db)
+			return err
+		})
 		if err != nil {
 			return fmt.Errorf("rheo: record the event in the table rheo_inbox: %w", err)
 		}

@@ -66,7 +66,7 @@ func (r *Consumer) giveUpHandlers(ctx context.Context) {
 	r.submit(taken...)
 	r.report.logHangingHandlers(ctx, taken, "handlers are still running 3s after StopTimeout, so the consumer stops without them and releases "+
 		"their events; make them return when their contexts are canceled")
-	close(r.gaveUp)
+	r.giveUp()
 }
 
 // decideInterrupted returns how to settle an event whose handler has outlasted StopTimeout.
@@ -88,6 +88,6 @@ func (r *Consumer) waitForWorkers() {
 	}()
 	select {
 	case <-ended:
-	case <-r.gaveUp:
+	case <-r.gaveUp.Done():
 	}
 }

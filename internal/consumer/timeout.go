@@ -17,7 +17,7 @@ import (
 //	state       when the timer fires                                 next state
 //	noCall      nothing
 //	inTime      the handler's context is cancelled                   cancelled, for timeoutGrace
-//	cancelled   the events are retried, and the worker is replaced
+//	cancelled   the events are retried, the worker is replaced, and its transaction is aborted
 //
 // The timer races with the handler's return, so enforceTimeout checks the state and the time under the lock, and each
 // lease decides who was first (TakeAway or DecideOutcome). A replaced worker's late result is ignored
@@ -52,6 +52,9 @@ func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*lease.Leas
 	w.call.excused = 0
 	w.call.cancel = cancel
 	w.call.leases = append(w.call.leases[:0], leases...)
+	for _, l := range leases {
+		l.AfterAbandon = w.afterAbandon
+	}
 	w.startTimer(w.run.timeout.after)
 }
 

@@ -19,8 +19,10 @@ type Handler struct {
 	Meter  *Meter
 	// BeginQueueing pauses the HandlerTimeout clock until end is called. It may be nil.
 	BeginQueueing func() (end func())
-	TxRecords     []*TxRecord // one for each event in the transaction
-	Store         any         // see [OpenTx]
+	// AfterAbandon arranges to call f if the consumer stops waiting for the handler, like context.AfterFunc. It may be nil.
+	AfterAbandon func(f func()) (stop func() bool)
+	TxRecords    []*TxRecord // one for each event in the transaction
+	Store        any         // see [OpenTx]
 }
 
 func (h Handler) beginQueueing() (end func()) {
@@ -28,6 +30,28 @@ func (h Handler) beginQueueing() (end func()) {
 		return func() {}
 	}
 	return h.BeginQueueing()
+}
+
+// EndOnAbandon arranges to end the transaction of a handler that hangs, so that it doesn't keep others from the pool.
+// If the consumer abandons the handler, another goroutine calls abort and then release. When the handler returns, call
+// end instead of release.
+func (h Handler) EndOnAbandon(abort, release func()) (end func()) {
+	if h.AfterAbandon == nil {
+		return release
+	}
+	released := make(chan struct{})
+	stop := h.AfterAbandon(func() {
+		defer close(released)
+		defer release()
+		abort()
+	})
+	return func() {
+		if stop() {
+			release()
+			return
+		}
+		<-released
+	}
 }
 
 // Limiter is a FIFO semaphore for the handlers' transactions on one pool. It has one slot fewer than the pool has
@@ -40,6 +64,8 @@ type Limiter struct {
 	grantedAt time.Time       // when a slot was last granted
 	advisor   advisor
 
+	refusalLoggedAt time.Time
+
 	turns atomic.Pointer[turns] // nil unless the database is SQLite
 }
 
@@ -51,7 +77,7 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 	}
 	pool := describePool()
 	if granted, mustWait := l.requestSlot(pool); mustWait {
-		if err := l.awaitSlot(ctx, h, describePool, granted); err != nil {
+		if err := waitToBegin(ctx, func() error { return l.awaitSlot(ctx, h, describePool, granted) }); err != nil {
 			return nil, err
 		}
 		pool = describePool()
@@ -67,13 +93,19 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 		defer h.beginQueueing()()
 	}
 	askedAt := time.Now()
-	err = beginTx()
+	err = l.Connect(ctx, h, func() error {
+		err := beginTx()
+		if err != nil {
+			return cmp.Or(describePool().ExplainTimeout(ctx), err)
+		}
+		return nil
+	})
 	// If the application's own queries had filled the pool, beginTx had to wait even though the handler has a slot.
 	if pool.isFull() {
 		l.reportWait(ctx, h, pool, askedAt)
 	}
 	if err != nil {
-		return nil, cmp.Or(describePool().ExplainTimeout(ctx), err)
+		return nil, err
 	}
 	beganAt := time.Now()
 	endTx := h.recordTx(l)

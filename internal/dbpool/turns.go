@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/sqliteerr"
@@ -57,24 +56,29 @@ type turns struct {
 // The caller of a beginFunc must call release after the transaction ends.
 type beginFunc func() (tx Tx, release func(), err error)
 
-// run waits for the handler's turn, and then calls begin and finish, which must end the transaction.
-func (t *turns) run(ctx context.Context, h Handler, begin beginFunc, finish func() error) error {
-	endQueueing := sync.OnceFunc(h.beginQueueing())
-	defer endQueueing()
+// begin waits for the handler's turn, and then calls beginTx. Call end after the transaction has ended.
+func (t *turns) begin(ctx context.Context, h Handler, beginTx beginFunc) (end func(), err error) {
+	defer h.beginQueueing()()
 	select {
 	case t.current <- struct{}{}:
-		defer func() { <-t.current }()
 	case <-ctx.Done():
-		return newLockWaitError(ctx)
+		return nil, newLockWaitError(ctx)
 	}
-	release, err := t.takeLock(ctx, begin)
+	defer func() {
+		if end == nil { // beginTx failed or panicked
+			<-t.current
+		}
+	}()
+	release, err := t.takeLock(ctx, beginTx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	endQueueing()
-	defer release()
-	defer t.addBusyTime(time.Now())
-	return finish()
+	beganAt := time.Now()
+	return func() {
+		t.addBusyTime(beganAt)
+		release()
+		<-t.current
+	}, nil
 }
 
 // takeLock begins a transaction outside a gap. It keeps retrying after the busy timeout, so that a backlog in another

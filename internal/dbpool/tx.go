@@ -40,23 +40,33 @@ func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func()
 		})
 		return tx, release, err
 	}
-	finishTx := func() error {
+	finishTx := func(release func()) error {
+		end := h.EndOnAbandon(func() { _ = tx.Rollback() }, release) // begin may not have tied the transaction to ctx
+		defer end()
 		err := RunAndCommit(tx, work)
 		if errors.Is(err, sql.ErrTxDone) && ctx.Err() == nil { // database/sql rolls back by itself when ctx is cancelled
 			return ExplainEndedTx(err)
 		}
 		return err
 	}
-	if turns := limiter.turns.Load(); turns != nil {
-		if err := h.checkNotNested(limiter); err != nil { // a nested transaction would never get its turn
+	turns := limiter.turns.Load()
+	if turns == nil {
+		_, release, err := beginTx()
+		if err != nil {
 			return err
 		}
-		return turns.run(ctx, h, beginTx, finishTx)
+		return finishTx(release)
 	}
-	_, release, err := beginTx()
+	if err := h.checkNotNested(limiter); err != nil { // a nested transaction would never get its turn
+		return err
+	}
+	var endTurn func()
+	err := waitToBegin(ctx, func() (err error) {
+		endTurn, err = turns.begin(ctx, h, beginTx)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer release()
-	return finishTx()
+	return finishTx(endTurn)
 }

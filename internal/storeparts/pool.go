@@ -16,11 +16,16 @@ type Pool = dbpool.Pool
 func DescribeSQLPool(db *sql.DB) Pool { return dbpool.DescribeSQL(db) }
 
 // BeginTx waits until the deliveries' handler may take a connection from the pool, and then calls begin; see
-// [dbpool.Limiter.Begin].
+// [dbpool.Limiter.Begin]. If the consumer abandons the handler, another goroutine calls abort.
 func BeginTx[P any](
-	ctx context.Context, pool *P, deliveries []*rheo.Delivery, describe func() Pool, begin func() error,
+	ctx context.Context, pool *P, deliveries []*rheo.Delivery, describe func() Pool, begin func() error, abort func(),
 ) (release func(), err error) {
-	return dbpool.LimiterOf(pool).Begin(ctx, storehook.HandlerOf(deliveries), describe, begin)
+	h := storehook.HandlerOf(deliveries)
+	release, err = dbpool.LimiterOf(pool).Begin(ctx, h, describe, begin)
+	if err != nil {
+		return nil, err
+	}
+	return h.EndOnAbandon(abort, release), nil
 }
 
 // ExplainEndedTx is [dbpool.ExplainEndedTx], for drivers other than database/sql.

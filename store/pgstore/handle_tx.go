@@ -73,7 +73,8 @@ func (t pgxTransactor) Run(ctx context.Context, work func(pgx.Tx) error, deliver
 	case len(deliveries) == 1:
 		return t.runForOne(ctx, work, deliveries[0])
 	}
-	return t.runHandler(ctx, deliveries, pgx.TxOptions{}, work, func(tx pgx.Tx) error {
+	defaults := func() (pgx.TxOptions, error) { return pgx.TxOptions{}, nil }
+	return t.runHandler(ctx, deliveries, defaults, work, func(tx pgx.Tx) error {
 		if err := rheo.AckTx(ctx, PgxTx(tx), deliveries...); err != nil {
 			return err
 		}
@@ -87,20 +88,20 @@ func (t pgxTransactor) runForOne(ctx context.Context, work func(pgx.Tx) error, d
 	if err != nil {
 		return err
 	}
-	commit, err := own.commitStatements(ctx, d)
-	if err != nil {
-		return err
+	chooseOptions := func() (pgx.TxOptions, error) {
+		commit, err := own.commitStatements(ctx, d)
+		return pgx.TxOptions{CommitQuery: commit}, err
 	}
-	return t.runHandler(ctx, []*rheo.Delivery{d}, pgx.TxOptions{CommitQuery: commit}, work, func(tx pgx.Tx) error {
+	return t.runHandler(ctx, []*rheo.Delivery{d}, chooseOptions, work, func(tx pgx.Tx) error {
 		end := &handlerEnd{txStore: &txStore{pgStore: own}, tx: tx}
 		return cmp.Or(rheo.AckTx(ctx, end, d), end.unanswered)
 	})
 }
 
 func (t pgxTransactor) runHandler(
-	ctx context.Context, deliveries []*rheo.Delivery, options pgx.TxOptions, work, commit func(pgx.Tx) error,
+	ctx context.Context, deliveries []*rheo.Delivery, chooseOptions func() (pgx.TxOptions, error), work, commit func(pgx.Tx) error,
 ) error {
-	tx, release, err := beginHandlerTx(ctx, t.pool, deliveries, options)
+	tx, release, err := beginHandlerTx(ctx, t.pool, deliveries, chooseOptions)
 	if err != nil {
 		return err
 	}

@@ -18,14 +18,21 @@ func describePool(pool *pgxpool.Pool) storeparts.Pool {
 }
 
 // beginHandlerTx begins a handler's transaction, waiting if necessary so that one connection stays free for the store.
-// Call release after the transaction has ended.
+// It calls chooseOptions as part of beginning, because that may need a connection too. Call release after the
+// transaction has ended.
 func beginHandlerTx(
-	ctx context.Context, pool *pgxpool.Pool, deliveries []*rheo.Delivery, options pgx.TxOptions,
-) (tx pgx.Tx, release func(), err error) {
+	ctx context.Context, pool *pgxpool.Pool, deliveries []*rheo.Delivery, chooseOptions func() (pgx.TxOptions, error),
+) (pgx.Tx, func(), error) {
+	var tx *abortableTx
 	describe := func() storeparts.Pool { return describePool(pool) }
-	release, err = storeparts.BeginTx(ctx, pool, deliveries, describe, func() (err error) {
-		tx, err = pool.BeginTx(ctx, options)
+	begin := func() error {
+		options, err := chooseOptions()
+		if err != nil {
+			return err
+		}
+		tx, err = beginAbortable(ctx, pool, options)
 		return err
-	})
+	}
+	release, err := storeparts.BeginTx(ctx, pool, deliveries, describe, begin, func() { tx.abort() })
 	return tx, release, err
 }

@@ -25,6 +25,7 @@ type Decision struct {
 	Progress  string
 
 	IsHandover bool // the event is released so that another process retries it
+	IsExcused  bool // the failure uses up no attempt, because the handler's transaction never began
 
 	// For the circuit breaker:
 	IsBackoff  bool // Delay is the ordinary retry backoff, not requested by the handler

@@ -35,6 +35,10 @@ type Lease struct {
 	fetched time.Time
 	batchLink
 
+	// AfterAbandon arranges to call f if the consumer stops waiting for the event's handler, like context.AfterFunc. The
+	// worker sets it before it calls the handler, so it is nil for a receiver.
+	AfterAbandon func(f func()) (stop func() bool)
+
 	marked leaseContext // used only by the worker that calls MarkContext
 
 	isProbe         atomic.Bool // see SetProbe

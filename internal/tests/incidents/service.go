@@ -125,15 +125,16 @@ func inTransaction(poolSize int, handle rheo.Handler) rheo.Handler {
 		return storeparts.Pool{Size: poolSize, InUse: int(inUse.Load()), Setting: "pool_max_conns"}
 	}
 	return func(ctx context.Context, d *rheo.Delivery) error {
+		freeConnection := sync.OnceFunc(func() { inUse.Add(-1) })
 		release, err := storeparts.BeginTx(ctx, inUse, []*rheo.Delivery{d}, describe, func() error {
 			inUse.Add(1)
 			return nil
-		})
+		}, freeConnection)
 		if err != nil {
 			return err
 		}
 		defer release()
-		defer inUse.Add(-1)
+		defer freeConnection()
 		return handle(ctx, d)
 	}
 }

@@ -1,0 +1,136 @@
+package dbpool
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/timing"
+)
+
+// A server that refuses or drops connections says nothing about the event whose transaction was about to begin. The
+// handler therefore waits for a connection, as it does when the pool is full. The wait is limited so that another
+// process can take over, and so that a transaction that can never begin shows up as a failure, although one that uses
+// up no attempt.
+//
+// Any other error from BEGIN is an ordinary failure, because a user's begin function may reject a single event, for
+// example by switching to the role of a tenant that doesn't exist.
+
+// ErrNotBegun means that a handler's transaction never got a connection.
+var ErrNotBegun = errors.New("the handler's transaction could not begin")
+
+const connectWait = 10 * time.Second
+
+// Connect calls connect until it returns anything but a connection error, or the wait is over.
+func (l *Limiter) Connect(ctx context.Context, h Handler, connect func() error) error {
+	return waitToBegin(ctx, func() error {
+		start := time.Now()
+		err := connect()
+		if isConnectionError(err) {
+			defer h.beginQueueing()()
+		}
+		for failures := 1; isConnectionError(err) && ctx.Err() == nil && time.Since(start) < connectWait; failures++ {
+			l.warnOfRefusal(ctx, h, err)
+			sleep(ctx, timing.StoreBackoff.Delay(failures))
+			if ctx.Err() == nil {
+				err = connect()
+			}
+		}
+		return err
+	})
+}
+
+// waitToBegin calls wait, and adds [ErrNotBegun] to its error if the connection has failed or ctx has ended meanwhile.
+// If ctx had already ended, the handler has used up its time by itself, which is an ordinary failure.
+func waitToBegin(ctx context.Context, wait func() error) error {
+	hadTime := ctx.Err() == nil
+	err := wait()
+	if err == nil || !hadTime || errors.Is(err, ErrNotBegun) {
+		return err
+	}
+	if isConnectionError(err) || ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", ErrNotBegun, err)
+	}
+	return err
+}
+
+// warnOfRefusal logs at most once a minute for each pool.
+func (l *Limiter) warnOfRefusal(ctx context.Context, h Handler, err error) {
+	l.mu.Lock()
+	isDue := time.Since(l.refusalLoggedAt) >= time.Minute
+	if isDue {
+		l.refusalLoggedAt = time.Now()
+	}
+	l.mu.Unlock()
+	if isDue {
+		h.Logger.LogAttrs(ctx, slog.LevelWarn, "handlers cannot get a connection for their transactions, and keep trying; "+
+			"check the server, and keep the pools of all processes below its connection limit", slog.Any("error", err))
+	}
+}
+
+// isConnectionError reports whether the server could not be reached, or has refused or closed the connection. It
+// recognizes the errors of the common drivers without importing them.
+func isConnectionError(err error) bool {
+	if err == nil {
+		return false
+	}
+	isCause := func(cause error) bool { return errors.Is(err, cause) }
+	if slices.ContainsFunc([]error{driver.ErrBadConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF}, isCause) {
+		return true
+	}
+	var unsent interface{ SafeToRetry() bool } // pgx
+	if errors.As(err, new(net.Error)) || errors.As(err, &unsent) && unsent.SafeToRetry() {
+		return true
+	}
+	// These SQLSTATEs are a connection exception, a refused login, a lack of resources, and a shutdown or startup.
+	state := findSQLState(err)
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(state, prefix) }
+	return slices.ContainsFunc([]string{"08", "28", "53", "57P"}, hasPrefix) || isMySQLConnectionError(err)
+}
+
+// findSQLState returns the code of a PostgreSQL error, or "".
+func findSQLState(err error) string {
+	var usual interface{ SQLState() string } // pgx, lib/pq
+	if errors.As(err, &usual) {
+		return usual.SQLState()
+	}
+	var withFields interface{ Field(name byte) string } // bun's pgdriver
+	if errors.As(err, &withFields) {
+		return withFields.Field('C')
+	}
+	return ""
+}
+
+// isMySQLConnectionError has to use reflection and a message, because the errors of go-sql-driver/mysql have no
+// methods by which to recognize them.
+func isMySQLConnectionError(err error) bool {
+	const (
+		tooManyConnections     = 1040
+		accessDenied           = 1045
+		nodeNotReady           = 1047 // Galera
+		shuttingDown           = 1053
+		tooManyUserConnections = 1203
+		userLimitReached       = 1226
+	)
+	refusals := []uint64{tooManyConnections, accessDenied, nodeNotReady, shuttingDown, tooManyUserConnections, userLimitReached}
+	for ; err != nil; err = errors.Unwrap(err) {
+		value := reflect.Indirect(reflect.ValueOf(err))
+		if value.Kind() == reflect.Struct && value.Type().Name() == "MySQLError" {
+			number := value.FieldByName("Number")
+			return number.CanUint() && slices.Contains(refusals, number.Uint())
+		}
+		if err.Error() == "invalid connection" { // mysql.ErrInvalidConn
+			return true
+		}
+	}
+	return false
+}

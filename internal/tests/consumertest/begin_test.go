@@ -1,0 +1,140 @@
+package consumertest
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// refusingDatabase is an emptyDatabase that refuses connections until upAt.
+type refusingDatabase struct {
+	emptyDatabase
+	refusal  error
+	upAt     time.Time
+	refusals atomic.Int64
+}
+
+var errConnectionRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+
+func (d *refusingDatabase) Connect(ctx context.Context) (driver.Conn, error) {
+	if time.Now().Before(d.upAt) {
+		d.refusals.Add(1)
+		return nil, d.refusal
+	}
+	return d.emptyDatabase.Connect(ctx)
+}
+
+func inEmptyTx(db *sql.DB, work rheo.Handler) rheo.Handler {
+	return func(ctx context.Context, d *rheo.Delivery) error {
+		return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return work(ctx, d) })
+	}
+}
+
+func TestRefusedConnectionCostsNoAttempt(t *testing.T) {
+	t.Parallel()
+	for _, outage := range []time.Duration{2 * time.Second, 20 * time.Minute} {
+		for name, options := range map[string]*rheo.ConsumerOptions{
+			"defaults":      nil,
+			"IgnoreOutages": {IgnoreOutages: true},
+			"short timeout": {HandlerTimeout: time.Second},
+		} {
+			t.Run(outage.String()+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
+					server := &refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(outage)}
+					db := sql.OpenDB(server)
+					defer db.Close()
+					b.append(numbered("e", 200)...)
+					seen := newCalls()
+					defer b.start(inEmptyTx(db, seen.of(succeed)), options).stop()
+					b.pass(outage)
+					const mostPerSecond = 10 * 3 // ten handlers that back off
+					if server.refusals.Load() > int64(outage.Seconds()+1)*mostPerSecond {
+						b.t.Errorf("%d connections were refused in %v", server.refusals.Load(), outage)
+					}
+					isWarning := func(line string) bool { return strings.Contains(line, "handlers cannot get a connection") }
+					if !slices.ContainsFunc(b.logs.at(slog.LevelWarn, "error"), isWarning) {
+						b.t.Error("the log does not mention the refusals")
+					}
+					b.pass(5 * time.Minute)
+					b.expectLag(0)
+					expectEqual(b.t, "dead letters", b.deadLetters(), nil)
+					if len(seen.list()) != 200 {
+						b.t.Errorf("%d calls, want 200", len(seen.list()))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestOtherErrorsOfBeginCostAnAttempt(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
+		db := sql.OpenDB(&refusingDatabase{refusal: errors.New("no such tenant"), upAt: time.Now().Add(time.Hour)})
+		defer db.Close()
+		b.append("refused", "late")
+		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
+			if d.ID == "late" {
+				<-ctx.Done()
+			}
+			return inEmptyTx(db, succeed)(ctx, d)
+		}, &rheo.ConsumerOptions{HandlerTimeout: time.Second}).stop()
+		b.pass(5 * time.Second)
+		if len(b.deadLetters()) != 2 {
+			b.t.Errorf("the dead letters are %v, want both events", b.deadLetters())
+		}
+	})
+}
+
+func TestHangingTransactionFreesItsSlot(t *testing.T) {
+	t.Parallel()
+	for name, limit := range map[string]func(*sql.DB){
+		"turn": dbpool.TakeTurns,
+		"slot": func(db *sql.DB) { db.SetMaxOpenConns(2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withPlainStore(t, func(b *testbed) {
+				db := sql.OpenDB(emptyDatabase{})
+				defer db.Close()
+				limit(db)
+				end := make(chan struct{})
+				defer close(end)
+				handler := inEmptyTx(db, func(_ context.Context, d *rheo.Delivery) error {
+					if d.ID == "hangs" {
+						<-end
+					}
+					return nil
+				})
+				detached := func(ctx context.Context, d *rheo.Delivery) error { return handler(context.WithoutCancel(ctx), d) }
+				run := b.start(detached, &rheo.ConsumerOptions{HandlerTimeout: time.Second})
+				b.append("hangs")
+				b.pass(time.Minute)
+				b.append(numbered("good", 20)...)
+				b.pass(15 * time.Second)
+				if b.info().Unfinished != 1 {
+					b.t.Errorf("%d events are unfinished, want only the one that hangs", b.info().Unfinished)
+				}
+				run.stop()
+				b.pass(time.Second)
+				if db.Stats().InUse != 0 {
+					b.t.Errorf("%d connections are still in use", db.Stats().InUse)
+				}
+			})
+		})
+	}
+}
