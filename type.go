@@ -206,6 +206,7 @@ func (t *Type[T]) findReader(name string) *typeReader[T] {
 type TypeHandler struct {
 	name     string
 	handlers map[string]Handler // by type name, including the older names
+	policy   *Policy            // nil unless With was called
 }
 
 // Handle returns a handler for the events of this type, and of the older types that it upgrades. It decodes the
@@ -259,6 +260,7 @@ func Route(handlers ...TypeHandler) Handler {
 	all := make(map[string]Handler)
 	for _, h := range handlers {
 		for name, handler := range h.handlers {
+			handler = h.policy.wrap(handler)
 			claims := all
 			if name == h.name {
 				claims = own

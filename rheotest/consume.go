@@ -161,7 +161,7 @@ func HandleBatch(tb testing.TB, handler rheo.BatchHandler, events ...rheo.Event)
 	results := make([]Result, len(batch))
 	for i, d := range batch {
 		results[i] = newResult(tb.Context(), d, each[i])
-		results[i].Panicked = panicked
+		results[i].Panicked = results[i].Panicked || panicked
 	}
 	return results
 }
@@ -286,7 +286,7 @@ func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(R
 				err = fmt.Errorf("handler panicked: %v", v)
 			}
 			result := newResult(ctx, d, err)
-			result.Panicked = v != nil
+			result.Panicked = result.Panicked || v != nil
 			result.IsLastAttempt = config.MaxAttempts > 0 && d.Attempt >= config.MaxAttempts
 			if config.StrictOrder && result.Outcome == store.Reject && result.Interruption != GivenUp {
 				result.Outcome = store.Retry

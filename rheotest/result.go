@@ -121,6 +121,8 @@ func (r Result) isHopeless(ctx context.Context) bool {
 // newResult interprets a handler's error as a consumer would, given the handler's context.
 func newResult(ctx context.Context, d *rheo.Delivery, err error) Result {
 	result := Result{Event: d.Event, Outcome: store.Retry, Err: err, Attempt: d.Attempt, Interruption: findInterruption(ctx)}
+	var caught interface{ Panicked() bool } // a rheo.Policy returns a panic as an error
+	result.Panicked = errors.As(err, &caught)
 	var asked interface {
 		Outcome() (store.Outcome, time.Duration)
 		Progress() (string, bool)

@@ -1,0 +1,220 @@
+package rheo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/store"
+)
+
+// A policy is middleware around one type's handler. Neither the stores nor the consumer know about it: it turns a
+// failure into RetryAfter, or into Reject if no attempt is left.
+//
+// OnLastFailure runs before that Reject is stored, while this process has the lease, so a crash repeats the call
+// instead of losing it. In return, the policy must call the function only if its Reject will stand. Each case in which
+// the consumer ignores a Reject therefore has a counterpart in policyCall.isExcused (TestTypePolicyPromises).
+
+// Policy gives one event type its own attempts, timeout and retry delay, so that different kinds of job can share a
+// group. Attach it to a handler with [TypeHandler.With]. A field that you leave unset keeps the behaviour of the group
+// and the consumer.
+//
+// A policy can only tighten their limits, so set [GroupConfig].MaxAttempts and [ConsumerOptions].HandlerTimeout to the
+// highest values that any type needs. If a field cannot take effect, the consumer keeps running, and logs a warning
+// when it first handles the type.
+type Policy struct {
+	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Errors, panics and timeouts
+	// count, across all steps of a job. [Release], [Throttle], [Continue], a shutdown, a crash and a lost lease don't.
+	// Default: the group's MaxAttempts.
+	//
+	// The limit also applies during an outage, when the circuit breaker would spare an event's last attempt. It has no
+	// effect in a group with StrictOrder, or on an event whose payload cannot be decoded.
+	MaxAttempts int
+	// Timeout is how long one attempt, or one step, may run before its context is cancelled. [context.Cause] then
+	// returns an error that wraps [context.DeadlineExceeded]. As with HandlerTimeout, time spent queuing for the
+	// database does not count, so the context has no fixed deadline. Default: the consumer's HandlerTimeout.
+	//
+	// A handler that ignores its context keeps its event until it returns, or until HandlerTimeout expires.
+	Timeout time.Duration
+	// RetryDelay returns how long to wait after the given attempt has failed with err. The first attempt is 1. It is
+	// not called if the handler returned [RetryAfter] or [Reject]. Default: the group's exponential backoff.
+	RetryDelay func(attempt int, err error) time.Duration
+	// OnLastFailure is called when an event has failed for good, because its last attempt has failed or the handler has
+	// returned [Reject]. Use it to mark a job as failed, or to notify somebody. [Type.Decode] returns the payload.
+	// Optional.
+	//
+	// The function runs in the process that made the attempt, after an [InTx] transaction has been rolled back and just
+	// before the event becomes a dead letter. Its context lasts 10 seconds, even if the attempt has timed out. If it
+	// returns an error or panics, that is logged, and the event still becomes a dead letter. Setting the function makes
+	// the last attempt final even during an outage, as MaxAttempts does.
+	//
+	// It normally runs once per dead letter, however many processes there are. If the process crashes or loses the
+	// lease before the dead letter is stored, the event is redelivered, so it may run again, or the job may succeed
+	// after all. It does not run for an event that is given up by hand or keeps crashing the process, or in a group
+	// with StrictOrder. For cleanup that must follow every dead letter, use [Group.WatchDeadLetters].
+	OnLastFailure func(ctx context.Context, d *Delivery, err error) error
+}
+
+// With returns the handler with a policy, which replaces any that it already has:
+//
+//	handler := rheo.Route(
+//		Download.Handle(download).With(rheo.Policy{MaxAttempts: 5, OnLastFailure: markFailed}),
+//		Notify.Handle(notify).With(rheo.Policy{Timeout: 10 * time.Second}),
+//	)
+func (h TypeHandler) With(policy Policy) TypeHandler {
+	h.policy = &policy
+	return h
+}
+
+// wrap returns handler itself if p is nil.
+func (p *Policy) wrap(handler Handler) Handler {
+	if p == nil {
+		return handler
+	}
+	return func(ctx context.Context, d *Delivery) error {
+		call := policyCall{Policy: p, delivery: d, attempt: d.Attempt, settings: settingsOf(d)}
+		return call.handle(ctx, handler)
+	}
+}
+
+// policyCall applies a policy to one delivery.
+type policyCall struct {
+	*Policy
+	delivery *Delivery
+	attempt  int
+	settings *runSettings
+}
+
+func (c *policyCall) handle(ctx context.Context, handler Handler) error {
+	c.warnIfIneffective(ctx)
+	if c.hasMissedLastFailure() {
+		return c.giveUp(ctx, errors.New(c.delivery.LastError))
+	}
+	err := c.catchPanic(ctx, "handler", func() error { return c.callWithTimeout(ctx, handler) })
+	if !IsFailure(err) || c.isExcused(ctx, err) {
+		return err
+	}
+	var asked *consumer.OutcomeError
+	hasAsked := errors.As(err, &asked)
+	isRejected := hasAsked && asked.Kind == store.Reject
+	isRefused := errors.As(err, new(*refusalError))
+	switch {
+	case c.settings.isStrict.Load(): // the group never gives up
+	case c.OnLastFailure != nil && (isRejected || c.isLastOfGroup()):
+		return c.giveUp(ctx, err)
+	case !isRefused && c.MaxAttempts > 0 && c.attempt >= c.MaxAttempts:
+		return c.giveUp(ctx, err)
+	}
+	if c.RetryDelay == nil || hasAsked || isRefused { // wrapping a refusal would keep it from a newer process
+		return err
+	}
+	return RetryAfter(c.RetryDelay(c.attempt, err), err)
+}
+
+// isExcused reports whether the consumer will ignore the failure, or release the event without counting the attempt.
+func (c *policyCall) isExcused(ctx context.Context, err error) bool {
+	cause := context.Cause(ctx)
+	if errors.Is(cause, ErrClosed) || errors.Is(cause, ErrStaleLease) {
+		return true
+	}
+	if errors.Is(err, ErrStaleLease) { // a transaction can find out before the context is cancelled
+		return true
+	}
+	if errors.Is(err, context.Canceled) && c.settings.isStopping() {
+		return true
+	}
+	l := c.delivery.held
+	return l != nil && (l.IsDecided() || l.IsRepeated() || l.GivenUpError() != nil)
+}
+
+// groupAttempts returns the group's MaxAttempts, which is not positive if there is no limit or no group.
+func (c *policyCall) groupAttempts() int {
+	if c.delivery.held == nil {
+		return 0
+	}
+	return consumer.RunOf(c.delivery.held).MaxAttempts()
+}
+
+func (c *policyCall) isLastOfGroup() bool {
+	limit := c.groupAttempts()
+	return limit > 0 && c.attempt >= limit
+}
+
+// hasMissedLastFailure reports whether the last attempt ended without returning to the policy, because its handler hung
+// or called runtime.Goexit. A high attempt number alone doesn't prove that, because an older version without the policy,
+// or without a handler for the type, may have used up the attempts.
+func (c *policyCall) hasMissedLastFailure() bool {
+	isOverLimit := c.MaxAttempts > 0 && c.attempt > c.MaxAttempts
+	return isOverLimit && !c.settings.isStrict.Load() && hasNeverReturned(c.delivery.LastError)
+}
+
+// giveUp calls OnLastFailure and returns the rejection, unless the event turns out not to have failed for good.
+func (c *policyCall) giveUp(ctx context.Context, err error) error {
+	if c.OnLastFailure == nil {
+		return Reject(err)
+	}
+	// The consumer waits this long for a handler whose HandlerTimeout has expired.
+	const lastFailureTimeout = 10 * time.Second
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFailureTimeout)
+	defer cancel()
+	if l := c.delivery.held; l != nil {
+		err = leaveToPeers(ctx, l, err)
+		if !IsFailure(err) || l.IsAckedTx() && c.hasCommitted(ctx) {
+			return err
+		}
+	}
+	failure := c.catchPanic(ctx, "OnLastFailure", func() error { return c.OnLastFailure(ctx, c.delivery, err) })
+	if failure != nil {
+		c.log(ctx, slog.LevelError, "OnLastFailure has failed and is not called again; the event becomes a dead letter", slog.Any("error", failure))
+	}
+	if errors.Is(err, context.Canceled) { // a shutdown that has started in the meantime would excuse this error
+		return Reject(errors.New(err.Error()))
+	}
+	return Reject(err)
+}
+
+// hasCommitted reports whether the transaction that acknowledged the event is known to have committed. The handler's
+// error doesn't tell, because it may come from the commit or from later work.
+func (c *policyCall) hasCommitted(ctx context.Context) bool {
+	l := c.delivery.held
+	state, err := groupOf(consumer.RunOf(l)).StateOf(ctx, Event{Partition: l.Event.Partition, Sequence: l.Event.Sequence})
+	return err == nil && state.State != StateInFlight && state.State != StateWaiting && state.State != StateFailed
+}
+
+// warnIfIneffective logs each field that the group's or the consumer's settings override.
+func (c *policyCall) warnIfIneffective(ctx context.Context) {
+	if c.settings.isStrict.Load() && (c.MaxAttempts > 0 || c.OnLastFailure != nil) {
+		c.warnOnce(ctx, "Policy.MaxAttempts and OnLastFailure have no effect, because a group with StrictOrder never gives up; "+
+			"remove them, or handle the type in another group")
+	}
+	attempts := c.groupAttempts()
+	if attempts > 0 && (c.MaxAttempts < 0 || c.MaxAttempts > attempts) {
+		c.warnOnce(ctx, fmt.Sprintf("Policy.MaxAttempts is %d, but the group gives up after %d attempts; raise GroupConfig.MaxAttempts",
+			c.MaxAttempts, attempts))
+	}
+	timeout := c.settings.handlerTimeout
+	if timeout > 0 && (c.Timeout < 0 || c.Timeout > timeout) {
+		c.warnOnce(ctx, fmt.Sprintf("Policy.Timeout is %v, but the consumer cancels every handler after %v; raise ConsumerOptions.HandlerTimeout",
+			c.Timeout, timeout))
+	}
+}
+
+func (c *policyCall) warnOnce(ctx context.Context, message string) {
+	_, hasWarned := c.settings.warnings.LoadOrStore([2]string{c.delivery.Type, message}, true)
+	if !hasWarned {
+		c.log(ctx, slog.LevelWarn, message)
+	}
+}
+
+func (c *policyCall) log(ctx context.Context, level slog.Level, message string, attrs ...slog.Attr) {
+	d := c.delivery
+	logger := slog.Default()
+	if d.held != nil {
+		logger = groupOf(consumer.RunOf(d.held)).stream.client.logger
+	}
+	logger = logger.With("stream", d.Stream, "group", d.Group, "type", d.Type, "event", d.ID)
+	logger.LogAttrs(ctx, level, message, attrs...)
+}
