@@ -31,6 +31,8 @@ import (
 // in the meantime are skipped. When you stop calling Repeat, that last scheduled event is still appended unless you
 // cancel it.
 //
+// The first event is appended at the schedule's next time. To also get one right away, use [StartingNow].
+//
 // If the schedule is a plain interval, like "@every 1h" in cron libraries, Repeat uses [Every] instead so that all
 // processes agree on the times. A cron schedule without a time zone runs in UTC, and Repeat logs a warning.
 func (s *Stream) Repeat(ctx context.Context, name string, times Recurrence, event Event) error {
@@ -66,6 +68,7 @@ type repetition struct {
 	mayBeOverdue bool      // the scheduled event may be overdue, so append it before replacing it
 	warnedAt     time.Time // when we last warned that the scheduled event was replaced
 	hasEnded     bool
+	runsAtStart  bool // the schedule came from StartingNow, and appendAtStart has yet to succeed
 }
 
 type loggedTime struct {
@@ -83,12 +86,18 @@ func newRepetition(s *Stream, name string, times Recurrence, event Event) (*repe
 	if event.ID != "" || !event.Timestamp.IsZero() {
 		return nil, invalidf("event", "must have no ID and no timestamp, because each occurrence gets its own")
 	}
+	starting, runsAtStart := times.(startingNow)
+	if runsAtStart {
+		times = starting.Recurrence
+	}
 	times, err := agreeOnTimes(times)
 	if err := cmp.Or(err, checkName("name", name)); err != nil {
 		return nil, err
 	}
 	logger := s.client.logger.With(slog.String("stream", s.name), slog.String("name", name))
-	return &repetition{stream: s, name: name, times: times, event: event, logger: logger, calledAt: time.Now(), mayBeOverdue: true}, nil
+	return &repetition{
+		stream: s, name: name, times: times, event: event, logger: logger, calledAt: time.Now(), mayBeOverdue: true, runsAtStart: runsAtStart,
+	}, nil
 }
 
 func (r *repetition) run(ctx context.Context) error {
@@ -138,6 +147,12 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	if err != nil {
 		return 0, err
 	}
+	if r.runsAtStart && len(r.open) == 0 && !next.IsZero() { // an occurrence that is due anyway also serves as the first
+		if err := r.appendAtStart(ctx, &info, due.now, next); err != nil {
+			return 0, err
+		}
+	}
+	r.runsAtStart = false
 	if err := r.appendOpenTimes(ctx, info.First[r.partition]); err != nil {
 		return 0, err
 	}
