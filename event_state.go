@@ -22,7 +22,8 @@ type EventState struct {
 	// Consumer is the process that has the event in flight. GivenUp is true after [Group.GiveUpInFlight].
 	Consumer string `json:"consumer,omitempty"`
 	GivenUp  bool   `json:"given_up,omitempty"`
-	// Until is the time of the next attempt. It is zero if the event has no delay.
+	// Until is the time of the next attempt. It is zero if the event has no delay. For [StateScheduled], it is when
+	// the event is due.
 	Until time.Time `json:"until,omitzero"`
 	// At is when the event became a dead letter. For [StateHandledOrDiscarded], it is the time of the group's last
 	// discard.
@@ -33,6 +34,8 @@ type EventState struct {
 type State string
 
 const (
+	// StateScheduled means that the event is scheduled and has not been appended yet. Only [Group.StateOf] returns it.
+	StateScheduled State = "scheduled"
 	// StateNotReached means that the group has not read as far as the event yet.
 	StateNotReached State = "not_reached"
 	// StateInFlight means that a consumer holds a lease on the event.
@@ -83,6 +86,8 @@ func (s EventState) describeState() string {
 		next = ", next attempt in " + wait.String()
 	}
 	switch s.State {
+	case StateScheduled:
+		return "scheduled for " + s.Until.UTC().Format(layout)
 	case StateNotReached:
 		return "not reached"
 	case StateInFlight:

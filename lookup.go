@@ -65,6 +65,9 @@ type keyedID struct {
 	key string
 }
 
+// errNotInLog tells a missing event from a missing stream or group.
+var errNotInLog = fmt.Errorf("%w: the stream does not have event", ErrNotFound)
+
 // searchLogFor returns the events' offsets, or [ErrNotFound] if any is missing. If an ID occurs twice, the later event
 // wins. An event without a key is accepted from any partition, because scheduled events are partitioned by name.
 func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventID]offset, error) {
@@ -101,8 +104,8 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 	}
 	for _, e := range events {
 		if missing[e.eventID] {
-			return nil, fmt.Errorf("%w: the stream does not have event %q with the key %q; wait only after its transaction has committed",
-				ErrNotFound, e.id, e.key)
+			return nil, fmt.Errorf("%w %q with the key %q; wait only after its transaction has committed or, if it is scheduled, "+
+				"after it has been appended", errNotInLog, e.id, e.key)
 		}
 	}
 	return offsets, nil

@@ -3,6 +3,7 @@ package rheo
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -16,6 +17,9 @@ import (
 // StateOf returns the status of an event in this group. If the event has no sequence number, StateOf looks it up by key
 // and ID, as [Group.Wait] does. StateOf returns [ErrNotFound] if the stream never contained the event, or no longer
 // remembers its ID.
+//
+// An event that is scheduled for later has the state [StateScheduled]. Stores have no index for these IDs, so if an
+// event is not in the log, StateOf reads the stream's scheduled events, soonest first, until it finds it.
 func (g *Group) StateOf(ctx context.Context, event Event) (EventState, error) {
 	state, err := g.readState(ctx, &event)
 	return state, g.wrapError("trace an event of", err)
@@ -25,6 +29,53 @@ func (g *Group) readState(ctx context.Context, event *Event) (EventState, error)
 	if err := cmp.Or(g.checkCall(ctx), g.stream.checkFindable(event)); err != nil {
 		return EventState{}, err
 	}
+	state, err := g.readLoggedState(ctx, event)
+	if !errors.Is(err, errNotInLog) {
+		return state, err
+	}
+	scheduled, err := g.stream.findScheduledByID(ctx, event)
+	if err != nil {
+		return EventState{}, err
+	}
+	if scheduled != nil {
+		return g.readScheduledState(ctx, scheduled)
+	}
+	state, err = g.readLoggedState(ctx, event) // the event may have become due since the first lookup
+	if errors.Is(err, errNotInLog) {
+		err = fmt.Errorf("%w: event %q with the key %q is neither in the log nor scheduled; it may have been cancelled or removed, "+
+			"or its transaction has not committed", ErrNotFound, event.ID, event.Key)
+	}
+	return state, err
+}
+
+// findScheduledByID returns the scheduled event with the same key and ID, or nil if there is none.
+func (s *Stream) findScheduledByID(ctx context.Context, event *Event) (found *ScheduledEvent, err error) {
+	if !s.client.store.canSchedule() {
+		return found, nil
+	}
+	for page, err := range s.scheduledPages(ctx, Filter{IDs: []string{event.ID}}) {
+		if errors.Is(err, ErrRefused) { // the database role may have access only to the log
+			return nil, fmt.Errorf("%w: the log does not have event %q with the key %q, and the scheduled events cannot be read: %s",
+				ErrNotFound, event.ID, event.Key, err.Error())
+		}
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(page, func(e ScheduledEvent) bool { return e.Key == event.Key }); i >= 0 {
+			return &page[i], nil
+		}
+	}
+	return found, nil
+}
+
+func (g *Group) readScheduledState(ctx context.Context, e *ScheduledEvent) (EventState, error) {
+	if _, err := g.readInfo(ctx); err != nil { // the group must exist, as for any other event
+		return EventState{}, err
+	}
+	return EventState{Group: g.name, State: StateScheduled, Until: e.At}, nil
+}
+
+func (g *Group) readLoggedState(ctx context.Context, event *Event) (EventState, error) {
 	traced, err := g.stream.readTraced(ctx, event)
 	if err != nil {
 		return EventState{}, err

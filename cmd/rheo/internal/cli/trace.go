@@ -200,7 +200,7 @@ func (a *app) printAwaitedEvent(ctx context.Context, group *rheo.Group, info *rh
 	state := rheo.EventState{Group: info.Name, State: rheo.StateHandledOrSkipped, Why: "the log no longer has it"}
 	for i := range events {
 		found, err := group.StateOf(ctx, events[i])
-		if errors.Is(err, rheo.ErrNotFound) {
+		if errors.Is(err, rheo.ErrNotFound) || found.State == rheo.StateScheduled { // a scheduled event merely reuses the ID
 			continue
 		}
 		if err != nil {

@@ -122,7 +122,7 @@ func (r *waitRequest) wait(ctx context.Context, group *rheo.Group) error {
 		return err
 	}
 	if len(events) == 0 {
-		return fmt.Errorf("stream %q has no event with the ID %q", group.Stream().Name(), r.id)
+		return fmt.Errorf("stream %q has no event with the ID %q in its log; if the event is scheduled, wait after it is due", group.Stream().Name(), r.id)
 	}
 	return group.Wait(ctx, events...)
 }
