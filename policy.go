@@ -215,6 +215,6 @@ func (c *policyCall) log(ctx context.Context, level slog.Level, message string, 
 	if d.held != nil {
 		logger = groupOf(consumer.RunOf(d.held)).stream.client.logger
 	}
-	logger = logger.With("stream", d.Stream, "group", d.Group, "type", d.Type, "event", d.ID)
-	logger.LogAttrs(ctx, level, message, attrs...)
+	event := []slog.Attr{slog.String("stream", d.Stream), slog.String("group", d.Group), slog.String("type", d.Type), slog.String("event", d.ID)}
+	logger.LogAttrs(ctx, level, message, append(event, attrs...)...)
 }

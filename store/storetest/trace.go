@@ -20,6 +20,7 @@ func traceCases() []testCase {
 		{name: "an ID, a key and a correlation ID lead to the same tree", run: traceFindsTree},
 		{name: "a dead letter is found after retention has removed its event", run: traceFindsKept},
 		{name: "an erased event is found by its ID", needs: []ability{scheduler}, run: traceFindsErased},
+		{name: "a scheduled event has a state until it is cancelled", needs: []ability{scheduler}, run: scheduledEventHasState},
 	})
 }
 
@@ -51,6 +52,42 @@ func statesAreNamed(s *subject) {
 	}
 	_, err := s.stream.Group("g").StateOf(s.Context(), rheo.Event{Sequence: 7})
 	s.checkError("StateOf an event after the end", err, rheo.ErrNotFound)
+}
+
+func scheduledEventHasState(s *subject) {
+	s.createStream(4, "g")
+	ctx := s.Context()
+	group := s.stream.Group("g")
+	later := time.Now().Add(time.Hour).Truncate(time.Second)
+	for _, e := range []rheo.ScheduledEvent{
+		{At: later, Event: rheo.Event{ID: "keyed", Key: "alice"}, Name: "keyed"},
+		{At: later, Event: rheo.Event{ID: "keyless"}, Name: "partitioned by its name"},
+	} {
+		_, err := s.stream.Schedule(ctx, e)
+		s.noError(err)
+		state, err := group.StateOf(ctx, e.Event)
+		s.noError(err)
+		equal(s, "state of "+e.ID, state.State, rheo.StateScheduled)
+		equal(s, "due time", state.Until.UTC(), later.UTC())
+		_, err = group.StateOf(ctx, rheo.Event{ID: e.ID, Key: "bob"})
+		s.checkError("StateOf with another key", err, rheo.ErrNotFound)
+		_, err = s.stream.Group("missing").StateOf(ctx, e.Event)
+		s.checkError("StateOf in a missing group", err, rheo.ErrNotFound)
+
+		_, err = s.stream.Cancel(ctx, e.Key, e.Name)
+		s.noError(err)
+		_, err = group.StateOf(ctx, e.Event)
+		s.checkError("StateOf a cancelled event", err, rheo.ErrNotFound)
+
+		e.At = later.Add(-24 * time.Hour)
+		_, err = s.stream.Schedule(ctx, e)
+		s.noError(err)
+		_, err = s.stream.AppendDue(ctx)
+		s.noError(err)
+		state, err = group.StateOf(ctx, e.Event)
+		s.noError(err)
+		equal(s, "state once it is due", state.State, rheo.StateNotReached)
+	}
 }
 
 func (s *subject) discardAll(group string) {

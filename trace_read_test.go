@@ -1,0 +1,73 @@
+package rheo_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheotest"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/memstore"
+)
+
+// watchedSchedule calls before ahead of the next read of scheduled events.
+type watchedSchedule struct {
+	*memstore.Store
+	before func() error
+}
+
+func (s *watchedSchedule) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
+	before := s.before
+	s.before = nil
+	if before != nil {
+		if err := before(); err != nil {
+			return nil, err
+		}
+	}
+	return s.Store.Scheduled(ctx, r)
+}
+
+func TestStateOfScheduledEvent(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	watched := &watchedSchedule{Store: memstore.New(nil)}
+	jobs := rheotest.NewClient(t, watched, "jobs").Stream("jobs")
+	worker, err := jobs.EnsureGroup(ctx, "worker", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	events := make([]rheo.ScheduledEvent, 2500) // several pages, all overdue
+	for i := range events {
+		events[i].At = time.Date(2020, 1, 1, 0, 0, i, 0, time.UTC)
+	}
+	scheduled, err := jobs.Schedule(ctx, events...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := scheduled[len(scheduled)-1].Event
+	expectState := func(event rheo.Event, want string, wantErr error) {
+		t.Helper()
+		state, err := worker.StateOf(ctx, event)
+		if got := fmt.Sprint(state, err); !errors.Is(err, wantErr) || !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q and %v", got, want, wantErr)
+		}
+	}
+	expectState(last, "scheduled for 2020-01-01 00:41:39Z", nil)
+	expectState(rheo.Event{ID: "unknown"}, "neither in the log nor scheduled", rheo.ErrNotFound)
+	if err := worker.Wait(ctx, last); !errors.Is(err, rheo.ErrNotFound) || !strings.Contains(err.Error(), "if it is scheduled") {
+		t.Errorf("Wait returned %v", err)
+	}
+
+	watched.before = func() error { return rheo.ErrRefused }
+	expectState(last, "the scheduled events cannot be read", rheo.ErrNotFound)
+	watched.before = func() error { return rheo.ErrUnavailable }
+	expectState(last, "", rheo.ErrUnavailable)
+
+	// The event moves to the log after StateOf has looked there.
+	watched.before = func() error { return errorOf(jobs.AppendDue(ctx)) }
+	expectState(last, "not reached", nil)
+}
