@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -90,6 +91,24 @@ func (e caughtPanicError) Error() string { return string(e) }
 
 // Panicked tells package rheotest that the error stands for a panic.
 func (caughtPanicError) Panicked() bool { return true }
+
+// reportCaughtPanics keeps the panics that a policy catches in the observer's metrics. It returns nil for nil.
+func reportCaughtPanics(observer observe.Observer) observe.Observer {
+	if observer == nil {
+		return nil
+	}
+	return caughtPanicObserver{observer}
+}
+
+type caughtPanicObserver struct{ observe.Observer }
+
+// End implements [observe.Observer].
+func (o caughtPanicObserver) End(ctx context.Context, operation observe.Operation, result observe.Result) {
+	if result.Err != nil && errors.As(result.Err, new(caughtPanicError)) {
+		result.Reason = "panic"
+	}
+	o.Observer.End(ctx, operation, result)
+}
 
 // describeUserFrames returns the innermost frames outside Rheo and the standard library, each on a new line.
 func describeUserFrames() string {

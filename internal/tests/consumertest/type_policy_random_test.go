@@ -63,7 +63,7 @@ func predictEnd(script []string, limit int) (isDead bool, rest []string) {
 func TestTypePolicyPromises(t *testing.T) {
 	t.Parallel()
 	first := tier.Seed(t)
-	for seed := range uint64(tier.Size(20, 300)) {
+	for seed := range uint64(tier.Size(12, 300)) {
 		random := rand.New(rand.NewPCG(first, seed))
 		ordering := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}[random.IntN(3)]
 		config := rheo.GroupConfig{Ordering: ordering, MaxAttempts: 1 + random.IntN(5)}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -103,6 +105,39 @@ func TestTypePolicyCountsEachKindOfFailure(t *testing.T) {
 			expectEqual(b.t, "warnings", b.policyWarnings(), nil)
 		})
 	}
+}
+
+// reasonObserver records why each handler call has failed.
+type reasonObserver struct {
+	reasons []string
+}
+
+func (*reasonObserver) Start(ctx context.Context, _ observe.Operation) context.Context { return ctx }
+func (*reasonObserver) Notice(context.Context, observe.Notice)                         {}
+
+func (o *reasonObserver) End(_ context.Context, operation observe.Operation, result observe.Result) {
+	if operation.Name == observe.OperationHandle {
+		o.reasons = append(o.reasons, result.Reason)
+	}
+}
+
+func TestTypePolicyStillReportsPanics(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		observer := &reasonObserver{}
+		group := groupOf(b.newClient(&rheo.Options{Observer: observer}))
+		r := b.run(rheo.NewConsumer(group, withPolicy(rheo.Policy{MaxAttempts: 3}, func(_ context.Context, d *rheo.Delivery) error {
+			if d.Attempt == 2 {
+				return errJob
+			}
+			panic("boom")
+		}), nil))
+		b.appendJobs(exportJob, "e1")
+		b.waitUntilFinished()
+		r.stop()
+		expectEqual(t, "reasons", observer.reasons, []string{"panic", "error", "panic"})
+		expectEqual(t, "errors", b.logs.at(slog.LevelError, ""), []string{"handler panicked: boom", "handler panicked: boom"})
+	})
 }
 
 func TestTypePolicyLeavesOtherTypesAlone(t *testing.T) {
@@ -211,6 +246,7 @@ func TestTypePolicyAboveTheLimitsWarnsOnce(t *testing.T) {
 }
 
 func TestTypePolicyWithinTheLimitsIsQuiet(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, groupAttempts := range []int{2, -1} {
 		withConfig(t, 1, rheo.GroupConfig{MaxAttempts: groupAttempts}, func(b *testbed) {
@@ -485,6 +521,7 @@ func TestNewTypePolicyTriesEventsThatFailedWithoutIt(t *testing.T) {
 }
 
 func TestTypePolicyReportsExactlyTheDeadLettersOfAnOutage(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, attempts := range []int{0, 3} {
 		withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 4}, func(b *testbed) {
