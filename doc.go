@@ -101,7 +101,7 @@
 // what happened to an event.
 //
 // If retrying cannot help, for example because an address is invalid, return [Reject] from your handler to move the
-// event to the dead-letter queue at once.
+// event to the dead-letter queue at once. A [Policy] gives one event type its own attempts, timeout and retry delay.
 //
 // # Conventions
 //
