@@ -101,6 +101,9 @@ func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, er
 	at := offset{event.Partition, event.Sequence}
 	if at.sequence == 0 {
 		at, err = s.findOffset(ctx, event, len(info.Last))
+		if err == nil && at.partition < len(info.Last) && at.sequence > info.Last[at.partition] { // it has just been appended
+			info, err = s.readInfo(ctx, s.client.store)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -14,21 +14,33 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
-// watchedSchedule calls before ahead of the next read of scheduled events.
+// watchedSchedule calls each of its hooks once, before the next read of scheduled events or lookup of IDs.
 type watchedSchedule struct {
 	*memstore.Store
-	before func() error
+	before, beforeFind func() error
+}
+
+func callOnce(hook *func() error) error {
+	call := *hook
+	*hook = nil
+	if call == nil {
+		return nil
+	}
+	return call()
 }
 
 func (s *watchedSchedule) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
-	before := s.before
-	s.before = nil
-	if before != nil {
-		if err := before(); err != nil {
-			return nil, err
-		}
+	if err := callOnce(&s.before); err != nil {
+		return nil, err
 	}
 	return s.Store.Scheduled(ctx, r)
+}
+
+func (s *watchedSchedule) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
+	if err := callOnce(&s.beforeFind); err != nil {
+		return nil, err
+	}
+	return s.Store.FindIDs(ctx, stream, ids)
 }
 
 func TestStateOfScheduledEvent(t *testing.T) {
@@ -68,6 +80,15 @@ func TestStateOfScheduledEvent(t *testing.T) {
 	expectState(last, "", rheo.ErrUnavailable)
 
 	// The event moves to the log after StateOf has looked there.
-	watched.before = func() error { return errorOf(jobs.AppendDue(ctx)) }
+	appendDue := func() error { return errorOf(jobs.AppendDue(ctx)) }
+	watched.before = appendDue
 	expectState(last, "not reached", nil)
+
+	// Another one moves after StateOf has read where the log ends.
+	scheduled, err = jobs.Schedule(ctx, events[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	watched.beforeFind = appendDue
+	expectState(scheduled[0].Event, "not reached", nil)
 }
