@@ -58,32 +58,27 @@ func scheduledEventHasState(s *subject) {
 	s.createStream(4, "g")
 	ctx := s.Context()
 	group := s.stream.Group("g")
-	later := time.Now().Add(time.Hour).Truncate(time.Second)
 	for _, e := range []rheo.ScheduledEvent{
-		{At: later, Event: rheo.Event{ID: "keyed", Key: "alice"}, Name: "keyed"},
-		{At: later, Event: rheo.Event{ID: "keyless"}, Name: "partitioned by its name"},
+		{Event: rheo.Event{ID: "keyed", Key: "alice"}, Name: "keyed"},
+		{Event: rheo.Event{ID: "keyless"}, Name: "partitioned by its name"},
 	} {
-		_, err := s.stream.Schedule(ctx, e)
-		s.noError(err)
+		e.At = s.clock.Now().Add(time.Hour).Truncate(time.Second)
+		s.schedule(e)
 		state, err := group.StateOf(ctx, e.Event)
 		s.noError(err)
 		equal(s, "state of "+e.ID, state.State, rheo.StateScheduled)
-		equal(s, "due time", state.Until.UTC(), later.UTC())
+		equal(s, "due time", state.Until.UTC(), e.At.UTC())
 		_, err = group.StateOf(ctx, rheo.Event{ID: e.ID, Key: "bob"})
 		s.checkError("StateOf with another key", err, rheo.ErrNotFound)
 		_, err = s.stream.Group("missing").StateOf(ctx, e.Event)
 		s.checkError("StateOf in a missing group", err, rheo.ErrNotFound)
 
-		_, err = s.stream.Cancel(ctx, e.Key, e.Name)
-		s.noError(err)
+		s.cancel(e.Key, e.Name)
 		_, err = group.StateOf(ctx, e.Event)
 		s.checkError("StateOf a cancelled event", err, rheo.ErrNotFound)
 
-		e.At = later.Add(-24 * time.Hour)
-		_, err = s.stream.Schedule(ctx, e)
-		s.noError(err)
-		_, err = s.stream.AppendDue(ctx)
-		s.noError(err)
+		s.schedule(e)
+		s.appendDueAfter(time.Hour)
 		state, err = group.StateOf(ctx, e.Event)
 		s.noError(err)
 		equal(s, "state once it is due", state.State, rheo.StateNotReached)
