@@ -33,7 +33,7 @@ func TestStartingNowAppendsOnceForAllProcesses(t *testing.T) {
 		passTime(20 * time.Minute)
 		started := time.Now()
 		for range 3 {
-			defer b.repeat(hourlyAndAtStart)()
+			b.t.Cleanup(b.repeat(hourlyAndAtStart))
 			passTime(10 * time.Minute)
 		}
 		events, err := rheo.Collect(b.stream.Query(b.t.Context(), rheo.Filter{}, nil))
@@ -47,9 +47,9 @@ func TestStartingNowAppendsOnceForAllProcesses(t *testing.T) {
 }
 
 func TestStartingNowFindsTheCurrentPeriod(t *testing.T) {
-	at := func(year int, seconds ...time.Duration) (times listedTimes) {
+	at := func(year int, seconds ...int) (times listedTimes) {
 		for _, s := range seconds {
-			times = append(times, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC).Add(s*time.Second))
+			times = append(times, time.Date(year, 1, 1, 0, 0, s, 0, time.UTC))
 		}
 		return times
 	}

@@ -68,6 +68,7 @@ func TestTypePolicyPromises(t *testing.T) {
 		ordering := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}[random.IntN(3)]
 		config := rheo.GroupConfig{Ordering: ordering, MaxAttempts: 1 + random.IntN(5)}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
 			withConfig(t, 2, config, func(b *testbed) { playTypePolicy(b, random, config.MaxAttempts) })
 		})
 	}

@@ -355,6 +355,7 @@ func TestTypePolicyIgnoresInterruptions(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			withGroup(t, func(b *testbed) {
 				var failures lastFailures
 				policy := rheo.Policy{MaxAttempts: 1, Timeout: 10 * time.Minute, OnLastFailure: failures.note}
@@ -502,6 +503,7 @@ func TestNewTypePolicyTriesEventsThatFailedWithoutIt(t *testing.T) {
 		"a timeout":  workUntilCancelled,
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			withGroup(t, func(b *testbed) {
 				b.appendJobs(exportJob, "e1")
 				r := b.start(old, &rheo.ConsumerOptions{HandlerTimeout: time.Second})
