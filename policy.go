@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -16,7 +17,7 @@ import (
 //
 // OnLastFailure runs before that Reject is stored, while this process has the lease, so a crash repeats the call
 // instead of losing it. In return, the policy must call the function only if its Reject will stand. Each case in which
-// the consumer ignores a Reject therefore has a counterpart in policyCall.isExcused (TestTypePolicyPromises).
+// the consumer ignores a Reject therefore has a counterpart in policyCall (TestTypePolicyPromises).
 
 // Policy gives one event type its own attempts, timeout and retry delay, so that different kinds of job can share a
 // group. Attach it to a handler with [TypeHandler.With]. A field that you leave unset keeps the behaviour of the group
@@ -27,8 +28,8 @@ import (
 // when it first handles the type.
 type Policy struct {
 	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Errors, panics and timeouts
-	// count, across all steps of a job. [Release], [Throttle], [Continue], a shutdown, a crash and a lost lease don't.
-	// Default: the group's MaxAttempts.
+	// count, across all steps of a job. [Release], [Throttle], [Continue], a shutdown, a crash and a lost lease don't,
+	// nor does a transaction that cannot get a connection. Default: the group's MaxAttempts.
 	//
 	// The limit also applies during an outage, when the circuit breaker would spare an event's last attempt. It has no
 	// effect in a group with StrictOrder, or on an event whose payload cannot be decoded.
@@ -102,6 +103,8 @@ func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 	isRejected := hasAsked && asked.Kind == store.Reject
 	isRefused := errors.As(err, new(*refusalError))
 	switch {
+	case errors.Is(err, dbpool.ErrNotBegun) && !isRejected: // this failure uses up no attempt
+		return err
 	case c.settings.isStrict.Load(): // the group never gives up
 	case c.OnLastFailure != nil && (isRejected || c.isLastOfGroup()):
 		return c.giveUp(ctx, err)

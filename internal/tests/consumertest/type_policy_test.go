@@ -591,3 +591,21 @@ func TestTypePolicyTimeoutExcusesQueueing(t *testing.T) {
 		b.expectGivenUp(&failures, "hangs: the handler has worked longer than its Policy.Timeout of 2s")
 	})
 }
+
+func TestTypePolicyExcusesRefusedConnection(t *testing.T) {
+	t.Parallel()
+	for _, timeout := range []time.Duration{0, time.Second} {
+		withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
+			db := sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(time.Minute)})
+			defer db.Close()
+			var failures lastFailures
+			calls := newCalls()
+			policy := rheo.Policy{MaxAttempts: 1, Timeout: timeout, OnLastFailure: failures.note}
+			defer b.start(withPolicy(policy, inEmptyTx(db, calls.of(nil))), nil).stop()
+			b.appendJobs(exportJob, "e1")
+			b.pass(5 * time.Minute)
+			expectEqual(t, "calls", calls.events(), []string{"e1/1"})
+			b.expectGivenUp(&failures)
+		})
+	}
+}
