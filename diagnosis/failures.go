@@ -15,8 +15,8 @@ func (d *diagnosis) adviseRetry(f *Finding) {
 	f.Advice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
 	f.Command = d.command("retry-now")
 	if f.Cause == KeyBlocked {
-		f.Advice = `If an event can never succeed, skip it with "rheo give-up --id". Otherwise, fix the cause, and the ` +
-			"consumers will continue in order by themselves. To skip the remaining backoff:"
+		f.Advice = "Fix the cause, and the consumers will continue in order by themselves. The command below skips the remaining " +
+			`backoff. Use "rheo give-up --id" only for an event that can never succeed.`
 	}
 }
 

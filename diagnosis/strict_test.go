@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -33,6 +34,15 @@ func TestVerdictWithStrictOrder(t *testing.T) {
 		s.add(50, "acme")
 		s.start(rejectPrice, nil)
 		s.expect(6*time.Minute, diagnosis.Warning, blocked, "49 later events", "no such price", "give-up --id", "may_give_up")
+	})
+	simulate(t, "giving up is the last advice for a blocked key", strict, func(s *service) {
+		s.add(2, "acme")
+		s.start(rejectPrice, nil)
+		advice := s.expect(6*time.Minute, diagnosis.Warning, blocked).Findings[0].Advice
+		lastSentence := advice[strings.LastIndex(advice, ". ")+1:]
+		if !strings.HasPrefix(advice, "Fix the cause") || !strings.Contains(lastSentence, "give-up --id") {
+			s.Errorf("the advice is %q", advice)
+		}
 	})
 	simulate(t, "a blocked key does not hide calls that hang", strict, func(s *service) {
 		s.add(50, "acme")
