@@ -24,7 +24,8 @@ const appendHelp = `Appends the content of FILE, or of standard input. An event'
   jsonl     each line, or each JSON value if it is indented
   json      each element of an array
   csv, tsv  each row, as an object whose fields are named by the header. Values
-            are stored as text, except in the columns that you pass to --number
+            are stored as text, except in the columns that you pass to --number.
+            Spaces around an unquoted cell are removed
 
 The input may be compressed with gzip. --id, --key, --type and --time give the
 paths of these fields in the payload, such as properties.net or items.0.name. If
