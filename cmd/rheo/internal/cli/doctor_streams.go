@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -94,7 +96,8 @@ func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) e
 				level = database.Warning
 			}
 			found.Addf(level, "%s has %s and no limit, so it grows forever.", name, countOf(s.Events, "event")).
-				Advise("If you do not need old events, set a limit:", d.app.formatCommand("stream set", name, "--max-age 30d"))
+				Advise("Removed events cannot be replayed, so a limit prevents you from using the stream to rebuild a read model. "+
+					"If you do not need old events, set one:", d.app.formatCommand("stream set", name, "--max-age 30d"))
 		case isBehind[s.Name] && s.Removable > s.Overdue:
 			found.Addf(database.Warning, "%s keeps %s beyond its limit that no group needs, so retention is behind.", name, countOf(s.Removable, "event")).
 				Advise("If you have just lowered the limit, wait. Otherwise check that its consumers are running, and look for errors in "+
@@ -159,7 +162,7 @@ func (d *doctor) checkGroups(ctx context.Context, found *database.Findings) erro
 		return err
 	}
 	d.deadLetters = database.Findings{}
-	findings := sortFindings(groups...)
+	findings := d.reportAbandoned(sortFindings(groups...), found)
 	for i := range findings {
 		f := &findings[i]
 		if f.Cause == diagnosis.DeadLetters {
@@ -170,6 +173,43 @@ func (d *doctor) checkGroups(ctx context.Context, found *database.Findings) erro
 	}
 	found.Otherwisef("Every group has a consumer, and none fails, is paused or has a backlog.")
 	return nil
+}
+
+// reportAbandoned adds one finding for all groups that retention has stopped waiting for, and returns the findings that
+// it doesn't cover. The finding keeps the level of the worst group, because a group that is still needed is losing
+// events.
+func (d *doctor) reportAbandoned(findings []groupFinding, found *database.Findings) []groupFinding {
+	abandonedAfter := make(map[string]time.Duration)
+	for i := range d.streams {
+		abandonedAfter[d.streams[i].Name] = d.streams[i].Config.AbandonedAfter
+	}
+	isAbandoned := make(map[*rheo.GroupInfo]bool)
+	var level database.Level
+	var commands []string
+	for i := range findings {
+		f := &findings[i]
+		limit := abandonedAfter[f.group.Stream]
+		if f.Cause != diagnosis.NoConsumer || limit <= 0 || f.group.Idle <= limit {
+			continue
+		}
+		isAbandoned[f.group] = true
+		level = cmp.Or(level, levelOfSeverity[f.Severity]) // the most severe finding comes first
+		commands = append(commands, d.app.formatCommand("group delete", quoteWord(f.group.Stream), quoteWord(f.group.Name)))
+	}
+	if len(commands) == 0 {
+		return findings
+	}
+	slices.Sort(commands)
+	*found = append(*found, database.Finding{
+		Level: level, Cause: string(diagnosis.NoConsumer),
+		Text: wording.CountVerb(int64(len(commands)), "group", "is", "are") + " abandoned. Such a group has had no consumer for " +
+			"longer than its stream's --abandoned-after, so retention may remove events that it has not read.",
+		Advice:  "If you still need a group, start its processes. Otherwise, delete it:",
+		Command: strings.Join(commands, "\n"),
+	})
+	return slices.DeleteFunc(findings, func(f groupFinding) bool {
+		return isAbandoned[f.group] && (f.Cause == diagnosis.NoConsumer || f.Cause == diagnosis.Missed)
+	})
 }
 
 var levelOfSeverity = map[diagnosis.Severity]database.Level{

@@ -3,6 +3,7 @@ package cli
 import (
 	"database/sql"
 	"encoding/json"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,8 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store/sqlitestore"
+	"github.com/rheo-go/rheo/store/storetest"
 )
 
 func decodeEach[T any](t *testing.T, lines string) (values []T) {
@@ -120,9 +123,59 @@ func TestDoctorOnOldStreams(t *testing.T) {
 			found.all = append(found.all, check.Run(t.Context())...)
 		}
 	}
-	found.expect(database.Warning, "retention", "s has 1,000,000 events and no limit")
+	unlimited := found.expect(database.Warning, "retention", "s has 1,000,000 events and no limit")
+	contains(t, unlimited.Advice, "rebuild a read model")
 	found.expect(database.Note, "retention", "even has a limit, but no consumer")
 	found.expect(database.OK, "partitions", "")
+}
+
+func TestDoctorReportsAbandonedGroupsOnce(t *testing.T) {
+	t.Parallel()
+	s := newSQLite(t)
+	s.ok("stream", "create", "orders", "--max-events", "1", "--abandoned-after", "1h")
+	s.ok("stream", "create", "audit")
+	createOldGroups(s, "orders", "pod-1", "pod-2", "pod 3")
+	createOldGroups(s, "audit", "archive")       // retention would still wait for this one
+	s.ok("trim", "orders")                       // the old groups miss an event
+	s.ok("group", "create", "orders", "billing") // it has no consumer either, but is too new to be abandoned
+
+	found := s.runDoctor()
+	found.expect(database.Problem, "groups", "audit/archive has no consumer")
+	abandoned := found.expect(database.Problem, "groups", "3 groups are abandoned")
+	for _, f := range found.all {
+		if strings.Contains(f.Text, "pod") {
+			t.Errorf("reported again: %+v", f)
+		}
+	}
+	contains(t, abandoned.Command, "group delete orders 'pod 3'\n", "group delete orders pod-1\n", "group delete orders pod-2")
+
+	s.ok("group", "delete", "orders", "pod-1", "--confirm")
+	s.ok("group", "delete", "orders", "pod-2", "--confirm")
+	s.runDoctor().expect(database.Problem, "groups", "1 group is abandoned")
+}
+
+// createOldGroups creates groups that have had two events but no consumer for two hours.
+func createOldGroups(s *shellOf, stream string, names ...string) {
+	s.t.Helper()
+	db, err := sql.Open("sqlite", strings.TrimPrefix(s.store, "sqlite:"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer db.Close()
+	clock := storetest.NewClock()
+	clock.Advance(time.Since(clock.Now()) - 2*time.Hour)
+	store := sqlitestore.New(db, &sqlitestore.Options{Clock: clock})
+	defer store.Close()
+	old := rheo.New(store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).Stream(stream)
+	for _, name := range names {
+		if _, err := old.EnsureGroup(s.t.Context(), name, nil); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	event := rheo.Event{Key: "alice", Timestamp: clock.Now()}
+	if _, err := old.Append(s.t.Context(), event, event); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func TestDoctorOnSQLite(t *testing.T) {
