@@ -28,6 +28,7 @@ type session struct {
 	store          *mysqlStore
 	conn           SQLExecutor // nil for the pool
 	inTransaction  bool
+	isUsersTx      bool
 	usesParameters bool
 	spareBytes     int    // the margin that each statement must leave below the server's size limit
 	tag            string // the SQL comment by which killAbandoned finds a statement
@@ -171,6 +172,9 @@ func (q *session) sendText(ctx context.Context, server *server, statement clause
 	if err != nil && q.tag != "" && errorCode(err) == 0 {
 		q.isBroken = true
 		q.store.life.Go(func() { q.store.killAbandoned(q.tag) })
+	}
+	if q.isUsersTx {
+		return explainLostTx(storeError(ctx, err, does))
 	}
 	return storeError(ctx, err, does)
 }

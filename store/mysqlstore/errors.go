@@ -108,6 +108,19 @@ func storeError(ctx context.Context, err error, does intent) error {
 	return fmt.Errorf("%w: cannot reach MySQL: %w", rheo.ErrUnavailable, err)
 }
 
+// explainLostTx adds advice to err if it shows that a user's transaction has lost its connection. The driver reports
+// only "bad connection", and cannot tell whether the server's idle timeout or the network was the cause.
+func explainLostTx(err error) error {
+	isLost := errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn)
+	if !isLost || errors.Is(err, errMayHaveIdled) {
+		return err
+	}
+	return fmt.Errorf("%w; %w", err, errMayHaveIdled)
+}
+
+var errMayHaveIdled = errors.New("if the transaction was idle for longer than wait_timeout, MySQL has closed its connection, " +
+	"so do slow work before the transaction, or raise wait_timeout")
+
 // serverError classifies an error from the server. An unknown code is ErrUnavailable after a read, and ErrAmbiguous
 // after a write.
 func serverError(err error, does intent) error {

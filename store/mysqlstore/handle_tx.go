@@ -30,7 +30,7 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		return storekit.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
 			if err := handle(ctx, tx, d, payload); err != nil {
-				return err
+				return explainLostTx(err)
 			}
 			var last lastWrite
 			if err := rheo.AckTx(ctx, sqlTx{tx: tx, last: &last}, d); err != nil {
@@ -68,3 +68,6 @@ func (l *lastWrite) writeLedger(ctx context.Context, db *sql.DB) error {
 func (m *mysqlStore) BindSQL(tx rheo.SQLExecutor) (rheo.Store, error) {
 	return SQLTx(tx).Bind(&Store{mysql: m})
 }
+
+// ExplainError lets [rheo.NewTransactor] explain an error of the handler's own statements, which Rheo doesn't send.
+func (*txStore) ExplainError(err error) error { return explainLostTx(err) }

@@ -59,7 +59,7 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	// passed as parameters unless this is a plain *sql.Tx.
 	_, isPlain := t.tx.(*sql.Tx)
 	const spareBytes = 256 << 10 // an event must also fit in the longer statement that moves it to the log
-	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, usesParameters: !isPlain, spareBytes: spareBytes}
+	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, isUsersTx: true, usesParameters: !isPlain, spareBytes: spareBytes}
 	if isPlain {
 		q.tag = newTag()
 	}
