@@ -1,12 +1,11 @@
-// Package jobs has the code of docs/guides/job-patterns.md, and runs it on PostgreSQL. The tests start their own binary
-// as a second process, and kill it in the middle of a handler.
+// Package jobs has the schedules of docs/guides/job-patterns.md, and runs them on PostgreSQL. The tests start their own
+// binary as a second process, and kill it in the middle of a handler.
 package jobs
 
 import (
 	"bufio"
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -30,16 +29,13 @@ import (
 //go:embed schema.sql
 var schema string
 
-// These environment variables turn the test binary into the second process.
-const (
-	roleVariable = "JOBS_TEST_ROLE"
-	urlVariable  = "JOBS_TEST_URL"
-)
+// urlVariable is the environment variable that turns the test binary into the second process.
+const urlVariable = "JOBS_TEST_URL"
 
 func TestMain(m *testing.M) {
-	role := os.Getenv(roleVariable)
-	if role != "" {
-		log.Fatal(runUntilKilled(context.Background(), role, os.Getenv(urlVariable)))
+	url := os.Getenv(urlVariable)
+	if url != "" {
+		log.Fatal(runUntilKilled(context.Background(), url))
 	}
 	goleak.VerifyTestMain(testservers.Main(m))
 }
@@ -54,29 +50,15 @@ func newService(pool *pgxpool.Pool, client *rheo.Client) *service {
 	return &service{pool: pool, txs: pgstore.NewTransactor(pool), ticks: client.Stream("ticks"), jobs: client.Stream("jobs")}
 }
 
-func runUntilKilled(ctx context.Context, role, url string) error {
+func runUntilKilled(ctx context.Context, url string) error {
 	pool, err := pgxpool.New(ctx, url)
 	if err != nil {
 		return err
 	}
 	s := newService(pool, rheo.New(pgstore.New(pool, nil), nil))
 	options := &rheo.ConsumerOptions{LeaseDuration: time.Second}
-	var consumer *rheo.Consumer
-	switch role {
-	case "scheduler":
-		s.txs = stuckTransactor{s.txs}
-		consumer, err = s.newScheduler(ctx, options)
-	case "sync":
-		consumer, err = s.newSyncer(ctx, func(context.Context, *rheo.Delivery) error { return awaitKill(nil) }, options)
-	case "mail":
-		s.txs = stuckTransactor{s.txs}
-		consumer = rheo.NewConsumer(s.jobs.Group("mail"), s.withRecord(sendMail), options)
-	case "mail, after the commit":
-		handler := func(ctx context.Context, d *rheo.Delivery) error { return awaitKill(s.withRecord(sendMail)(ctx, d)) }
-		consumer = rheo.NewConsumer(s.jobs.Group("mail"), handler, options)
-	default:
-		err = errors.New("unknown role " + role)
-	}
+	s.txs = stuckTransactor{s.txs}
+	consumer, err := s.newScheduler(ctx, options)
 	if err != nil {
 		return err
 	}
@@ -125,10 +107,10 @@ func newTestbed(t *testing.T) *testbed {
 }
 
 // startStuckProcess returns once a handler in a new process has called awaitKill.
-func (b *testbed) startStuckProcess(role string) (kill func()) {
+func (b *testbed) startStuckProcess() (kill func()) {
 	b.t.Helper()
 	process := exec.Command(os.Args[0])
-	process.Env = append(os.Environ(), roleVariable+"="+role, urlVariable+"="+b.url)
+	process.Env = append(os.Environ(), urlVariable+"="+b.url)
 	process.Stderr = b.t.Output()
 	_, err := process.StdinPipe()
 	must(b.t, err)
@@ -176,7 +158,7 @@ func (b *testbed) commit(work func(pgx.Tx) error) {
 func (b *testbed) awaitLockWait() {
 	b.t.Helper()
 	const query = `SELECT count(*) > 0 FROM pg_stat_activity
-		WHERE datname = current_database() AND wait_event = 'transactionid' AND query ~ 'schedules|waiting_jobs'`
+		WHERE datname = current_database() AND wait_event = 'transactionid' AND query ~ 'schedules'`
 	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute) // only for a recipe that takes no lock
 	defer cancel()
 	for isWaiting := false; !isWaiting; {

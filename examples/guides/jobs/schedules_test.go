@@ -117,7 +117,7 @@ func TestScheduleSurvivesCrash(t *testing.T) {
 	b := newTestbed(t)
 	b.saveDaily("alice", 9)
 	b.appendTicks()
-	kill := b.startStuckProcess("scheduler")
+	kill := b.startStuckProcess()
 	kill()
 	b.expectOccurrences("[]", "[]")
 	b.handleTicks()
@@ -134,7 +134,7 @@ func TestScheduleChangesWhileAnotherProcessHandlesItsTick(t *testing.T) {
 	b := newTestbed(t)
 	b.saveDaily("alice", 9)
 	b.appendTicks()
-	kill := b.startStuckProcess("scheduler")
+	kill := b.startStuckProcess()
 	changed := make(chan error, 1)
 	go func() {
 		changed <- b.txs.Run(t.Context(), func(tx pgx.Tx) error {
