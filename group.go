@@ -99,7 +99,7 @@ type GroupConfig struct {
 	// The filter is an exception, so that a group does not skip events if you forget to increase Revision: a call with
 	// the stored revision adds its Filter.Types to the stored ones, and any wider filter replaces the stored one. The
 	// exception does not apply if the stored filter was set by a call without a revision. If the group has never had a
-	// revision, a call that returns to an earlier list of types keeps the others while running processes ask for them.
+	// revision, a call keeps the other stored types for as long as running processes ask for them.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -274,15 +274,15 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		c.MaxAttempts = -1 // stores and older releases ignore StrictOrder, but obey MaxAttempts
 	}
 	own := c.Filter
-	var types *ownTypes
+	var leftOut *leftOutTypes
 	var before *GroupInfo
 	start := c.Start
 	if start != Beginning || !c.Filter.isEmpty() {
 		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
 			start = Beginning // an existing group ignores Start, so skip resolving it
 			before = &info
-			types = g.newOwnTypes(&info, &c)
-			if err := g.keepTypesOfPeers(ctx, types, &info, &c); err != nil {
+			leftOut, err = g.keepTypesOfPeers(ctx, &info.Config, &c)
+			if err != nil {
 				return err
 			}
 			if err := g.noteWantedFilter(ctx, &info, &c); err != nil {
@@ -302,7 +302,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		return err
 	}
 	// Remember the filter first, because running consumers receive the additional events as soon as it is stored.
-	g.rememberFilter(&own, types)
+	g.rememberFilter(&own, leftOut)
 	result, err := g.storeConfig(ctx, &c, after, before)
 	if result == nil {
 		return err

@@ -14,24 +14,21 @@ import (
 
 // ownFilters holds the filter that the client last requested for each group.
 type ownFilters struct {
-	byGroup sync.Map // store.GroupName → *ownFilter
+	byGroup sync.Map // store.GroupName → ownFilter
 }
 
 type ownFilter struct {
 	where   []store.Predicate
-	encoded string    // the Filter as JSON, for the heartbeat
-	types   *ownTypes // nil unless the filter follows the running processes
+	encoded string        // the Filter as JSON, for the heartbeat
+	leftOut *leftOutTypes // may be nil
 }
 
-// find returns an empty filter if the program has not set one.
-func (f *ownFilters) find(name store.GroupName) *ownFilter {
-	if found, ok := f.byGroup.Load(name); ok {
-		return found.(*ownFilter)
-	}
-	return &noOwnFilter
+// find returns the zero value if the program has not set a filter.
+func (f *ownFilters) find(name store.GroupName) ownFilter {
+	found, _ := f.byGroup.Load(name)
+	filter, _ := found.(ownFilter)
+	return filter
 }
-
-var noOwnFilter ownFilter
 
 func (f *ownFilters) forgetGroup(name store.GroupName) { f.byGroup.Delete(name) }
 
@@ -45,11 +42,11 @@ func (f *ownFilters) forgetStream(stream string) {
 
 // rememberFilter records the validated filter from an EnsureGroup call. As in the store, an empty filter changes
 // nothing.
-func (g *Group) rememberFilter(filter *Filter, types *ownTypes) {
+func (g *Group) rememberFilter(filter *Filter, leftOut *leftOutTypes) {
 	where, _ := filter.parse()
 	if len(where) > 0 {
 		g.ownFilter = &where
-		g.stream.client.ownFilters.byGroup.Store(g.storeName(), &ownFilter{where: where, encoded: string(JSON(filter)), types: types})
+		g.stream.client.ownFilters.byGroup.Store(g.storeName(), ownFilter{where: where, encoded: string(JSON(filter)), leftOut: leftOut})
 	}
 }
 

@@ -3,123 +3,116 @@ package rheo
 import (
 	"context"
 	"slices"
-	"sync/atomic"
+	"sync"
+	"time"
 
 	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/internal/heartbeat"
+	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
 
-// Without a Revision, every start replaces the group's filter, which is right for a new version. However, a process that
-// brings back an earlier list of types may belong to a rollback, or may be an old one that restarts in the middle of a
-// deploy. Only time tells these apart, so the filter keeps the types of both versions until one version is gone:
+// In a group without a Revision, a process that starts with fewer types may be a new version that has removed a handler,
+// or an old one that restarts beside a canary. Only time tells these apart, so EnsureGroup keeps the types that other
+// processes ask for, and the process removes such a type later, once its events keep arriving and nobody asks for it.
 //
-//	old version {placed, viewed} runs      the filter is {placed, viewed}
-//	new version {placed} starts            {placed}
-//	an old process restarts                {placed, viewed}
-//	the last old process stops             {placed}, a few seconds later
-//
-// A process removes only types that the group had before the process started. A type that a canary adds later stays in
-// the filter while the canary is down, so that its events are not skipped.
+// A process removes only the types that it kept in this way. A type that a canary adds afterwards therefore stays
+// in the filter while the canary is down.
 
-// ownTypes is the state of a program without a revision, in a group whose list of types has changed.
-type ownTypes struct {
-	wanted  []string
-	leftOut []string // types of the stored filter and of earlier ones, as of EnsureGroup, that are not wanted
-	// isPending is true while the stored filter may differ from what the running processes ask for.
-	isPending atomic.Bool
-	// unclaimed has the stored types of leftOut that no process asked for at the previous check.
-	unclaimed atomic.Pointer[[]string]
+// unclaimedTime is how long nobody must have asked for a type. After an outage, every process saves its heartbeat again
+// within this time.
+const unclaimedTime = heartbeat.Interval + 2*time.Second
+
+// leftOutTypes has the types that a program kept only for its peers when it started.
+type leftOutTypes struct {
+	mu             sync.Mutex
+	unclaimedSince map[string]time.Time // zero unless the last check found no process that asks for the type
 }
 
-// newOwnTypes returns nil if the group's filter need not follow the running processes.
-func (g *Group) newOwnTypes(info *GroupInfo, wanted *GroupConfig) *ownTypes {
-	if wanted.Revision > 0 || info.Config.Revision > 0 || len(wanted.Filter.Types) == 0 || g.stream.client.role != changes.Program {
-		return nil
+// keepTypesOfPeers adds to wanted the stored types that other running processes ask for. It returns nil unless wanted
+// has left out a type of a group without a revision.
+func (g *Group) keepTypesOfPeers(ctx context.Context, stored, wanted *GroupConfig) (*leftOutTypes, error) {
+	client := g.stream.client
+	missing := subtractTypes(stored.Filter.Types, wanted.Filter.Types)
+	if len(missing) == 0 || len(wanted.Filter.Types) == 0 || stored.Revision > 0 || wanted.Revision > 0 || client.role == changes.Operator {
+		return nil, nil //nolint:nilnil // there is nothing to remember
 	}
-	own := &ownTypes{wanted: changes.UniteTypes(wanted.Filter.Types)}
-	stored := changes.UniteTypes(info.Config.Filter.Types)
-	if len(info.History.EarlierTypes) == 0 && slices.Equal(stored, own.wanted) {
-		return nil
-	}
-	own.leftOut = subtractTypes(changes.UniteTypes(stored, slices.Concat(info.History.EarlierTypes...)), own.wanted)
-	own.isPending.Store(true)
-	own.unclaimed.Store(new([]string))
-	return own
-}
-
-// noteEvent reports whether an event that the program's filter excludes is of a type that the program has left out.
-// Either another process asks for that type, or followProcesses is about to remove it. The receiver may be nil.
-func (t *ownTypes) noteEvent(eventType string) bool {
-	if t == nil || !slices.Contains(t.leftOut, eventType) {
-		return false
-	}
-	t.isPending.Store(true)
-	return true
-}
-
-// keepTypesOfPeers adds the stored types that other processes ask for to wanted, if wanted returns to an earlier list.
-func (g *Group) keepTypesOfPeers(ctx context.Context, own *ownTypes, info *GroupInfo, wanted *GroupConfig) error {
-	if own == nil || !slices.ContainsFunc(info.History.EarlierTypes, func(types []string) bool { return slices.Equal(types, own.wanted) }) {
-		return nil
-	}
-	stored := info.Config.Filter.Types
-	unclaimed, err := g.findUnclaimed(ctx, subtractTypes(stored, own.wanted))
-	wanted.Filter.Types = changes.UniteTypes(own.wanted, subtractTypes(stored, unclaimed))
-	return err
-}
-
-// findUnclaimed returns those of the types that no other running process asks for. A process that reports no list of
-// types may want any of them.
-func (g *Group) findUnclaimed(ctx context.Context, types []string) ([]string, error) {
-	if len(types) == 0 {
-		return nil, nil
-	}
-	peers, err := g.stream.client.heartbeats.ReadPeers(ctx, g.storeName())
+	peers, err := client.heartbeats.ReadPeers(ctx, g.storeName())
 	if err != nil && !lacksHeartbeats(err) {
 		return nil, err
 	}
-	for _, peer := range peers[g.storeName()] {
-		filter := decodeFilter(peer.Filter)
-		if filter == nil || len(filter.Types) == 0 {
-			return nil, nil
+	leftOut := &leftOutTypes{unclaimedSince: make(map[string]time.Time)}
+	for _, name := range missing {
+		namesType := func(p heartbeat.Process) bool { return slices.Contains(listTypesOf(&p), name) }
+		if slices.ContainsFunc(peers[g.storeName()], namesType) {
+			wanted.Filter.Types = append(slices.Clip(wanted.Filter.Types), name)
+			leftOut.unclaimedSince[name] = time.Time{}
 		}
-		types = subtractTypes(types, filter.Types)
 	}
-	return types, nil
+	return leftOut, nil
 }
 
-// followProcesses removes the left-out types that were unclaimed at two checks in a row. It also restores the program's
-// own types, which a peer may have removed before this process had saved its first heartbeat.
-func (g *Group) followProcesses(ctx context.Context) error {
+// listTypesOf returns the types in a process's own filter, or nil if the process may want any type.
+func listTypesOf(p *heartbeat.Process) []string {
+	filter := decodeFilter(p.Filter)
+	if filter == nil {
+		return nil
+	}
+	return filter.Types
+}
+
+func mayWantType(p *heartbeat.Process, eventType string) bool {
+	types := listTypesOf(p)
+	return len(types) == 0 || slices.Contains(types, eventType)
+}
+
+// removeIfUnclaimed is called for an event that the program's filter excludes. It reports whether the event's type is
+// on its way out of the stored filter, in which case the event should wait without using an attempt.
+func (g *Group) removeIfUnclaimed(ctx context.Context, eventType string) (isLeaving bool) {
 	client := g.stream.client
-	filter := client.ownFilters.find(g.storeName())
-	own := filter.types
-	if own == nil || !own.isPending.Load() {
-		return nil
+	leftOut := client.ownFilters.find(g.storeName()).leftOut
+	if leftOut == nil {
+		return false
 	}
-	info, err := g.readInfo(store.AllowPending(ctx))
+	leftOut.mu.Lock()
+	defer leftOut.mu.Unlock()
+	since, ok := leftOut.unclaimedSince[eventType]
+	if !ok {
+		return false
+	}
+	peers, err := client.heartbeats.ListPeersSince(ctx, g.storeName(), time.Now().Add(-time.Second))
+	isClaimed := slices.ContainsFunc(peers, func(p heartbeat.Process) bool { return mayWantType(&p, eventType) })
+	// Handed-over events return within a minute, so an older check belongs to an event that another process has handled.
+	isStale := time.Since(since) > unclaimedTime+2*time.Minute
+	switch {
+	case isClaimed:
+		leftOut.unclaimedSince[eventType] = time.Time{}
+		return false
+	case isStale, client.consumers.HasOutage(), err != nil && !lacksHeartbeats(err):
+		leftOut.unclaimedSince[eventType] = time.Now()
+	case time.Since(since) >= unclaimedTime:
+		if err := g.removeType(ctx, eventType); err != nil {
+			g.newLogger().WarnContext(ctx, "cannot remove a type that no process asks for from the filter", "type", eventType, "error", err)
+		}
+		delete(leftOut.unclaimedSince, eventType)
+	}
+	return true
+}
+
+// removeType removes a type from the stored filter, unless an operator or a program with a revision has taken over.
+func (g *Group) removeType(ctx context.Context, eventType string) error {
+	ctx, cancel := context.WithTimeout(store.AllowPending(ctx), timing.MinCallTime)
+	defer cancel()
+	info, err := g.readInfo(ctx)
 	if err != nil {
 		return err
 	}
-	stored := changes.UniteTypes(info.Config.Filter.Types)
-	if info.Config.Revision > 0 || info.FilterSetBy != changes.Program || len(stored) == 0 { // somebody has taken over
-		client.ownFilters.byGroup.CompareAndSwap(g.storeName(), filter, &ownFilter{where: filter.where, encoded: filter.encoded})
-		return nil
-	}
-	kept := subtractTypes(stored, own.leftOut)
-	unclaimed, err := g.findUnclaimed(ctx, subtractTypes(stored, kept))
-	if err != nil {
-		return err
-	}
-	unclaimedBefore := *own.unclaimed.Swap(&unclaimed)
-	removed := subtractTypes(unclaimed, subtractTypes(unclaimed, unclaimedBefore))
 	next := GroupConfig{Filter: info.Config.Filter}
-	next.Filter.Types = changes.UniteTypes(own.wanted, subtractTypes(stored, removed))
-	if slices.Equal(next.Filter.Types, stored) {
-		own.isPending.Store(len(kept) < len(stored))
+	next.Filter.Types = subtractTypes(next.Filter.Types, []string{eventType})
+	isRemovable := len(next.Filter.Types) > 0 && len(next.Filter.Types) < len(info.Config.Filter.Types)
+	if !isRemovable || info.Config.Revision > 0 || info.FilterSetBy != changes.Program {
 		return nil
 	}
-	own.unclaimed.Store(new([]string)) // a type that comes back needs two checks again
 	if err := g.noteWantedFilter(ctx, &info, &next); err != nil {
 		return err
 	}

@@ -118,7 +118,6 @@ func playDeploys(t *testing.T, random *rand.Rand, raises string) {
 		}
 		publish(allTypes...)
 		r.await(group, 25*time.Second)
-		time.Sleep(10 * time.Second)
 		r.expectTypes(types...)
 		handled := r.listHandled()
 		r.expectCounts(group, len(handled), 0)
@@ -144,15 +143,45 @@ func changeTypes(random *rand.Rand, types, previous []string) []string {
 	}
 }
 
+// publishAndExpect publishes an event of type "b", and checks the stored types a little later.
+func (r *rollout) publishAndExpect(types ...string) {
+	r.t.Helper()
+	r.must(r.group().Stream().Append(r.t.Context(), rheo.Event{Type: "b"}))
+	time.Sleep(22 * time.Second)
+	r.expectTypes(types...)
+}
+
 func TestFilterWithoutRevision(t *testing.T) {
 	t.Parallel()
 	narrow := rheo.GroupConfig{Filter: withTypes("a")}
 	wide := rheo.GroupConfig{Filter: withTypes("a", "b")}
 	for name, play := range map[string]func(r *rollout){
-		"a new version removes a type at once": func(r *rollout) {
-			r.startVersion(wide)
+		"a removed type leaves the filter when nobody asks for it": func(r *rollout) {
+			stopOld := r.startVersion(wide)
 			r.startVersion(narrow)
-			r.expectTypes("a")
+			r.publishAndExpect("a", "b")
+			stopOld()
+			r.publishAndExpect("a")
+			r.expectCounts(r.group(), 1, 0)
+		},
+		"workers with different types share a group": func(r *rollout) {
+			r.startVersion(narrow)
+			r.startVersion(rheo.GroupConfig{Filter: withTypes("b")})
+			r.startVersion(narrow)
+			r.publishAndExpect("a", "b")
+			r.expectCounts(r.group(), 1, 0)
+		},
+		"a canary restarts beside an old process that has restarted": func(r *rollout) {
+			stopCanary := r.startVersion(wide)
+			r.startVersion(narrow)
+			for handled := 1; handled <= 3; handled++ {
+				stopCanary()
+				r.must(r.group().Stream().Append(r.t.Context(), rheo.Event{Type: "b"}))
+				time.Sleep(15 * time.Second)
+				stopCanary = r.startVersion(wide)
+				time.Sleep(5 * time.Minute)
+				r.expectCounts(r.group(), handled, 0)
+			}
 		},
 		"the type of a canary stays while the canary is down": func(r *rollout) {
 			r.startVersion(narrow)
@@ -161,31 +190,21 @@ func TestFilterWithoutRevision(t *testing.T) {
 			time.Sleep(time.Minute)
 			r.expectTypes("a", "b")
 		},
-		"a slow start restores its types": func(r *rollout) {
-			r.startVersion(narrow)
-			group := r.ensure(wide, rheo.Options{})
-			r.startVersion(narrow)
-			r.start("consumer", group, wide.Filter)
-			time.Sleep(6 * time.Second)
-			r.expectTypes("a", "b")
-		},
 		"a process that reports no filter may want any type": func(r *rollout) {
-			r.ensure(wide, rheo.Options{})
+			stopOld := r.startVersion(wide)
 			r.startVersion(narrow)
-			r.ensure(wide, rheo.Options{})
 			stop := r.start("consumer", r.group(), wide.Filter)
-			time.Sleep(time.Minute)
-			r.expectTypes("a", "b")
+			stopOld()
+			r.publishAndExpect("a", "b")
 			stop()
-			time.Sleep(11 * time.Second)
-			r.expectTypes("a")
+			r.publishAndExpect("a")
 		},
 		"the filter of an operator stays": func(r *rollout) {
-			r.ensure(narrow, rheo.Options{})
-			r.startVersion(wide)
-			r.ensure(narrow, rheo.Options{IsOperator: true})
-			time.Sleep(time.Minute)
-			r.expectTypes("a")
+			stopOld := r.startVersion(wide)
+			r.startVersion(narrow)
+			r.ensure(rheo.GroupConfig{Filter: withTypes("a", "b", "c")}, rheo.Options{IsOperator: true})
+			stopOld()
+			r.publishAndExpect("a", "b", "c")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -88,7 +88,7 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 		return result
 	}
 	isUnwanted := errors.Is(result, errUnwanted)
-	if isUnwanted && client.ownFilters.find(run.Name).types.noteEvent(l.Event.Type) {
+	if isUnwanted && !run.IsDrain() && groupOf(run).removeIfUnclaimed(ctx, l.Event.Type) {
 		return run.HandOver(result, client.refusals.chooseDelay())
 	}
 	isBadPayload := refused.IsTypeKnown && !isUnwanted
@@ -96,7 +96,7 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 		if isBadPayload && p.BusyProgram != "" && p.BusyProgram == client.heartbeats.Program() {
 			return false
 		}
-		return p.MayHandle(refused.Refusal, l.Event.Partition)
+		return p.MayHandle(refused.Refusal, l.Event.Partition) && (!isUnwanted || mayWantType(&p, l.Event.Type))
 	}
 	peers, err := client.heartbeats.ListPeers(ctx, run.Name)
 	if isBadPayload && slices.ContainsFunc(peers, mayHandle) { // no deploy may be under way, so keep the key's wait short

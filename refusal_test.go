@@ -204,7 +204,6 @@ func TestRestartWithoutRevisionKeepsTypesOfRunningProcesses(t *testing.T) {
 				t.Errorf("the stored types are %q, %v; want %q", info.Config.Filter.Types, err, want.Types)
 			}
 		}
-		restartOld(filters[0])
 		stopNew := r.consume("consumer", r.ensure(rheo.GroupConfig{Filter: filters[1]}, rheo.Options{}), handlers[1], nil)
 		synctest.Wait()
 		restartOld(filters[1])

@@ -25,9 +25,6 @@ type History struct {
 	// of the last discard.
 	Discarded   map[int]Span `json:"discarded,omitempty"`
 	DiscardedAt time.Time    `json:"discarded_at,omitzero"`
-	// EarlierTypes has the sorted types of the last few filters that were replaced. In a group without a revision, it
-	// tells an old process that restarts from a new version. Other groups don't record it.
-	EarlierTypes [][]string `json:"earlier_types,omitempty"`
 }
 
 // Span is the range of sequence numbers from First to Last, inclusive.

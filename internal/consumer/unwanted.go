@@ -19,7 +19,7 @@ import (
 // refusal says nothing about the services behind the handler, so neither the circuit breaker nor the limiter sees it.
 //
 // A store applies a new filter only to events that the group has not reached. If the stored filter excludes an unwanted
-// event too, a deploy has removed its type, so the loop skips the event instead of letting it block its key.
+// event too, a deploy has removed its type, so once no process wants the event, the loop skips it to unblock its key.
 
 // refuseUnwanted removes unwanted events from the batches, along with the events ordered behind them.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {
@@ -70,7 +70,11 @@ func (r *Run) settleUnwanted(ctx context.Context, l *lease.Lease) {
 	if !l.BeginWork(nil) || !l.DecideOutcome() { // lost or released in the meantime
 		return
 	}
-	if !r.Group.Selects(r.config.Load().Filter.Where, l) {
+	decision := decisionFor(r.Group.Refuse(ctx, l), l, r.config.Load())
+	if makesDeadLetter(&decision, l.Event.Attempt, r.MaxAttempts()) {
+		_ = r.refreshFilter(ctx) // the type may just have been removed; if we can't tell, the refusal stands
+	}
+	if !decision.IsHandover && !r.Group.Selects(r.config.Load().Filter.Where, l) {
 		r.report.warnOfSkipped(ctx, l)
 		skip := []lease.Settlement{{Lease: l, Decision: lease.Decision{Outcome: store.Acknowledge}}}
 		r.drain.noteDecisions(skip)
@@ -78,7 +82,6 @@ func (r *Run) settleUnwanted(ctx context.Context, l *lease.Lease) {
 		return
 	}
 	l.BlockLater()
-	decision := decisionFor(r.Group.Refuse(ctx, l), l, r.config.Load())
 	if !decision.IsHandover {
 		r.report.warnOfUnwanted(ctx, l)
 	}

@@ -2,7 +2,6 @@
 // (a running consumer or receiver), each of these tasks has one goroutine, which serves all of the runs:
 //
 //	heartbeats.go  tells the store which groups have a consumer
-//	filters.go     removes types that no process asks for from filters without a revision
 //	timelines.go   adds samples to the timelines of busy groups
 //	trimmer.go     removes events that are past the retention limits
 //	marks.go       creates missing time marks, which let searches skip events
@@ -62,8 +61,6 @@ type Client interface {
 	// AppendDue appends a batch of the scheduled events that became due between first and now. It sets more if others
 	// may be left.
 	AppendDue(ctx context.Context, stream string, first, now time.Time) (appended int, more bool, err error)
-	// UpdateFilter adjusts a group's filter to the running processes. It calls the store only after a deploy.
-	UpdateFilter(ctx context.Context, group store.GroupName) error
 	// SaveSamples adds a sample to each timeline that is due for one, and returns the timelines of all the given runs.
 	SaveSamples(ctx context.Context, runs []*consumer.Run) (timeline.Set, error)
 }
@@ -104,7 +101,6 @@ func Start(ctx context.Context, config Config) *Tasks {
 	toMark := make(chan []Stream, 1)
 	t := &Tasks{cancel: cancel, joined: make(chan struct{}, 1), trimmer: newTrimmer(c, toMark)}
 	t.done.Go(func() { sendHeartbeats(ctx, c, t.joined) })
-	t.done.Go(func() { updateFilters(ctx, c) })
 	t.done.Go(func() { recordTimelines(ctx, c) })
 	t.done.Go(func() { t.trimmer.run(ctx) })
 	t.done.Go(func() { markStreams(ctx, c, toMark) })

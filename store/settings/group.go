@@ -126,7 +126,6 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 	}
 	change := describeChange(trace, g.GroupConfig, config)
 	g.FilterOrigin = g.originAfter(&config, wanted, change)
-	g.History.EarlierTypes = g.earlierTypesAfter(&config)
 	g.LastChange = change
 	g.GroupConfig = config
 	return g.encode()

@@ -31,21 +31,6 @@ func newHistory(ctx context.Context) store.History {
 	return store.History{IsComplete: isKnown, Start: start}
 }
 
-// earlierTypesAfter returns the history's EarlierTypes after the configuration has changed to next.
-func (g Group) earlierTypesAfter(next *rheo.GroupConfig) [][]string {
-	const most = 4
-	if next.Revision > 0 {
-		return nil
-	}
-	earlier := g.History.EarlierTypes
-	replaced := changes.UniteTypes(g.Filter.Types)
-	if len(replaced) == 0 || slices.Equal(replaced, changes.UniteTypes(next.Filter.Types)) {
-		return earlier
-	}
-	earlier = slices.DeleteFunc(slices.Clone(earlier), func(types []string) bool { return slices.Equal(types, replaced) })
-	return append(earlier[max(0, len(earlier)-most+1):], replaced)
-}
-
 // ChangeHistory returns the edit for [store.HistoryKeeper.ChangeHistory]. It is not recorded as a configuration change.
 func ChangeHistory(change store.HistoryChange) GroupEdit {
 	return func(g Group) (Group, error) {
@@ -130,9 +115,5 @@ func cloneHistory(h store.History) store.History {
 		h.SkippedBy[cause] = maps.Clone(spans)
 	}
 	h.Discarded = maps.Clone(h.Discarded)
-	h.EarlierTypes = slices.Clone(h.EarlierTypes)
-	for i, types := range h.EarlierTypes {
-		h.EarlierTypes[i] = slices.Clone(types)
-	}
 	return h
 }

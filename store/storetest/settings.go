@@ -24,7 +24,7 @@ func settingsCases() []testCase {
 		{name: "the store records who has set the filter, so a program gets only what it or an operator has asked for", needs: []ability{recordsChanges}, run: ownFilterApplies},
 		{name: "the store applies a wider filter at an equal revision, unless an operator has set one", needs: []ability{recordsChanges}, run: widerFilterApplies},
 		{name: "the store keeps every type if programs with different handlers start together", needs: []ability{recordsChanges}, run: typesAreUnited},
-		{name: "without a revision, only an old process that restarts keeps the types of running processes", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(oldProcessKeepsTypesOfPeers)},
+		{name: "without a revision, a process that starts keeps the types of running processes", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(oldProcessKeepsTypesOfPeers)},
 		{name: "a removed type does not block its key", needs: []ability{recordsChanges}, run: removedTypeIsSkipped},
 		{name: "an old process leaves a new type to a running process that asks for it", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(newTypeIsLeftToCanary)},
 		{name: "the highest revision wins if processes start together", run: highestRevisionWins},
