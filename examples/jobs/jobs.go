@@ -124,9 +124,9 @@ func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Dura
 
 // InsertTx is like Insert, but runs in your transaction.
 func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	event.ID = rand.Text()
+	event.ID = t.jobID(rand.Text())
 	runAt := time.Now().Add(delay)
-	id, err = insertRow(ctx, t.inTx(tx), event, runAt)
+	id, err = insertRow(ctx, t.inTx(tx), event.ID, event, runAt)
 	if err != nil || id != event.ID {
 		return id, false, err
 	}
@@ -138,12 +138,18 @@ func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay t
 	return id, err == nil, err
 }
 
+// jobID makes an event's ID start with the stream's name, because two queues can have events with the same ID.
+func (t *Table[X]) jobID(eventID string) string {
+	prefix := t.group.Stream().Name() + "/"
+	return prefix + strings.TrimPrefix(eventID, prefix)
+}
+
 // insertRow returns the ID of the job that has the event's key. The DO UPDATE changes nothing, but unlike DO NOTHING
 // it returns the existing row, and keeps that job from starting before the caller's transaction has committed.
-func insertRow(ctx context.Context, query querier, event rheo.Event, runAt time.Time) (id string, err error) {
+func insertRow(ctx context.Context, query querier, newID string, event rheo.Event, runAt time.Time) (id string, err error) {
 	err = query(ctx, `INSERT INTO jobs (id, type, key, args, run_at, updated_at) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (key, type) WHERE `+holdsKey+` DO UPDATE SET version = jobs.version RETURNING id`,
-		event.ID, event.Type, event.Key, string(event.Payload), runAt.UTC(), time.Now().UTC()).Scan(&id)
+		newID, event.Type, event.Key, string(event.Payload), runAt.UTC(), time.Now().UTC()).Scan(&id)
 	return id, err
 }
 
@@ -213,7 +219,7 @@ func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.
 }
 
 func (t *Table[X]) recordDeadLetter(ctx context.Context, letter rheo.DeadLetter) error {
-	job, err := t.Get(ctx, letter.ID)
+	job, err := t.Get(ctx, t.jobID(letter.ID))
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
@@ -261,14 +267,15 @@ func Handle[X, T any](
 
 // startJob returns no job if there is nothing to do.
 func (t *Table[X]) startJob(ctx context.Context, d *rheo.Delivery) (*Job, error) {
-	job, err := t.Get(ctx, d.ID)
+	id := t.jobID(d.ID)
+	job, err := t.Get(ctx, id)
 	if errors.Is(err, sql.ErrNoRows) { // the event comes from Repeat or Append
-		job.ID, err = insertRow(ctx, t.queryRow, d.Event, time.Now())
+		job.ID, err = insertRow(ctx, t.queryRow, id, d.Event, time.Now())
 	}
 	if err == nil && job.Status == Failed {
 		err = t.checkRedrive(ctx, d)
 	}
-	if err != nil || job.ID != d.ID || job.Status == Succeeded || job.Status == Cancelled {
+	if err != nil || job.ID != id || job.Status == Succeeded || job.Status == Cancelled {
 		return nil, err
 	}
 	job.Attempt = d.Attempt
@@ -301,7 +308,7 @@ func (t *Table[X]) checkRedrive(ctx context.Context, d *rheo.Delivery) error {
 func (t *Table[X]) runJob(ctx context.Context, d *rheo.Delivery, job *Job, next rheo.Handler) error {
 	workCtx, cancel := context.WithCancelCause(context.WithValue(ctx, jobKey{}, job))
 	var watcher sync.WaitGroup
-	watcher.Go(func() { cancel(t.awaitCancel(workCtx, d.ID)) })
+	watcher.Go(func() { cancel(t.awaitCancel(workCtx, t.jobID(d.ID))) })
 	defer watcher.Wait()
 	defer cancel(nil)
 	err := next(workCtx, d)

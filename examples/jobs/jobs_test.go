@@ -388,12 +388,12 @@ func TestEventWithoutARow(t *testing.T) {
 		events, err := b.group.Stream().Append(t.Context(), Export.New("nightly", ""))
 		must(t, err)
 		c := b.nextCall(events[0].ID)
-		expect(t, b.describe(c.ID), "running/1")
+		expect(t, b.describe("jobs/"+c.ID), "running/1") // another queue may use the same event ID
 		_, err = b.group.Stream().Append(t.Context(), Export.New("nightly", ""))
 		must(t, err)
 		b.awaitGroup("1 unfinished, 0 dead") // the duplicate is dropped
 		c.end(nil)
-		b.awaitJob(c.ID, "succeeded/1")
+		b.awaitJob("jobs/"+c.ID, "succeeded/1")
 	})
 }
 
