@@ -123,13 +123,13 @@ func (c *policyCall) isExcused(ctx context.Context, err error) bool {
 	if errors.Is(cause, ErrClosed) || errors.Is(cause, ErrStaleLease) {
 		return true
 	}
-	if errors.Is(err, ErrStaleLease) { // a transaction can find out before the context is cancelled
+	l := c.delivery.held
+	if errors.Is(err, ErrStaleLease) && l != nil && l.HasBegunTx() { // AckTx can find out before the context is cancelled
 		return true
 	}
 	if errors.Is(err, context.Canceled) && c.settings.isStopping() {
 		return true
 	}
-	l := c.delivery.held
 	return l != nil && (l.IsDecided() || l.IsRepeated() || l.GivenUpError() != nil)
 }
 

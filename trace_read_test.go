@@ -92,3 +92,16 @@ func TestStateOfScheduledEvent(t *testing.T) {
 	watched.beforeFind = appendDue
 	expectState(scheduled[0].Event, "not reached", nil)
 }
+
+func TestStateOfUnknownEventAfterDeadline(t *testing.T) {
+	t.Parallel()
+	watched := &watchedSchedule{Store: memstore.New(nil), before: func() error { return context.DeadlineExceeded }}
+	worker, err := rheotest.NewClient(t, watched, "jobs").Stream("jobs").EnsureGroup(t.Context(), "worker", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = worker.StateOf(t.Context(), rheo.Event{ID: "unknown"})
+	if !errors.Is(err, rheo.ErrNotFound) || !strings.Contains(err.Error(), "the scheduled events cannot be read") {
+		t.Errorf("got %v", err)
+	}
+}

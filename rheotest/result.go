@@ -122,7 +122,7 @@ func (r Result) isHopeless(ctx context.Context) bool {
 func newResult(ctx context.Context, d *rheo.Delivery, err error) Result {
 	result := Result{Event: d.Event, Outcome: store.Retry, Err: err, Attempt: d.Attempt, Interruption: findInterruption(ctx)}
 	var caught interface{ Panicked() bool } // a rheo.Policy returns a panic as an error
-	result.Panicked = errors.As(err, &caught)
+	result.Panicked = errors.As(err, &caught) && caught.Panicked()
 	var asked interface {
 		Outcome() (store.Outcome, time.Duration)
 		Progress() (string, bool)

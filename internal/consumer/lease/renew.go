@@ -156,7 +156,7 @@ func (r *renewer) renewLeases(ctx context.Context, leases []*Lease) (failure err
 		case !errkind.IsLost(err):
 			l.isRenewalBehind.Store(true)
 			failure = cmp.Or(failure, err)
-		case l.hasBegunTx(), l.IsDecided(): // we may have ended the lease ourselves; settling it will tell
+		case l.HasBegunTx(), l.IsDecided(): // we may have ended the lease ourselves; settling it will tell
 		default:
 			lost = append(lost, l)
 			reasons = append(reasons, err)

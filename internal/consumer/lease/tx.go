@@ -53,7 +53,8 @@ func (l *Lease) EndAckTx() {
 	l.tx.store(txAcked)
 }
 
-func (l *Lease) hasBegunTx() bool { return l.tx.load() != txNone }
+// HasBegunTx reports whether BeginAckTx has succeeded.
+func (l *Lease) HasBegunTx() bool { return l.tx.load() != txNone }
 
 // IsAckedTx reports whether EndAckTx was called.
 func (l *Lease) IsAckedTx() bool { return l.tx.load() == txAcked }

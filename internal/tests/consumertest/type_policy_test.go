@@ -609,3 +609,15 @@ func TestTypePolicyExcusesRefusedConnection(t *testing.T) {
 		})
 	}
 }
+
+func TestTypePolicyCountsAnotherEventsLostLease(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		var failures lastFailures
+		b.appendJobs(exportJob, "e1")
+		fail := func(context.Context, *rheo.Delivery) error { return rheo.ErrStaleLease }
+		defer b.start(withPolicy(rheo.Policy{MaxAttempts: 1, OnLastFailure: failures.note}, fail), nil).stop()
+		b.pass(time.Minute)
+		b.expectGivenUp(&failures, "e1: stale lease")
+	})
+}
