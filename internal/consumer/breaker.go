@@ -24,13 +24,17 @@ func (r *Consumer) newBreaker(o *Options) *breaker.Breaker {
 	})
 }
 
-func (r *Consumer) countCapacity() (handlers, mostSlow int) {
-	handlers = min(r.Concurrency, r.demand.maxInFlight)
-	mostSlow = semaphore.CountForSlow(handlers)
+func (r *Consumer) countCapacity() breaker.Capacity {
+	handlers := min(r.Concurrency, r.demand.maxInFlight)
+	c := breaker.Capacity{Handlers: handlers, ForSlow: semaphore.CountForSlow(handlers), ForFailing: semaphore.CountForFailing(handlers)}
 	if share, ok := r.slots.Share(); ok {
-		return min(handlers, share.Places), min(mostSlow, share.ForSlow)
+		limit := r.slots.Limit()
+		reserve := limit - semaphore.CountForSlow(limit) // while calls fail, the share has a larger one
+		c.Handlers = min(c.Handlers, share.Places)
+		c.ForSlow = min(c.ForSlow, max(share.ForSlow, share.Places-reserve))
+		c.ForFailing = min(c.ForFailing, share.ForSlow, semaphore.CountForFailing(limit))
 	}
-	return handlers, mostSlow
+	return c
 }
 
 // ListHolds returns the run's holds; see [circuits.Circuits.ListHolds].
@@ -53,9 +57,14 @@ func (o breakerOwner) DescribeGroup() circuits.Group {
 
 func (o breakerOwner) ReadProgress(ctx context.Context) (breaker.Progress, error) {
 	info, err := o.run.describeGroup(ctx)
+	if err != nil {
+		return breaker.Progress{}, err
+	}
 	failedOrDeferred := info.Retrying - info.Behind // Behind events are only waiting for their turn
 	fetchedNotAcked := info.Retrying + info.InFlight + info.DeadLetters
-	return breaker.Progress{Waiting: failedOrDeferred, Behind: info.Behind, InFlight: info.InFlight, Open: fetchedNotAcked}, err
+	return breaker.Progress{
+		Waiting: failedOrDeferred, Behind: info.Behind, InFlight: info.InFlight, Open: fetchedNotAcked, Peers: o.run.countPeers(ctx),
+	}, nil
 }
 
 func (o breakerOwner) Repair(ctx context.Context, request store.RepairRequest) (int64, error) {

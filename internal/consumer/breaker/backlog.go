@@ -9,9 +9,10 @@ import (
 )
 
 // The backlog consists of the deferred events, which were returned to the store with a delay because they are slow or
-// failing. They should be redelivered about as fast as the consumer can try them, so their delays are spread at random
-// over a period that grows with their number. All processes share the backlog, so each polls the group for its size. A
-// pass wakes the whole backlog, which means ending all of its delays.
+// failing. They should be redelivered about as fast as the consumer can try them, so their delays are spread over a
+// period that grows with their number: in order if they succeed and there is only one process, and otherwise at random.
+// All processes share the backlog, so each polls the group for its size. A pass wakes the whole backlog, which means
+// ending all of its delays.
 
 const (
 	minDelay = time.Second
@@ -32,11 +33,12 @@ type Progress struct {
 	Behind   int64 // events that are waiting for their key or for a consumer
 	InFlight int64
 	Open     int64 // fetched events that haven't succeeded: waiting, in flight or dead-lettered
+	Peers    int   // other processes that run the group
 }
 
 // backlog is what this process knows about the group's deferred events. The breaker's lock guards it.
 type backlog struct {
-	usedAt         time.Time // when this process last deferred an event or fetched a deferred one
+	usedAt         time.Time // when this process last deferred an event, or fetched a slow or deferred one
 	polled         Progress
 	polledAt       time.Time
 	othersWorkedAt time.Time // when a poll last showed that only other processes were finishing events
@@ -48,6 +50,7 @@ type backlog struct {
 	deferredNew   int64
 	deferredAgain int64
 
+	lineEnds  time.Time // when the last event that got a delay from joinLine is due
 	deferrals int
 	fraction  float64 // the last delay, as a fraction of the spread
 }
@@ -74,6 +77,7 @@ func (l *backlog) isPassDue(now time.Time) bool { return now.Sub(l.passBegan) >=
 // beginPass records that this process or another one has woken the deferred events.
 func (l *backlog) beginPass(now time.Time) {
 	l.passBegan = now
+	l.lineEnds = now
 	l.deferredAgain = 0
 }
 
@@ -98,9 +102,12 @@ func (b *Breaker) planDeferral(p probe, now time.Time) time.Duration {
 	if p.Token.WasHeld {
 		p.cause.NoteDeferredAgain(now)
 	}
+	handlers := b.config.Capacity().Handlers
+	if p.succeeds() && l.polled.Peers == 0 && l.lineEnds.Sub(now) < maxSpread {
+		return p.cause.PlanProbe(l.joinLine(p.cause.SlowTime, handlers, now), l.passBegan, now)
+	}
 	gap := probeInterval
 	if p.state == circuits.Slow {
-		handlers, _ := b.config.Capacity()
 		gap = min(gap, p.cause.Took/time.Duration(max(l.polled.InFlight, int64(handlers), 1)))
 	}
 	return p.cause.PlanProbe(l.drawDelay(gap), l.passBegan, now)
@@ -114,6 +121,16 @@ func (l *backlog) countDeferral(p probe, now time.Time) {
 	case p.Token.WasWoken:
 		l.deferredAgain++
 	}
+}
+
+// joinLine returns a delay that brings a slow event back after those that were deferred before it, about when a handler
+// is free. It doesn't suit several processes: this one knows when each event is due, and would fetch them all itself.
+func (l *backlog) joinLine(callTime time.Duration, handlers int, now time.Time) time.Duration {
+	gap := callTime * 9 / 10 / time.Duration(max(handlers, 1)) // a little early, so that no handler idles
+	gap = min(max(gap, time.Second/maxReturnRate), probeInterval)
+	delay := max(l.lineEnds.Sub(now), minDelay) + gap
+	l.lineEnds = now.Add(delay)
+	return delay
 }
 
 // drawDelay returns a random delay that spaces the backlog's redeliveries about one gap apart.

@@ -37,14 +37,36 @@ func TestDelaysAreSpreadByBacklog(t *testing.T) {
 	} {
 		withConsumer(t, func(c *testConsumer) {
 			c.open(event{key: "down"})
-			c.slowDown("slow", 2*time.Second)
-			c.slowDown("very slow", time.Minute)
+			for range 2 {
+				c.slowDown("slow", 2*time.Second)
+				c.slowDown("very slow", time.Minute)
+			}
+			test.progress.Peers = 1
 			c.poll(test.progress)
 			delays := c.deferAll(800, event{key: test.key, deferred: true})
 			expectWithin(t, name+": shortest delay", delays[0], time.Second, time.Minute)
 			expectWithin(t, name+": longest delay", delays[len(delays)-1]-time.Second, test.spread*6/10, test.spread)
 			// In a large backlog, neighbours share a delay so that the store can keep them in one row.
 			expectWithin(t, name+": distinct delays", len(slices.Compact(delays)), test.distinct, 2*test.distinct)
+		})
+	}
+}
+
+func TestSlowEventsComeBackInOrder(t *testing.T) {
+	for takes, gap := range map[time.Duration]time.Duration{2 * time.Second: 180 * time.Millisecond, time.Minute: probeInterval} {
+		withConsumer(t, func(c *testConsumer) {
+			c.slowDown("slow", takes)
+			c.slowDown("slow", takes)
+			c.poll(Progress{Waiting: 30_000})
+			for range 2 { // a pass empties the line
+				c.deferAll(100, event{key: "slow", deferred: true})
+				expect(t, "deferrals", len(c.deferred), 100)
+				for i, s := range c.deferred {
+					expect(t, "sequence", s.Lease.Event.Sequence, c.deferred[0].Lease.Event.Sequence+int64(i))
+					expect(t, "delay", s.Decision.Delay, minDelay+time.Duration(i+1)*gap)
+				}
+				c.backlog.beginPass(time.Now())
+			}
 		})
 	}
 }

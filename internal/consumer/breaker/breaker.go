@@ -47,6 +47,13 @@ type Owner interface {
 	Notify(ctx context.Context, kind observe.Kind, err error)
 }
 
+// Capacity says how many handler calls may run at once. The rest of the handlers are the reserve for healthy events.
+type Capacity struct {
+	Handlers   int
+	ForSlow    int // a slow event starts only while fewer slow calls and probes are running
+	ForFailing int // the same for a failing event; at most ForSlow
+}
+
 // Config configures a [Breaker].
 type Config struct {
 	Owner  Owner
@@ -54,9 +61,8 @@ type Config struct {
 	Calls  lease.Monitor // sets the timeouts of store calls
 	Logger *slog.Logger
 
-	// Capacity returns how many handler calls may run at once, and how many of them may be slow. Any goroutine may call
-	// it.
-	Capacity func() (handlers, mostSlow int)
+	// Capacity returns how many handler calls may run at once. Any goroutine may call it.
+	Capacity func() Capacity
 	// CountBusy returns how many calls are running or waiting for a handler.
 	CountBusy     func() int
 	MaxInFlight   int
@@ -77,7 +83,7 @@ type Breaker struct {
 
 	mu            sync.Mutex // handlers wait for this lock, so never call the store while holding it
 	circuits      *circuits.Circuits
-	speed         circuits.Speed
+	speeds        circuits.Speeds
 	slowCalls     map[*lease.Lease]bool // calls that the circuits have already counted as slow
 	bulkhead      bulkhead
 	backlog       backlog
@@ -85,6 +91,7 @@ type Breaker struct {
 	distant       []distantRetry // oldest first
 	incidentBegan time.Time
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
+	lastFailure   time.Time // when a call last failed slowly, or with an open circuit
 
 	// Only the fetch loop uses these fields.
 	fetches              recentFetches
@@ -124,6 +131,17 @@ func (b *Breaker) Stop(ctx context.Context) {
 // HasIncident reports whether events have been slow, probed or deferred in the last few minutes. Any goroutine may call
 // it.
 func (b *Breaker) HasIncident() bool { return b != nil && b.hasIncident.Load() }
+
+// HasFailures reports whether failures have been part of the incident in the last few minutes. Any goroutine may call
+// it.
+func (b *Breaker) HasFailures() bool {
+	if !b.HasIncident() {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.Since(b.lastFailure) < circuits.QuietTime
+}
 
 // noteTrouble starts or prolongs an incident. The caller holds the lock.
 func (b *Breaker) noteTrouble(now time.Time) {

@@ -60,6 +60,9 @@ type probe struct {
 	keyRank int // lower goes first: the key's consecutive failures, plus one unless the key is rare
 }
 
+// succeeds reports whether events like this one are known to succeed, only slowly.
+func (p *probe) succeeds() bool { return p.cause.SlowTime > 0 && p.cause.Field != circuits.Earlier }
+
 // A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
 // round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
 // the new event whose success would close a type's circuit.
@@ -89,7 +92,7 @@ func (h *bulkhead) compare(x, y probe) int {
 		return cmp.Or(h.turns[x.lane()].Compare(h.turns[y.lane()]), x.lane().compare(y.lane()))
 	}
 	byAge := cmp.Or(y.Event.Timestamp.Compare(x.Event.Timestamp), cmp.Compare(y.Event.Sequence, x.Event.Sequence))
-	if x.state == circuits.Slow && !x.Token.WasHeld { // new events that are merely slow stay in log order
+	if x.state == circuits.Slow && (!x.Token.WasHeld || x.cause.Field != circuits.Earlier) { // merely slow events stay in log order
 		byAge = -byAge
 	}
 	return cmp.Or(
@@ -154,15 +157,14 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 
 func (b *Breaker) measureUse(now time.Time) handlerUse {
 	h := &b.bulkhead
-	handlers, slowLimit := b.config.Capacity()
 	use := handlerUse{
-		handlers:         handlers,
-		slowLimit:        slowLimit,
+		Capacity:         b.config.Capacity(),
 		busy:             b.config.CountBusy(),
 		slow:             b.countSlow(),
 		probes:           len(h.running),
-		healthyLoad:      b.speed.MeasureLoad(now),
+		healthyLoad:      b.speeds.MeasureLoad(now),
 		isHealthyWaiting: b.fetches.hasHealthyWaiting,
+		isCaughtUp:       b.fetches.isCaughtUp || b.config.Leases.CountFree() == 0,
 		isRecovering:     h.isRecovering(now),
 		isResting:        now.Before(h.restUntil),
 	}
@@ -180,11 +182,14 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	refilled := min(h.budget+now.Sub(h.refilledAt).Seconds()/probeInterval.Seconds(), 1)
 	h.budget = min(max(h.budget, refilled), circuits.Threshold)
 	h.refilledAt = now
-	room, roomForFailing := countRoom(b.measureUse(now))
-	for len(taken) < min(room, most) {
+	room := countRoom(b.measureUse(now))
+	for len(taken) < most {
 		best := -1
 		for i, p := range h.queue {
-			mayBegin := p.state == circuits.Slow || roomForFailing > 0 && h.hasBudget(p.lane(), now)
+			mayBegin := len(taken) < room.doubtful && room.failing > 0 && h.hasBudget(p.lane(), now)
+			if p.state == circuits.Slow {
+				mayBegin = len(taken) < room.doubtful || len(taken) < room.slow && p.cause.CountFailures() == 0
+			}
 			if mayBegin && (best < 0 || h.compare(p, h.queue[best]) < 0) {
 				best = i
 			}
@@ -194,7 +199,7 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 		}
 		p := h.queue[best]
 		if p.state == circuits.Open {
-			roomForFailing--
+			room.failing--
 			h.budget -= b.chooseCost(p.cause)
 		}
 		h.tries++
@@ -215,8 +220,7 @@ func (b *Breaker) chooseCost(c *circuits.Circuit) float64 {
 }
 
 func (b *Breaker) chooseLaneSize() int {
-	handlers, _ := b.config.Capacity()
-	return max(handlers, circuits.Threshold)
+	return max(b.config.Capacity().Handlers, circuits.Threshold)
 }
 
 // trimQueue shrinks the queue to no more than most events. It returns deferrals for the events that don't fit or have

@@ -115,7 +115,8 @@ func TestOrderOfProbes(t *testing.T) {
 		"keys without failures first": {[]event{{kind: "down"}, {kind: "down", key: "failed"}}, []int{0, 1}},
 		"rare keys first":             {append(repeat(1, event{kind: "down"}), repeat(6, event{kind: "down", key: "busy"})...), []int{0, 6, 5, 4, 3}}, // on half of the handlers
 		"slow events in log order":    {repeat(3, event{key: "slow"}), []int{0, 1, 2}},
-		"unless they were deferred":   {repeat(2, event{key: "slow", deferred: true}), []int{1, 0}},
+		"even if they were deferred":  {repeat(2, event{key: "slow", deferred: true}), []int{0, 1}},
+		"unless they may be failing":  {repeat(2, event{deferred: true}), []int{1, 0}},
 		"circuits take turns":         {[]event{{key: "a"}, {key: "b"}, {key: "b"}}, []int{2, 0, 1}},
 		"lanes take turns":            {[]event{{key: "a"}, {key: "b"}, {kind: "down"}}, []int{1, 2, 0}},
 		"slow lane starts":            {[]event{{key: "slow"}, {key: "a"}}, []int{0, 1}},
@@ -266,6 +267,20 @@ func TestGuaranteedHandlerRestsAfterFailure(t *testing.T) {
 }
 
 func TestSlowEventsGetSpareHandlers(t *testing.T) {
+	useFourHandlers := func(c *testConsumer) {
+		c.idle(time.Hour) // the load is measured between incidents too
+		for range 120 {
+			var leases []*lease.Lease
+			for range 8 {
+				leases = append(leases, c.begin(c.addLease(event{})))
+			}
+			passTime(100 * time.Millisecond)
+			for batch := range slices.Chunk(leases, 2) { // a batch occupies one handler
+				c.end(success, batch...)
+			}
+			c.plan()
+		}
+	}
 	slow := repeat(20, event{key: "slow"})
 	for name, test := range map[string]struct {
 		before func(c *testConsumer)
@@ -279,19 +294,10 @@ func TestSlowEventsGetSpareHandlers(t *testing.T) {
 			c.fetch(1, event{})
 			c.fetch(2, event{})
 		}, want: 9},
-		"not the handlers that healthy events use on average": {before: func(c *testConsumer) {
-			c.idle(time.Hour) // the load is measured between incidents too
-			for range 120 {
-				var leases []*lease.Lease
-				for range 8 {
-					leases = append(leases, c.begin(c.addLease(event{})))
-				}
-				passTime(100 * time.Millisecond)
-				for batch := range slices.Chunk(leases, 2) { // a batch occupies one handler
-					c.end(success, batch...)
-				}
-				c.plan()
-			}
+		"even the handlers that healthy events use on average": {before: useFourHandlers, want: 9},
+		"but not after a failure": {before: func(c *testConsumer) {
+			c.call(event{key: "slow"}, time.Second, failure)
+			useFourHandlers(c)
 		}, want: 5},
 		"running slow calls count": {before: func(c *testConsumer) {
 			c.begin(c.addLease(event{}))

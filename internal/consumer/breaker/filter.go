@@ -19,6 +19,7 @@ type recentFetches struct {
 	// hasHealthyWaiting is true if the store had as many healthy events as the handlers wanted. The bulkhead then gets
 	// only its minimum share of the handlers.
 	hasHealthyWaiting bool
+	isCaughtUp        bool // the last fetch left no events in the store
 }
 
 // Filter returns the fetched batches that the handlers should get, with at most wanted events in all. The events of a
@@ -69,6 +70,9 @@ func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Leas
 		case state != circuits.Closed:
 			b.noteTrouble(now)
 			b.bulkhead.add(first)
+			if state == circuits.Slow { // its delay would depend on whether there are peers
+				b.backlog.keepPolling(now)
+			}
 			behind = append(behind, batch[1:]...)
 		case first.Token.WasHeld:
 			b.noteTrouble(now)

@@ -86,6 +86,7 @@ func TestWhichCallsAreSlow(t *testing.T) {
 func TestSlowCallCountsOnce(t *testing.T) {
 	withConsumer(t, func(c *testConsumer) {
 		c.succeed(event{})
+		c.warmUp("export")
 		export := event{kind: "export"}
 		first := c.begin(c.addLease(export))
 		first.Key = "" // a slow key would explain the call

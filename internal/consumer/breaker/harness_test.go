@@ -54,13 +54,17 @@ func withConsumer(t *testing.T, test func(c *testConsumer)) {
 		c.leases = lease.NewManager(&lease.Config{MaxLeases: 1000, Owner: leaseOwner{}})
 		c.Breaker = New(&Config{
 			Owner: c, Leases: c.leases, Calls: noTimeouts{}, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
-			Capacity:    func() (int, int) { return c.handlers, c.handlers * 9 / 10 },
+			Capacity:    c.countCapacity,
 			CountBusy:   func() int { return len(c.running) },
 			MaxInFlight: 1000, CanWake: true, Events: c.events, Plans: c.plans,
 		})
 		defer c.Stop(t.Context())
 		test(c)
 	})
+}
+
+func (c *testConsumer) countCapacity() Capacity {
+	return Capacity{Handlers: c.handlers, ForSlow: c.handlers - c.handlers/10, ForFailing: c.handlers * 9 / 10}
 }
 
 type leaseOwner struct{ lease.Owner }
@@ -229,9 +233,16 @@ func (c *testConsumer) open(e event) {
 	}
 }
 
+// warmUp shows the breaker that many keys of a type are quick.
+func (c *testConsumer) warmUp(kind string) {
+	for range circuits.Threshold {
+		c.succeed(event{kind: kind})
+	}
+}
+
 // slowDown makes the circuit of a key slow.
 func (c *testConsumer) slowDown(key string, takes time.Duration) {
-	c.succeed(event{})
+	c.warmUp("")
 	c.call(event{key: key}, takes, success)
 }
 

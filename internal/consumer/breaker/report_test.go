@@ -68,6 +68,7 @@ func TestSlowCircuitIsHoldOnlyIfEventsPileUp(t *testing.T) {
 	withConsumer(t, func(c *testConsumer) {
 		c.progress.Waiting = 100
 		c.succeed(event{})
+		c.warmUp("export")
 		for range 4 {
 			c.call(event{kind: "export"}, time.Second, success)
 		}

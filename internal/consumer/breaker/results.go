@@ -59,9 +59,8 @@ func isSuccess(d *lease.Decision) bool {
 func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked()}
 	if isFirst {
-		b.speed.NoteSuccess(call.Took, now)
+		call.IsSlow = b.speeds.NoteSuccess(&call, now) && b.limitsSlowCalls()
 	}
-	call.IsSlow = b.isSlow(call.Took)
 	for _, c := range b.circuits.NoteSuccess(&call, now) {
 		b.noteRecovery(c, now)
 	}
@@ -86,7 +85,7 @@ func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) 
 	group := b.config.Owner.DescribeGroup()
 	group.HasBacklog = b.HasIncident() && b.areManyWaiting()
 	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked(), Reason: s.Decision.Reason}
-	call.IsSlow = !b.ignoresTime && b.speed.IsSlowFailure(call.Took)
+	call.IsSlow = !b.ignoresTime && b.speeds.IsSlowFailure(call.Type, call.Took)
 	if isFirst {
 		if call.IsSlow {
 			b.noteSlow(l, &call, now)
@@ -105,6 +104,9 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 	d := &s.Decision
 	state, cause := b.circuits.Find(&call.Event, now)
 	isOpen := state == circuits.Open
+	if isOpen || call.IsSlow {
+		b.lastFailure = now
+	}
 	failingSince := b.incidentBegan
 	if isOpen {
 		b.noteTrouble(now)

@@ -4,16 +4,16 @@ import "math"
 
 // handlerUse is a snapshot of what a consumer's handlers are doing. A probe is a call for a slow or failing event.
 type handlerUse struct {
-	handlers  int // how many calls may run at once
-	slowLimit int // how many of them may be slow calls or probes
+	Capacity
 
 	busy          int // calls that are running or waiting for a handler
-	slow          int // running calls that count against slowLimit
+	slow          int // running calls that are slow or probes
 	probes        int // running probes
 	failingProbes int // running probes whose circuit is open
 
 	healthyLoad      float64 // how many handlers healthy events occupy on average
 	isHealthyWaiting bool    // the store has more healthy events than the handlers can take
+	isCaughtUp       bool    // a fetch would find no more events, or has no room for them
 	isRecovering     bool    // the last probes succeeded quickly
 	isResting        bool    // a probe has just failed, so no handler is guaranteed to probes for a while
 }
@@ -29,28 +29,44 @@ const (
 	handlersPerGuaranteedProbe = 10
 )
 
-// countRoom returns how many more probes may start, and how many of them may be failing events rather than slow ones.
-// TestCountRoom has an example of each case.
-func countRoom(u handlerUse) (all, failing int) {
-	belowLimit := max(u.slowLimit-u.slow, 0)
+// room says how many more probes may start.
+type room struct {
+	slow     int // if their circuit is slow, and its last call succeeded
+	doubtful int // if its last call failed, whether it is slow or open
+	failing  int // how many of the doubtful ones may have an open circuit
+}
+
+// countRoom returns the room for probes. TestCountRoom has an example of each case.
+func countRoom(u handlerUse) room {
+	belowFailingLimit := max(u.ForFailing-u.slow, 0)
+	// A consumer without a free handler doesn't fetch. Slow events therefore take the last handler only after a fetch has
+	// shown that no healthy event is waiting for it.
+	belowSlowLimit := belowFailingLimit
+	if u.isCaughtUp {
+		belowSlowLimit = max(u.ForSlow-u.slow, 0)
+	}
 	if u.isRecovering {
-		return belowLimit, belowLimit
+		return room{slow: belowSlowLimit, doubtful: belowFailingLimit, failing: belowFailingLimit}
 	}
 
 	guaranteed := 0
 	if !u.isResting {
-		share := max(u.handlers/handlersPerGuaranteedProbe, 1)
-		guaranteed = min(max(share-u.probes, 0), belowLimit)
+		share := max(u.Handlers/handlersPerGuaranteedProbe, 1)
+		guaranteed = min(max(share-u.probes, 0), belowFailingLimit)
 	}
 	if u.isHealthyWaiting {
-		return guaranteed, guaranteed
+		return room{slow: guaranteed, doubtful: guaranteed, failing: guaranteed}
 	}
 
-	// A handler that is free at this moment is not spare if healthy events need it on average.
-	free := u.handlers - u.busy
+	// Work that succeeds may use any free handler. For work that fails, a handler that is free at this moment is not
+	// spare if healthy events need it on average.
+	free := u.Handlers - u.busy
 	keptForHealthy := int(math.Ceil(loadHeadroom*u.healthyLoad - negligibleLoad))
-	spare := min(free, u.handlers-keptForHealthy-u.slow, belowLimit)
+	spare := min(free, u.Handlers-keptForHealthy-u.slow, belowFailingLimit)
 	failingShare := (free + u.failingProbes) / sparePerFailingProbe
-	spareForFailing := min(spare, failingShare-u.failingProbes)
-	return max(spare, guaranteed), max(spareForFailing, guaranteed)
+	return room{
+		slow:     max(min(free, belowSlowLimit), guaranteed),
+		doubtful: max(spare, guaranteed),
+		failing:  max(min(spare, failingShare-u.failingProbes), guaranteed),
+	}
 }

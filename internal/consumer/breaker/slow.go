@@ -17,11 +17,11 @@ const (
 	cleanInterval = 10 * time.Second
 )
 
-// isSlow reports whether a running or successful call is slow. Batches never are, because a batch's duration says
-// nothing about any one key. Neither are calls in an ordered partition or with a single handler, where no event could
-// overtake a slow one.
-func (b *Breaker) isSlow(took time.Duration) bool {
-	if !b.speed.IsSlow(took) || b.ignoresTime || b.config.HasBatches {
+// limitsSlowCalls reports whether a running or successful call can count as slow. A batch never does, because its
+// duration says nothing about any one key. Neither does a call in an ordered partition or with a single handler, where
+// no event could overtake a slow one.
+func (b *Breaker) limitsSlowCalls() bool {
+	if b.ignoresTime || b.config.HasBatches {
 		return false
 	}
 	return !b.config.HasOneHandler && b.config.Owner.DescribeGroup().OrderedPartitions == 0
@@ -31,7 +31,8 @@ func (b *Breaker) noteSlow(l *lease.Lease, call *circuits.Call, now time.Time) {
 	b.noteTrouble(now)
 	if !b.slowCalls[l] {
 		b.slowCalls[l] = true
-		b.circuits.NoteSlow(call, now)
+		others := b.speeds.NoteSlow(call, now)
+		b.circuits.NoteSlow(call, others, now)
 	}
 }
 
@@ -47,11 +48,12 @@ func (b *Breaker) scanIfDue() {
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.slowCalls, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
 	for _, l := range leases {
-		if took := l.TimeWorked(); !l.IsDecided() && b.isSlow(took) {
+		took := l.TimeWorked()
+		if !l.IsDecided() && b.speeds.IsSlow(l.Event.Type, took) && b.limitsSlowCalls() {
 			b.noteSlow(l, &circuits.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
 		}
 	}
-	b.speed.MeasureLoad(now)
+	b.speeds.MeasureLoad(now)
 	if now.Sub(b.cleanedAt) >= cleanInterval {
 		b.cleanedAt = now
 		b.circuits.ForgetUnused(now)

@@ -61,6 +61,7 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	if b == nil {
 		return Plan{}
 	}
+	b.fetches.isCaughtUp = status.IsIdle
 	if status.IsIdle {
 		b.fetches.hasHealthyWaiting = false
 	}

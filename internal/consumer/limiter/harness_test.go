@@ -62,8 +62,9 @@ func withLimits(t *testing.T, limits store.Limits, test func(b *testbed)) {
 		defer b.leases.Start(t.Context())(time.Second)
 		b.slots = NewSemaphore(&SemaphoreConfig{
 			Leases: b.leases, Calls: b,
-			CountSlow: func() (int, bool) { return 0, b.hasIncident },
-			Yields:    func() bool { return b.isFailing },
+			CountSlow:   func() (int, bool) { return 0, b.hasIncident },
+			HasFailures: func() bool { return b.hasIncident },
+			Yields:      func() bool { return b.isFailing },
 		})
 		b.Limiter = New(&Config{
 			Leases: b.leases, Slots: b.slots, Calls: b, Logger: slog.New(slog.DiscardHandler),

@@ -27,6 +27,8 @@ const limitInterval = 2 * time.Second
 type SemaphoreConfig struct {
 	// CountSlow returns how many slow calls and probes are running, and whether the circuit breaker has an incident.
 	CountSlow func() (running int, hasIncident bool)
+	// HasFailures reports whether that incident includes failing calls.
+	HasFailures func() bool
 	// CancelHandlers is called when the slots' lease is about to expire while handlers are running.
 	CancelHandlers func(context.Context)
 	// Yields reports whether all handler calls are failing; see [semaphore.Demand].
@@ -244,6 +246,7 @@ func (s *Semaphore) Release() {
 func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) (d semaphore.Demand, share semaphore.Share, isChanged bool) {
 	// Call this before locking, because the circuit breaker calls Share.
 	slow, hasIncident := s.config.CountSlow()
+	hasFailures := s.config.HasFailures()
 	leaseTime := s.config.Leases.LeaseTime()
 	hasEvents := s.config.Leases.Len() > 0
 
@@ -252,7 +255,7 @@ func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) 
 	s.demand.adaptTurn(readTime)
 	d = semaphore.Demand{
 		ID: s.id, Limit: s.limit, Lease: leaseTime, Capacity: s.capacity, Wanted: s.countWanted(hasIncident),
-		Used: s.running, KnowsSlow: hasIncident, Pinned: slow, Yields: s.config.Yields(),
+		Used: s.running, KnowsSlow: hasIncident, KnowsFailing: hasFailures, Pinned: slow, Yields: s.config.Yields(),
 	}
 	if s.limit > 0 {
 		d.Running = s.running

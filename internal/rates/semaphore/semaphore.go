@@ -12,8 +12,9 @@
 //  3. One request is served per turn (Demand.Turn). To serve it, the other holders give up their unused slots. If all
 //     slots are in use, the holder with the most slots gives one up, provided that the requester has no slots, or at
 //     least two fewer than that holder.
-//  4. Slow and failing events may use nine tenths of the slots. The rest are the reserve, which stays with a holder
-//     that knows which events are slow or failing. A new holder would find that out only by hanging on such an event.
+//  4. Slow and failing events leave a tenth of the slots as a reserve. That tenth is rounded down, or up while calls
+//     fail. The reserve stays with a holder that knows which events are slow or failing. A new holder would find that
+//     out only by hanging on such an event.
 //  5. A holder whose calls all fail files no request, and gives up all its slots as soon as another holder files one.
 //
 // For example, suppose that the limit is 5 and A has all the slots when B and C start. After three turns, they have 2,
@@ -74,6 +75,8 @@ type Demand struct {
 	ShortSince rates.Time
 	// KnowsSlow is true if the holder has identified slow or failing events.
 	KnowsSlow bool
+	// KnowsFailing is true if some of those events fail.
+	KnowsFailing bool
 	// Yields is true if all of the holder's calls are failing, so that any other holder would make better use of its
 	// slots.
 	Yields bool
@@ -90,8 +93,20 @@ type Share struct {
 	Others  int // the total slots of all other holders
 }
 
-// CountForSlow returns how many of the given slots are available to slow and failing events.
-func CountForSlow(places int) int { return min(max(places*9/10, 1), places) }
+// CountForSlow returns how many of the given slots are available to slow events that succeed. The reserve is rounded
+// down, because a whole slot out of a few would cost those events much more than a tenth.
+func CountForSlow(places int) int { return places - places/10 }
+
+// CountForFailing returns how many of the given slots are available to failing events. They leave at least one slot,
+// unless there is only one.
+func CountForFailing(places int) int { return min(max(places*9/10, 1), places) }
+
+func (d *Demand) countUnreserved(places int) int {
+	if d.KnowsFailing {
+		return CountForFailing(places)
+	}
+	return CountForSlow(places)
+}
 
 // Find returns a holder's entry, or the zero value.
 func (t *Table) Find(id string) Holder {
@@ -136,7 +151,7 @@ func (t *Table) Update(d *Demand, now rates.Time) (share Share, isChanged bool) 
 // chooseShare returns the slots that a holder may use, and the counts for its new entry. The caller must already have
 // removed the holder's old entry from the table.
 func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Share, after Holder) {
-	roomForSlow := CountForSlow(d.Limit)
+	roomForSlow := d.countUnreserved(d.Limit)
 	roomForReserve := d.Limit - roomForSlow
 	for _, h := range t.Holders {
 		share.Others += h.Places
@@ -149,7 +164,7 @@ func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Sha
 		most = 0
 	}
 	if d.KnowsSlow {
-		ownReserve := d.Capacity - CountForSlow(d.Capacity)
+		ownReserve := d.Capacity - d.countUnreserved(d.Capacity)
 		share.Reserve = min(before.Places-before.ForSlow, ownReserve, max(roomForReserve, 0), most)
 	}
 
@@ -166,7 +181,7 @@ func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Sha
 	share.Places = max(target, min(d.Pinned+share.Reserve, before.Places, most))
 
 	after.Places = max(share.Places, d.Running)
-	after.ForSlow = min(after.Places-share.Reserve, max(roomForSlow, 0), CountForSlow(d.Capacity))
+	after.ForSlow = min(after.Places-share.Reserve, max(roomForSlow, 0), d.countUnreserved(d.Capacity))
 	share.ForSlow = min(after.ForSlow, target-share.Reserve)
 	return share, after
 }

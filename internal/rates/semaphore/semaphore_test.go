@@ -28,6 +28,11 @@ func TestRandomHoldersKeepTheLimit(t *testing.T) {
 		limit := 1 + random.IntN(25)
 		shares := make([]Share, 1+random.IntN(20))
 		running := make([]int, len(shares))
+		mostSlow := CountForSlow(limit)
+		allKnowFailing := seed%2 == 0
+		if allKnowFailing {
+			mostSlow = CountForFailing(limit)
+		}
 		var table Table
 		for step := range 200 {
 			i := random.IntN(len(shares))
@@ -37,6 +42,7 @@ func TestRandomHoldersKeepTheLimit(t *testing.T) {
 			d.Used = d.Running
 			d.Pinned = random.IntN(d.Running + 1)
 			d.KnowsSlow = random.IntN(2) == 0
+			d.KnowsFailing = allKnowFailing || random.IntN(2) == 0
 			d.ShortSince = rates.Time(random.IntN(3))
 			running[i] = d.Running
 			shares[i], _ = table.Update(&d, start.Add(time.Duration(step)*time.Second))
@@ -46,7 +52,7 @@ func TestRandomHoldersKeepTheLimit(t *testing.T) {
 				calls += max(share.Places, running[i])
 				slow += max(share.ForSlow, 0)
 			}
-			if calls > limit || slow > CountForSlow(limit) || shares[i].ForSlow < 0 {
+			if calls > limit || slow > mostSlow || shares[i].ForSlow < 0 {
 				t.Fatalf("seed %d: %d calls may run, %d of them slow, under the limit %d: %+v", seed, calls, slow, limit, table)
 			}
 		}
@@ -71,6 +77,32 @@ func TestBusyHoldersGetEvenShares(t *testing.T) {
 	}
 }
 
+func TestReserveIsRoundedUpOnlyWhileCallsFail(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct{ limit, holders, capacity, forSlow, forFailing int }{
+		{limit: 3, holders: 1, capacity: 10, forSlow: 3, forFailing: 2},
+		{limit: 15, holders: 2, capacity: 20, forSlow: 14, forFailing: 13},
+		{limit: 12, holders: 3, capacity: 4, forSlow: 11, forFailing: 9},
+	} {
+		for knowsFailing, want := range map[bool]int{false: test.forSlow, true: test.forFailing} {
+			var table Table
+			for step := range 120 {
+				d := newDemand(step%test.holders, test.limit, test.capacity)
+				d.KnowsSlow = true
+				d.KnowsFailing = knowsFailing
+				table.Update(&d, start.Add(time.Duration(step)*time.Second))
+			}
+			got := 0
+			for _, h := range table.Holders {
+				got += h.ForSlow
+			}
+			if got != want {
+				t.Errorf("%+v, failing %v: %d slots are not reserved", test, knowsFailing, got)
+			}
+		}
+	}
+}
+
 // Each holder has one place that slow events may not use, as after the limit was lowered.
 func TestEachHolderGetsAPlaceForSlowEvents(t *testing.T) {
 	t.Parallel()
@@ -83,6 +115,7 @@ func TestEachHolderGetsAPlaceForSlowEvents(t *testing.T) {
 		for step := range 60 {
 			d := newDemand(step%3, 3, capacity)
 			d.KnowsSlow = true
+			d.KnowsFailing = true
 			share, _ := table.Update(&d, start.Add(time.Duration(step)*time.Second))
 			hadPlace[step%3] = hadPlace[step%3] || share.ForSlow > 0
 		}
@@ -130,7 +163,7 @@ func TestHolderDoesNotOvertakeTheRequestThatItServes(t *testing.T) {
 	}
 	demand := Demand{
 		ID: "holder", Limit: 2, Lease: time.Minute, Turn: time.Second, Capacity: 10, Wanted: 2, Running: 1, Used: 2,
-		KnowsSlow: true, ShortSince: now.Add(-time.Minute),
+		KnowsSlow: true, KnowsFailing: true, ShortSince: now.Add(-time.Minute),
 	}
 	share, _ := table.Update(&demand, now)
 	if share.Places != 1 || table.Request.ID != "next" {

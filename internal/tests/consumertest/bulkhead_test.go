@@ -67,9 +67,19 @@ func (s *slowService) resetCounts() {
 // startAfterQuickCall starts a consumer that knows how long a usual call takes.
 func (b *testbed) startAfterQuickCall(s *slowService, options *rheo.ConsumerOptions) *running {
 	run := b.start(s.handle, options)
-	b.append("first")
+	b.appendEach("first", 1, withKeys("first", 1))
 	b.pass(2 * time.Second)
 	return run
+}
+
+// startWarmProcesses starts several such consumers.
+func (b *testbed) startWarmProcesses(processes, concurrency int, s *slowService) (stop func()) {
+	stop = b.startProcesses(processes, s.handle, &rheo.ConsumerOptions{Concurrency: concurrency})
+	for i := range 10 {
+		b.appendEach(fmt.Sprint("first", i, "-"), processes*concurrency, withKeys("up", 100))
+		b.pass(time.Second)
+	}
+	return stop
 }
 
 // The slow calls would need 30 handlers or more, and there are ten.
@@ -92,6 +102,11 @@ func TestSlowCallsLeaveHandlers(t *testing.T) {
 				const seconds = 120
 				s := test.service
 				run := b.startAfterQuickCall(s, nil)
+				if test.hold == rheo.HoldType { // the type used to be quick
+					b.appendEach("usual", 20, ofType)
+					b.pass(time.Second)
+					s.resetCounts()
+				}
 				for i := range seconds {
 					b.appendEach(fmt.Sprint("slow", i, "-"), 1, func(int) rheo.Event { return test.event(i) })
 					b.appendEach(fmt.Sprint("quick", i, "-"), 1, withKeys("up", 1))
@@ -110,27 +125,75 @@ func TestSlowCallsLeaveHandlers(t *testing.T) {
 	}
 }
 
+// The reserve beside a slow key is a tenth of the handlers, rounded down.
 func TestSlowWorkGetsNineTenths(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	for handlers, want := range map[int]int{1: 1, 2: 1, 10: 9, 25: 22} {
-		for _, takes := range []time.Duration{3 * time.Second, 20 * time.Second} {
-			withGroup(t, func(b *testbed) {
+	for _, test := range []struct{ processes, concurrency, maxConcurrent, want int }{
+		{1, 1, 0, 1},
+		{1, 2, 0, 2},
+		{1, 9, 0, 9},
+		{1, 10, 0, 9},
+		{1, 25, 0, 23},
+		{1, 10, 3, 3},
+		{1, 20, 15, 14},
+		{2, 10, 4, 4},
+	} {
+		for _, takes := range []time.Duration{3 * time.Second, 12 * time.Second} {
+			withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: test.maxConcurrent}, func(b *testbed) {
 				const rounds = 6
 				s := &slowService{takes: takes}
-				run := b.startAfterQuickCall(s, &rheo.ConsumerOptions{Concurrency: handlers})
-				b.appendEach("slow", 2*rounds*handlers, withKeys("large", 1))
-				b.pass(3 * takes)
+				defer b.startWarmProcesses(test.processes, test.concurrency, s)()
+				b.appendEach("slow", 3*rounds*test.want, withKeys("large", 1))
+				b.pass(3*takes + takes/2)
 				s.resetCounts()
 				b.pass(rounds * takes)
-				run.stop()
-				if s.most != want || s.ended < rounds*want {
-					t.Errorf("%d handlers, calls of %v: %d at once and %d in all, want %d and %d",
-						handlers, takes, s.most, s.ended, want, rounds*want)
-				}
+				s.withLock(func() {
+					idleRounds := test.processes - 1 // a slot is idle while it changes hands
+					if s.most != test.want || s.ended < (rounds-idleRounds)*test.want {
+						t.Errorf("%+v, calls of %v: %d at once and %d in all", test, takes, s.most, s.ended)
+					}
+				})
 			})
 		}
 	}
+}
+
+// Below ten handlers there is no reserve, but a healthy event gets the next handler that becomes free.
+func TestHealthyEventsOvertakeSlowKey(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		s := &slowService{takes: 3 * time.Second}
+		run := b.startAfterQuickCall(s, &rheo.ConsumerOptions{Concurrency: 2})
+		b.appendEach("slow", 100, withKeys("large", 1))
+		s.resetCounts()
+		for i := range 10 {
+			b.pass(4100 * time.Millisecond)
+			b.appendEach(fmt.Sprint("quick", i, "-"), 1, withKeys("up", 1))
+		}
+		b.pass(4 * time.Second)
+		run.stop()
+		if s.quick != 10 || s.longestWait > s.takes+time.Second {
+			t.Errorf("%d healthy events were handled, and have waited for up to %v", s.quick, s.longestWait)
+		}
+	})
+}
+
+// A slow key's backlog is deferred so that the consumer can reach other keys, but not over and over.
+func TestSlowBacklogIsSeldomDeferred(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		const rounds, takes = 100, 2 * time.Second
+		const backlog = 9 * rounds
+		s := &slowService{takes: takes}
+		run := b.startAfterQuickCall(s, nil)
+		b.appendEach("slow", backlog, withKeys("large", 1))
+		b.pass((rounds + 5) * takes)
+		run.stop()
+		if n := b.countDeferrals(); s.ended != backlog || n > backlog*3/2 {
+			t.Errorf("%d calls and %d deferrals", s.ended, n)
+		}
+	})
 }
 
 func (b *testbed) countDeferrals() (n int) {

@@ -314,17 +314,20 @@ func TestHangingKeyLeavesOnePlace(t *testing.T) {
 // A call that has only turned out to hang counts, too.
 func TestProbeLeavesLastPlace(t *testing.T) {
 	t.Parallel()
-	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2, MinRetryDelay: time.Hour}, func(b *testbed) {
 		var handled keyCalls
-		lengths := map[string]time.Duration{"slow": 10 * time.Second, "hangs": time.Hour}
+		lengths := map[string]time.Duration{"fails": 10 * time.Second, "hangs": time.Hour}
 		defer b.startProcesses(1, handled.of(func(ctx context.Context, d *rheo.Delivery) error {
-			return workFor(ctx, lengths[d.Key])
+			if err := workFor(ctx, lengths[d.Key]); err != nil || d.Key != "fails" {
+				return err
+			}
+			return errHandler
 		}), nil)()
-		for _, key := range []string{"works", "slow", "hangs", "slow"} {
+		for _, key := range []string{"works", "fails", "hangs", "fails"} {
 			b.appendFor(1, key)
 			b.pass(20 * time.Second)
 		}
-		handled.expect(b, "slow", 1, 1)
+		handled.expect(b, "fails", 1, 1)
 	})
 }
 

@@ -1,6 +1,7 @@
 package circuits
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -14,9 +15,9 @@ import (
 //	open    20 failures, or 2 slow failures   20 failures, or 4 slow failures
 //	closed  1 quick success                   1 quick success
 //
-// [Circuits] decides which calls count, and ignores most failed retries. With few ordered partitions, it opens the
-// circuit for all events sooner. A slow success turns an open circuit slow, except that it closes the circuit for all
-// events, which is never slow.
+// It takes more slow calls where they happen by chance (chance.go). [Circuits] decides which calls count, and ignores
+// most failed retries. With few ordered partitions, it opens the circuit for all events sooner. A slow success turns an
+// open circuit slow, except that it closes the circuit for all events, which is never slow.
 
 // State is the state of a [Circuit].
 type State int
@@ -45,6 +46,9 @@ type Circuit struct {
 	usage
 	history history
 
+	// SlowTime is about how long the scope's successes take, if they are slow. It is 0 after any other result.
+	SlowTime time.Duration
+
 	streak    streak
 	slowCalls int       // since the last quick success
 	workedAt  time.Time // when the last quick success started; slow calls that started earlier don't count
@@ -69,14 +73,15 @@ func (c *Circuit) setState(state State, now time.Time) {
 	}
 }
 
-func (c *Circuit) addSlowCall(now time.Time) {
+func (c *Circuit) addSlowCall(threshold int, now time.Time) {
 	c.slowCalls++
-	if c.Field == Key || c.slowCalls >= slowThreshold {
+	if c.slowCalls >= threshold {
 		c.setState(max(c.State, Slow), now)
 	}
 }
 
 func (c *Circuit) addFailure(call *Call, threshold int, now time.Time) {
+	c.SlowTime = 0
 	s := &c.streak
 	if s.failures == 0 {
 		*s = streak{began: now, onlyKey: strings.Clone(call.Key), onlyType: strings.Clone(call.Type)}
@@ -108,9 +113,11 @@ func (c *Circuit) addFailure(call *Call, threshold int, now time.Time) {
 func (c *Circuit) addSuccess(call *Call, now time.Time) {
 	c.streak = streak{}
 	if call.IsSlow && c.Field != Everything {
+		c.SlowTime = (3*cmp.Or(c.SlowTime, call.Took) + call.Took) / 4
 		c.setState(min(c.State, Slow), now)
 		return
 	}
+	c.SlowTime = 0
 	c.slowCalls = 0
 	c.workedAt = timing.Later(c.workedAt, now.Add(-call.Took))
 	c.setState(Closed, now)

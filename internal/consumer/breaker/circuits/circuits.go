@@ -47,7 +47,8 @@ type Circuits struct {
 	Everything  *Circuit
 	LastSuccess time.Time // zero until a call has succeeded
 
-	byScope map[Scope]*Circuit
+	byScope               map[Scope]*Circuit
+	keyChance, typeChance chance
 	// A wake-up makes many deferred events due at once, and one success isn't enough to trust them with every handler.
 	// After a slow call, they count as slow until quickCallsNeeded of them have been handled quickly.
 	quickCallsNeeded int
@@ -55,7 +56,7 @@ type Circuits struct {
 
 // NewCircuits returns circuits that are all closed.
 func NewCircuits() *Circuits {
-	all := &Circuits{byScope: make(map[Scope]*Circuit)}
+	all := &Circuits{byScope: make(map[Scope]*Circuit), keyChance: chance{least: 1}, typeChance: chance{least: slowThreshold}}
 	for _, scope := range []Scope{untried, retried, everything} {
 		all.byScope[scope] = &Circuit{Scope: scope}
 	}
@@ -142,12 +143,18 @@ func (all *Circuits) findTroubleStart(call *Call, c *Circuit, now time.Time) tim
 	return began
 }
 
-// NoteSlow counts a call that has become slow, and may still be running.
-func (all *Circuits) NoteSlow(call *Call, now time.Time) {
+// NoteSlow counts a call that has become slow, and may still be running. A key or type turns slow only if there are
+// other events to prefer.
+func (all *Circuits) NoteSlow(call *Call, others Others, now time.Time) {
 	all.noteSpeed(call)
+	speaksForType := others.Types && !call.WasDeferred
 	for _, c := range all.assignBlame(call, Slow, now) {
-		if c.Field == Key || c.Field == Type && !call.WasDeferred {
-			c.addSlowCall(now)
+		switch {
+		case c.Field == Key && others.Keys:
+			speaksForType = speaksForType && c.slowCalls == 0 // one key must not make its type slow
+			c.addSlowCall(all.keyChance.threshold(), now)
+		case c.Field == Type && speaksForType:
+			c.addSlowCall(all.typeChance.threshold(), now)
 		}
 	}
 }
@@ -186,8 +193,13 @@ func (all *Circuits) SharesOutage(e *Event, group *Group) bool {
 func (all *Circuits) NoteSuccess(call *Call, now time.Time) (recovered []*Circuit) {
 	all.noteSpeed(call)
 	all.LastSuccess = now
+	all.keyChance.countSuccess()
+	all.typeChance.countSuccess()
 	for c := range all.circuitsOf(&call.Event) {
 		before := c.State
+		if !call.IsSlow {
+			all.noteEndOfSlowCalls(c)
+		}
 		c.addSuccess(call, now)
 		if c.State < before && c.history.needsWake {
 			c.history.needsWake = false
@@ -195,6 +207,18 @@ func (all *Circuits) NoteSuccess(call *Call, now time.Time) (recovered []*Circui
 		}
 	}
 	return recovered
+}
+
+// noteEndOfSlowCalls learns from a quick success how many slow calls happen by chance. Calls that were failing were
+// trouble, however few they were.
+func (all *Circuits) noteEndOfSlowCalls(c *Circuit) {
+	switch {
+	case c.slowCalls == 0, c.State == Open:
+	case c.Field == Key:
+		all.keyChance.noteSeries(c.slowCalls)
+	case c.Field == Type:
+		all.typeChance.noteSeries(c.slowCalls)
+	}
 }
 
 func (all *Circuits) noteSpeed(call *Call) {

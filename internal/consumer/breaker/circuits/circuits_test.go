@@ -58,7 +58,7 @@ func TestKeysThatGoOnHangingOpenNoWiderCircuit(t *testing.T) {
 		hangAll := func(now time.Time) {
 			for key := range keys {
 				call := Call{Event: Event{Key: fmt.Sprint(key), Type: "order", Attempt: 1}, Took: 2 * time.Second, IsSlow: true}
-				all.NoteSlow(&call, now)
+				all.NoteSlow(&call, Others{Keys: true, Types: true}, now)
 				all.NoteFailure(&call, &Group{}, now)
 			}
 		}
@@ -97,25 +97,8 @@ func TestCircuitsAreBounded(t *testing.T) {
 	all.ForgetUnused(start)
 	call := Call{Event: Event{Key: "new"}, IsSlow: true}
 	all.NoteSuccess(&Call{}, start)
-	all.NoteSlow(&call, start)
+	all.NoteSlow(&call, Others{Keys: true, Types: true}, start)
 	if state, _ := all.Find(&call.Event, start); state != Slow {
 		t.Errorf("a slow key has the state %d", state)
-	}
-}
-
-// Slow calls do not become usual by their number, but only if no quick ones are left.
-func TestSpeedAdapts(t *testing.T) {
-	const slow = 20 * time.Second
-	var s Speed
-	s.NoteSuccess(time.Millisecond, start)
-	for range 1000 {
-		s.NoteSuccess(slow, start)
-	}
-	if !s.IsSlow(slow) || s.IsSlow(minSlow/2) {
-		t.Errorf("the usual time is %v", s.usual)
-	}
-	s.NoteSuccess(slow, start.Add(2*adaptTime))
-	if s.IsSlow(slow) {
-		t.Errorf("without quick calls, the usual time is %v", s.usual)
 	}
 }

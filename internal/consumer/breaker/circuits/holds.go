@@ -3,7 +3,7 @@
 //
 // A scope is a set of events: one key, one type, deferred events, or everything. Each scope has a circuit, which counts
 // consecutive slow and failed calls and is closed, slow or open. A call is slow if it takes much longer than usual for
-// its consumer.
+// its event type.
 //
 // The package has no I/O, clock or lock. Each consumer has its own circuits, and stores only their holds.
 package circuits

@@ -10,12 +10,15 @@ import (
 // player reports handler calls to circuits. Each call starts when the previous one has ended.
 type player struct {
 	*Circuits
-	group Group
-	now   time.Time
-	calls int
+	group  Group
+	now    time.Time
+	calls  int
+	others Others
 }
 
-func newPlayer() *player { return &player{Circuits: NewCircuits(), now: start} }
+func newPlayer() *player {
+	return &player{Circuits: NewCircuits(), now: start, others: Others{Keys: true, Types: true}}
+}
 
 type result int
 
@@ -41,7 +44,7 @@ func (p *player) play(n int, e Event, r result) *player {
 			p.NoteSuccess(&call, p.now)
 		}
 		if call.IsSlow {
-			p.NoteSlow(&call, p.now)
+			p.NoteSlow(&call, p.others, p.now)
 		}
 		if r == fails || r == timesOut {
 			p.NoteFailure(&call, &p.group, p.now)
@@ -59,6 +62,7 @@ func (p *player) stateOf(scope Scope) State {
 
 var (
 	keyA      = Event{Key: "a"}
+	keyB      = Event{Key: "b"}
 	typeT     = Event{Key: "*", Type: "t"}
 	scopeOfA  = Scope{Key, "a"}
 	scopeOfT  = Scope{Type, "t"}
@@ -102,6 +106,40 @@ func TestCallsThatChangeCircuit(t *testing.T) {
 		"events without a type":        {result: timesOut, scope: Scope{Field: Type}, state: Open, after: never},
 		"retries and first attempts":   {event: deferred2, result: fails, scope: untried, state: Open, after: never},
 
+		"a type's only key": {
+			before: func(p *player) { p.others.Keys = false }, event: keyA, result: succeedsSlowly, scope: scopeOfA, state: Slow, after: never,
+		},
+		"a consumer's only type": {
+			before: func(p *player) { p.others.Types = false }, event: typeT, result: succeedsSlowly, scope: scopeOfT, state: Slow, after: never,
+		},
+		"a key, after one slow call by chance": {
+			before: func(p *player) { p.play(1, keyB, succeedsSlowly).play(1, keyB, succeeds) },
+			event:  keyA, result: succeedsSlowly, scope: scopeOfA, state: Slow, after: 3,
+		},
+		"a key, after three slow calls by chance": {
+			before: func(p *player) { p.play(3, keyB, succeedsSlowly).play(chanceMemory, keyB, succeeds) },
+			event:  keyA, result: succeedsSlowly, scope: scopeOfA, state: Slow, after: 7,
+		},
+		"a key, long after slow calls by chance": {
+			before: func(p *player) { p.play(3, keyB, succeedsSlowly).play(2*chanceMemory, keyB, succeeds) },
+			event:  keyA, result: succeedsSlowly, scope: scopeOfA, state: Slow, after: 1,
+		},
+		"a key, after another has been slow for long": {
+			before: func(p *player) { p.play(4, keyB, succeedsSlowly).play(1, keyB, succeeds) },
+			event:  keyA, result: succeedsSlowly, scope: scopeOfA, state: Slow, after: 1,
+		},
+		"a key, after another has been hanging": {
+			before: func(p *player) { p.play(2, keyB, timesOut).play(1, keyB, succeeds) },
+			event:  keyA, result: succeedsSlowly, scope: scopeOfA, state: Slow, after: 1,
+		},
+		"a hanging key, after slow calls by chance": {
+			before: func(p *player) { p.play(3, keyB, succeedsSlowly).play(1, keyB, succeeds) },
+			event:  keyA, result: timesOut, scope: scopeOfA, state: Open, after: 2,
+		},
+		"one slow key of a type, after slow calls by chance": {
+			before: func(p *player) { p.play(3, keyB, succeedsSlowly).play(1, keyB, succeeds) },
+			event:  Event{Key: "a", Type: "t"}, result: succeedsSlowly, scope: scopeOfT, state: Slow, after: never,
+		},
 		"retries of two events beside a backlog": {
 			before: func(p *player) { p.play(2, keyA, fails) }, group: Group{HasBacklog: true},
 			event: retryOfA, result: fails, scope: scopeOfA, state: Open, after: never,
@@ -149,7 +187,7 @@ func TestCallsThatChangeCircuit(t *testing.T) {
 		},
 		"a quick success restarts the count": {
 			before: func(p *player) { p.play(3, typeT, timesOut).play(1, typeT, succeeds) },
-			event:  typeT, result: succeedsSlowly, scope: scopeOfT, state: Slow, after: 4,
+			event:  typeT, result: succeedsSlowly, scope: scopeOfT, state: Slow, after: 7, // three were chance
 		},
 		"a slow success of a key": {
 			before: func(p *player) { p.play(20, keyA, fails) }, event: keyA, result: succeedsSlowly, scope: scopeOfA, state: Slow, after: 1,
@@ -357,49 +395,5 @@ func TestFullMapKeepsOpenCircuits(t *testing.T) {
 	p.play(maxCircuits, anyEvent, fails).ForgetUnused(p.now)
 	if p.stateOf(scopeOfA) != Open || p.stateOf(everything) != Open {
 		t.Error("an open circuit was forgotten")
-	}
-}
-
-func TestSlowThresholds(t *testing.T) {
-	const never = 100 * time.Hour
-	for usual, want := range map[time.Duration]struct{ call, failure time.Duration }{
-		0:                {never, time.Second},
-		time.Millisecond: {time.Second, time.Second},
-		3 * time.Second:  {30 * time.Second, 6 * time.Second},
-		time.Minute:      {never, never},
-	} {
-		var s Speed
-		if usual > 0 {
-			s.NoteSuccess(usual, start)
-		}
-		if s.IsSlow(want.call-1) || s.IsSlow(want.call) != (want.call != never) {
-			t.Errorf("with usual calls of %v, a call should be slow from %v", usual, want.call)
-		}
-		if s.IsSlowFailure(want.failure-1) || s.IsSlowFailure(want.failure) != (want.failure != never) {
-			t.Errorf("with usual calls of %v, a failure should be slow from %v", usual, want.failure)
-		}
-	}
-}
-
-func TestUsualTimeDoesNotOvershoot(t *testing.T) {
-	var s Speed
-	for _, took := range []time.Duration{time.Second, 1010 * time.Millisecond, 990 * time.Millisecond} {
-		s.NoteSuccess(took, start)
-		if s.usual != took {
-			t.Errorf("after a call of %v, the usual time is %v", took, s.usual)
-		}
-	}
-}
-
-func TestUsualTimeIsLowerQuartile(t *testing.T) {
-	for _, first := range []time.Duration{time.Second, 50 * time.Second} {
-		var s Speed
-		s.NoteSuccess(first, start)
-		for i := range 1000 {
-			s.NoteSuccess(time.Duration(1+i*3%8)*time.Second, start.Add(time.Duration(i)*time.Hour))
-		}
-		if s.usual < 1700*time.Millisecond || s.usual > 3300*time.Millisecond {
-			t.Errorf("calls of 1 to 8 seconds have a usual time of %v", s.usual)
-		}
 	}
 }
