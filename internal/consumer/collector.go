@@ -2,13 +2,16 @@ package consumer
 
 import (
 	"math"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // For a BatchHandler, a collector goroutine sits between the fetch loop and the workers. It passes on a batch when it
-// is full, or when its first event has waited for BatchWait. While all handlers are busy, the batch keeps growing.
+// is full, or when its first event has waited for BatchWait. While all handlers are busy, new events stay in the
+// store for other processes, and that time counts towards the wait of the next batch.
 //
 // Each element of the incoming queue is a series of events that must be handled in order, so it must never be split
 // (TestOrderedBatchesAreNotSplit). When the queue is closed, the collector must flush what it has, or those leases
@@ -19,6 +22,11 @@ type collector struct {
 	maxBytes int                 // math.MaxInt if unlimited
 	wait     time.Duration       // BatchWait, or less in a drain
 	ready    chan []*lease.Lease // read by the workers
+
+	mu        sync.Mutex
+	running   int       // handlers that have a batch
+	busySince time.Time // when a handler last took a batch
+	dueAt     time.Time // when a batch is due that starts before then
 }
 
 // newCollector limits a batch's bytes so that all handlers' batches fit into maxPrefetchBytes, unless the user set
@@ -31,13 +39,35 @@ func newCollector(o *Options, hasBatchSize bool) *collector {
 	return c
 }
 
-// drainBatchWait limits BatchWait in a drain, because no further events will fill the last batch.
-const drainBatchWait = 100 * time.Millisecond
+const (
+	// drainBatchWait limits BatchWait in a drain, because no further events will fill the last batch.
+	drainBatchWait = 100 * time.Millisecond
+	// refillTime is how long a batch collects the events that have waited in the store while all handlers were busy.
+	refillTime = 100 * time.Millisecond
+)
 
 // prepareDrain must be called before collectBatches.
 func (c *collector) prepareDrain() { c.wait = min(c.wait, drainBatchWait) }
 
 func (c *collector) hasMaxBytes() bool { return c.maxBytes < math.MaxInt }
+
+// beginCall records that a handler has taken a batch.
+func (c *collector) beginCall() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running++
+	c.busySince = time.Now()
+}
+
+// endCall records that one of the given number of handlers has finished its batch.
+func (c *collector) endCall(handlers int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running >= handlers {
+		c.dueAt = timing.Later(c.busySince.Add(c.wait), time.Now().Add(refillTime))
+	}
+	c.running--
+}
 
 // openBatch is the batch that is being collected.
 type openBatch struct {
@@ -101,10 +131,16 @@ func (c *collector) startBatch(first []*lease.Lease, timer *time.Timer) openBatc
 // chooseWait returns how long a new batch may wait to fill up. The first event's permit shortens the wait, because
 // events that a rate limit spread over five seconds must not reach the handler in one call (TestBatchesKeepRates).
 func (c *collector) chooseWait(batch []*lease.Lease) time.Duration {
-	if len(batch) == 0 || batch[0].Permit == nil {
-		return c.wait
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wait := c.wait
+	if left := time.Until(c.dueAt); left > 0 {
+		wait = min(wait, left)
 	}
-	return min(c.wait, time.Until(batch[0].Permit.BatchEnds))
+	if len(batch) == 0 || batch[0].Permit == nil {
+		return wait
+	}
+	return min(wait, time.Until(batch[0].Permit.BatchEnds))
 }
 
 func countBytes(leases []*lease.Lease) (bytes int) {

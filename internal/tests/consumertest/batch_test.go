@@ -72,7 +72,7 @@ func TestBatches(t *testing.T) {
 	})
 }
 
-// While all handlers are busy, the next batch grows.
+// The events that arrive while all handlers are busy make one batch, which doesn't wait for BatchWait again.
 func TestBatchGrowsWhileHandlersAreBusy(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
@@ -87,7 +87,7 @@ func TestBatchGrowsWhileHandlersAreBusy(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		run.stop()
-		expectEqual(b.t, "batches", seen.list(), []string{"e1 after 1s", "e2,e3,e4,e5,e6 after 11s"})
+		expectEqual(b.t, "batches", seen.list(), []string{"e1 after 1s", "e2,e3,e4,e5,e6 after 11.1s"})
 	})
 }
 
@@ -347,7 +347,7 @@ func TestOrderedBatchesAreNotSplit(t *testing.T) {
 		time.Sleep(time.Minute)
 		run.stop()
 		expectEqual(b.t, "batches", seen.list(), []string{
-			"e1,e2,e3,e4 after 0s", "f1,f2,f3 after 1s", "g1,g2,g3 after 2s", "e5,e6 after 11s",
+			"e1,e2,e3,e4 after 0s", "f1,f2,f3 after 1s", "g1,g2,g3 after 2s", "e5,e6 after 10.1s",
 		})
 		b.expectLag(0)
 	})
