@@ -114,6 +114,10 @@ incidents: ## play INCIDENTS (500) generated incidents with and without the circ
 twins: ## compare INCIDENTS (500) groups after an incident, or with one more process, with their twins; SEED=0 is the first
 	@go test -count=1 -cpu 1 -timeout 0 -run '^Test(SpecialModesEnd|HealthyProcessDoesNoHarm)$$' ./internal/tests/simulation -args -seed=$(SEED) -twins=$(INCIDENTS)
 
+.PHONY: plain-pool
+plain-pool: ## compare INCIDENTS (500) healthy workloads with a plain worker pool, in simulated time; SEED=0 is the first
+	@go test -v -count=1 -cpu 1 -timeout 0 -run '^TestGroupIsLikePlainPool$$' ./internal/tests/simulation -args -seed=$(SEED) -workloads=$(INCIDENTS)
+
 .PHONY: alerts
 alerts: servers ## compare the alerts with the truth in INCIDENTS (500) generated services, in simulated time; SEED=0 is the first
 	@cd internal/tests/prometheustest && GOWORK=off go test -v -count=1 -cpu 1 -timeout 0 -run '^TestAlertsTellTheTruth$$' . -args -seed=$(SEED) -incidents=$(INCIDENTS)

@@ -6,6 +6,8 @@
 //
 // [GenerateShort] generates brief incidents, after which a group should behave like its undisturbed [Incident.Twin].
 //
+// [GenerateWorkload] generates services in which nothing is wrong, to compare a group with a plain worker pool.
+//
 // For testing alerts, [GenerateOperation] generates a wider range of services, and [Watch] returns the ground truth
 // about them.
 //

@@ -27,6 +27,8 @@ type Incident struct {
 	Troubles []Trouble
 	Restarts []Restart
 	Operation
+
+	jobs []Event // if set, the events to append instead of Traffic's
 }
 
 // Scope selects the handler calls that a trouble affects.

@@ -42,6 +42,7 @@ type service struct {
 	start    time.Time
 	running  sync.WaitGroup
 	fetches  atomic.Int64
+	leases   atomic.Int64
 
 	mu          sync.Mutex // guards the fields below, and the events' mutable fields
 	events      []*Event
@@ -117,10 +118,7 @@ func (s *service) run(ctx context.Context) {
 func (s *service) appendEvents(ctx context.Context, stream *rheo.Stream) {
 	var batch []rheo.Event
 	for i, e := range s.events {
-		event := rheo.Event{ID: strconv.Itoa(i), Type: typeName(e.Type)}
-		if s.incident.Traffic.Keys > 0 {
-			event.Key = "customer-" + strconv.Itoa(e.Key)
-		}
+		event := rheo.Event{ID: strconv.Itoa(i), Key: s.incident.keyName(e), Type: typeName(e.Type)}
 		if s.incident.EventAge > 0 {
 			event.Timestamp = s.start.Add(e.Appended - s.incident.EventAge)
 		}
@@ -134,6 +132,14 @@ func (s *service) appendEvents(ctx context.Context, stream *rheo.Stream) {
 		}
 		batch = nil
 	}
+}
+
+// keyName returns an event's key, which is empty in a service without keys.
+func (in *Incident) keyName(e *Event) string {
+	if in.Traffic.Keys == 0 {
+		return ""
+	}
+	return "customer-" + strconv.Itoa(e.Key)
 }
 
 func (s *service) publishEvents(ctx context.Context, stream *rheo.Stream, events []rheo.Event) error {

@@ -98,7 +98,9 @@ func (c *connection) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.D
 		return nil, store.FetchReport{}, err
 	}
 	c.service.fetches.Add(1)
-	return c.Store.Fetch(ctx, r)
+	deliveries, report, err := c.Store.Fetch(ctx, r)
+	c.service.leases.Add(int64(len(deliveries)))
+	return deliveries, report, err
 }
 
 func (c *connection) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {

@@ -34,6 +34,7 @@ type Event struct {
 	Began     time.Duration // start of the successful call
 
 	process       int // the process that made the successful call
+	partition     int // only in a Workload
 	isRejected    bool
 	payload       float64 // uniform in [0, 1)
 	callTime      time.Duration
@@ -61,7 +62,10 @@ func (in *Incident) listEvents() []*Event {
 	random := rand.New(rand.NewPCG(in.Seed, 1))
 	traffic := in.Traffic
 	var events []*Event
-	for at := time.Duration(0); at < in.Duration; {
+	for _, e := range in.jobs {
+		events = append(events, &e)
+	}
+	for at := time.Duration(0); at < in.Duration && in.jobs == nil; {
 		e := &Event{
 			Key:      random.IntN(max(traffic.Keys, 1)),
 			Type:     random.IntN(traffic.Types),
