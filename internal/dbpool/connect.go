@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"reflect"
 	"slices"
 	"strings"
@@ -88,7 +87,8 @@ func isConnectionError(err error) bool {
 		return true
 	}
 	var unsent interface{ SafeToRetry() bool } // pgx
-	if errors.As(err, new(net.Error)) || errors.As(err, &unsent) && unsent.SafeToRetry() {
+	var network interface{ Timeout() bool }    // as in net.Error; importing net would make the core need cgo
+	if errors.As(err, &network) || errors.As(err, &unsent) && unsent.SafeToRetry() {
 		return true
 	}
 	// These SQLSTATEs are a connection exception, a refused login, a lack of resources, and a shutdown or startup.

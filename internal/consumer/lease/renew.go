@@ -49,7 +49,8 @@ type renewer struct {
 // RenewIfOverdue triggers a renewal if leases may have expired since the last one, as when a debugger has suspended the
 // process. It reports whether they may have, in which case a fetch could take events from the process's own handlers.
 func (m *Manager) RenewIfOverdue() (isOverdue bool) {
-	if time.Now().UnixNano() < m.renewer.overdueAt.Load() || m.Len() == 0 {
+	overdueAt := m.renewer.overdueAt.Load() // 0 until the renewer starts
+	if overdueAt == 0 || time.Now().UnixNano() < overdueAt || m.Len() == 0 {
 		return false
 	}
 	timing.TrySend(m.renewer.now)
@@ -104,6 +105,7 @@ func (r *renewer) renewRegularly(ctx context.Context) {
 			r.noteRenewal(time.Now(), leaseTime)
 		}
 		timing.TrySend(r.Room) // the fetch loop may be waiting for this renewal
+
 		due = began.Add(r.usualInterval()) // count from the start, so that a slow store doesn't delay it
 		earliest := began
 		if failures > 0 {
