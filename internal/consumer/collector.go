@@ -59,12 +59,13 @@ func (c *collector) beginCall() {
 	c.busySince = time.Now()
 }
 
-// endCall records that one of the given number of handlers has finished its batch.
-func (c *collector) endCall(handlers int) {
+// endCall records that one of the given number of handlers has finished its batch. The next batch waits at least
+// long enough for a fetch, which takes about fetchTime.
+func (c *collector) endCall(handlers int, fetchTime time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.running >= handlers {
-		c.dueAt = timing.Later(c.busySince.Add(c.wait), time.Now().Add(refillTime))
+		c.dueAt = timing.Later(c.busySince.Add(c.wait), time.Now().Add(refillTime+2*fetchTime))
 	}
 	c.running--
 }
