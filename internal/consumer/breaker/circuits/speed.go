@@ -88,13 +88,13 @@ func (all *Speeds) NoteSlow(call *Call, now time.Time) Others {
 //
 // If more keys have been slow in a row than are known to be quick, it is the type that takes long, and no key is to
 // blame. The type then counts as having become slow only if it used to be quick for a while, and if there are other
-// types to protect. Otherwise this is its usual duration, as with exports of which the first happened to be empty.
+// types or quick keys to protect. Otherwise this is its usual duration, as with exports of which the first happened to be empty.
 func (all *Speeds) NoteSuccess(call *Call, now time.Time) (isSlow bool) {
 	all.overall.measure(call.Took, now)
 	s := all.findOrAdd(call.Type)
 	if s.isSlow(call.Took) {
 		others := all.NoteSlow(call, now)
-		hasBecomeSlow := s.quickCalls >= Threshold && others.Types
+		hasBecomeSlow := s.quickCalls >= Threshold && (others.Types || others.Keys && call.Key != "")
 		if len(s.slowKeys) > len(s.quickKeys) && !hasBecomeSlow {
 			*s = typeSpeed{}
 		}
