@@ -54,7 +54,8 @@ type Transactor[X any] interface {
 // publish with [Stream.Append] stays, and is published again by a retry unless it has an ID.
 //
 // If the database refuses or drops the connection before handle is called, the event keeps its attempt. If handle
-// hangs, its transaction is rolled back ten seconds after HandlerTimeout at the latest.
+// hangs, Rheo ends its transaction ten seconds after HandlerTimeout, unless a database/sql statement without a context
+// is still running.
 //
 // Consumers need a connection to renew leases, so the InTx handlers that share a pool leave one of its connections
 // free. On SQLite, these handlers run one at a time, and pause regularly during a backlog so that your application can

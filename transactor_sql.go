@@ -135,7 +135,13 @@ func (t *sqlTransactor[X]) explainLock(ctx context.Context, err error) error {
 }
 
 // beginTx prefers the library's own Commit and Rollback, because they may run hooks, as bun's do.
-func (t *sqlTransactor[X]) beginTx(ctx context.Context) (dbpool.OwnedTx[X], error) {
+func (t *sqlTransactor[X]) beginTx(ctx context.Context) (_ dbpool.OwnedTx[X], err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		if err != nil { // begin may have failed after BEGIN, and its connection must be free before we try again
+			cancel()
+		}
+	}()
 	tx, err := t.begin(ctx, nil)
 	if err != nil {
 		return dbpool.OwnedTx[X]{}, err

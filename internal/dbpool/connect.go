@@ -76,6 +76,14 @@ func (l *Limiter) warnOfRefusal(ctx context.Context, h Handler, err error) {
 	}
 }
 
+// networkError matches the errors of package net, which the core doesn't import because that would need cgo. Errors from
+// files and contexts lack one of these methods.
+type networkError interface {
+	Timeout() bool
+	Temporary() bool
+	Unwrap() error
+}
+
 // isConnectionError reports whether the server could not be reached, or has refused or closed the connection. It
 // recognizes the errors of the common drivers without importing them.
 func isConnectionError(err error) bool {
@@ -87,14 +95,17 @@ func isConnectionError(err error) bool {
 		return true
 	}
 	var unsent interface{ SafeToRetry() bool } // pgx
-	var network interface{ Timeout() bool }    // as in net.Error; importing net would make the core need cgo
-	if errors.As(err, &network) || errors.As(err, &unsent) && unsent.SafeToRetry() {
+	if errors.As(err, new(networkError)) || errors.As(err, &unsent) && unsent.SafeToRetry() {
 		return true
 	}
-	// These SQLSTATEs are a connection exception, a refused login, a lack of resources, and a shutdown or startup.
+	var pq interface{ Fatal() bool } // such as a refused login
+	if errors.As(err, &pq) && pq.Fatal() {
+		return true
+	}
+	// These SQLSTATEs are a connection exception, too many connections, and a shutdown or startup.
 	state := findSQLState(err)
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(state, prefix) }
-	return slices.ContainsFunc([]string{"08", "28", "53", "57P"}, hasPrefix) || isMySQLConnectionError(err)
+	return slices.ContainsFunc([]string{"08", "53300", "57P"}, hasPrefix) || hasConnectionErrorType(err)
 }
 
 // findSQLState returns the code of a PostgreSQL error, or "".
@@ -110,9 +121,9 @@ func findSQLState(err error) string {
 	return ""
 }
 
-// isMySQLConnectionError has to use reflection and a message, because the errors of go-sql-driver/mysql have no
-// methods by which to recognize them.
-func isMySQLConnectionError(err error) bool {
+// hasConnectionErrorType has to use reflection and a message, because pgx's ConnectError and the errors of
+// go-sql-driver/mysql have no methods by which to recognize them.
+func hasConnectionErrorType(err error) bool {
 	const (
 		tooManyConnections     = 1040
 		accessDenied           = 1045
@@ -128,7 +139,7 @@ func isMySQLConnectionError(err error) bool {
 			number := value.FieldByName("Number")
 			return number.CanUint() && slices.Contains(refusals, number.Uint())
 		}
-		if err.Error() == "invalid connection" { // mysql.ErrInvalidConn
+		if reflect.TypeOf(err).String() == "*pgconn.ConnectError" || err.Error() == "invalid connection" { // mysql.ErrInvalidConn
 			return true
 		}
 	}

@@ -1,10 +1,11 @@
 package consumertest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
+	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -84,7 +85,8 @@ func TestRefusedConnectionCostsNoAttempt(t *testing.T) {
 func TestOtherErrorsOfBeginCostAnAttempt(t *testing.T) {
 	t.Parallel()
 	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
-		db := sql.OpenDB(&refusingDatabase{refusal: errors.New("no such tenant"), upAt: time.Now().Add(time.Hour)})
+		noTenant := &fs.PathError{Op: "open", Path: "tenant.json", Err: syscall.ENOENT}
+		db := sql.OpenDB(&refusingDatabase{refusal: noTenant, upAt: time.Now().Add(time.Hour)})
 		defer db.Close()
 		b.append("refused", "late")
 		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
@@ -96,6 +98,25 @@ func TestOtherErrorsOfBeginCostAnAttempt(t *testing.T) {
 		b.pass(5 * time.Second)
 		if len(b.deadLetters()) != 2 {
 			b.t.Errorf("the dead letters are %v, want both events", b.deadLetters())
+		}
+	})
+}
+
+func TestRepeatedBeginKeepsNoConnection(t *testing.T) {
+	t.Parallel()
+	withPlainStore(t, func(b *testbed) {
+		db := sql.OpenDB(emptyDatabase{})
+		defer db.Close()
+		failLate := func(ctx context.Context, options *sql.TxOptions) (*sql.Tx, error) {
+			_, err := db.BeginTx(ctx, options) // cancelling ctx rolls it back
+			return nil, cmp.Or(err, error(errConnectionRefused))
+		}
+		txs := rheo.NewTransactor(db, failLate, nil)
+		b.append("e")
+		defer b.start(func(ctx context.Context, d *rheo.Delivery) error { return txs.Run(ctx, nil, d) }, nil).stop()
+		b.pass(5 * time.Second)
+		if db.Stats().InUse > 1 {
+			b.t.Errorf("%d connections are in use", db.Stats().InUse)
 		}
 	})
 }
