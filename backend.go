@@ -98,6 +98,18 @@ func (b *backend) bind(tx Tx) (*backend, error) {
 	return &backend{direct: found, observer: b.observer, inTx: true}, nil
 }
 
+// explainTxError adds the store's advice, if it has any, to the error that a handler returned from tx.
+func (b *backend) explainTxError(tx Tx, err error) error {
+	bound, bindErr := b.bind(tx)
+	if bindErr != nil { // the handler's error matters more
+		return err
+	}
+	if explainer, ok := bound.direct.store.(interface{ ExplainError(err error) error }); ok {
+		return explainer.ExplainError(err)
+	}
+	return err
+}
+
 // innermost strips all wrappers, so that the store's own package can recognize its type.
 func (b *backend) innermost() Store { return wrapped.Innermost(b.direct.store) }
 

@@ -52,6 +52,7 @@ func TestGeneratedDeploys(t *testing.T) {
 		raises := []string{"never", "always", "never", "for removals"}[i%4]
 		seed := random.Uint64()
 		t.Run(fmt.Sprint(i, " raises the revision ", raises), func(t *testing.T) {
+			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { playDeploys(t, rand.New(rand.NewPCG(seed, 0)), raises) })
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/sqliteerr"
@@ -110,7 +111,8 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 	}
 	return dbpool.RunHandlerTx(ctx, t.pool, describeHandler(deliveries, s), begin, func(tx dbpool.OwnedTx[X]) error {
 		if err := work(tx.Value); err != nil {
-			return explainHandlerError(s, t.Tx(tx.Value), resultAfterRollback(err))
+			client := groupOf(consumer.RunOf(deliveries[0].held)).stream.client
+			return client.store.explainTxError(t.Tx(tx.Value), resultAfterRollback(err))
 		}
 		return AckTx(ctx, t.Tx(tx.Value), deliveries...)
 	})
@@ -163,20 +165,6 @@ func checkUnwrapped(executor SQLExecutor) (dbpool.Tx, error) {
 		return nil, fmt.Errorf("%w: a %T is not a transaction; use the transaction that you began, not the database", ErrInvalid, executor)
 	}
 	return tx, nil
-}
-
-// errorExplainer is a store, bound to a transaction, that can add advice to an error of its driver.
-type errorExplainer interface {
-	ExplainError(err error) error
-}
-
-// explainHandlerError adds the store's advice, if it has any, to the error that a handler returned from tx.
-func explainHandlerError(s Store, tx Tx, err error) error {
-	bound, _ := tx.Bind(s) // the handler's error matters more
-	if explainer, ok := bound.(errorExplainer); ok {
-		return explainer.ExplainError(err)
-	}
-	return err
 }
 
 // sqlBinder is a store that can run its calls in a database/sql transaction. It mirrors storeparts.SQLBinder.

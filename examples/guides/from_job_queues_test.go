@@ -20,6 +20,16 @@ import (
 
 // This file has the code of from-job-queues.md, and of the sections on policies and middleware in other pages.
 
+// videoService records what its jobs do, and the lines of its logger.
+type videoService struct {
+	logger  *slog.Logger
+	started time.Time
+
+	mu     sync.Mutex
+	done   []string
+	logged int
+}
+
 type TranscodeArgs struct {
 	VideoID string `json:"video_id"`
 }
@@ -112,16 +122,6 @@ var (
 	errStillUploading = errors.New("still uploading")
 	errVideoDeleted   = errors.New("deleted")
 )
-
-// videoService records what its jobs do, and the lines of its logger.
-type videoService struct {
-	logger  *slog.Logger
-	started time.Time
-
-	mu     sync.Mutex
-	done   []string
-	logged int
-}
 
 func (s *videoService) note(what string) error {
 	s.mu.Lock()

@@ -55,7 +55,7 @@ var hashExecutable = sync.OnceValue(func() string {
 	if err != nil {
 		return ""
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // we only read
 	hash := sha256.New()
 	if _, err := io.Copy(hash, file); err != nil {
 		return ""

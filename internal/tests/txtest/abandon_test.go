@@ -41,7 +41,9 @@ func TestAbandonedCallEndsItsTransaction(t *testing.T) {
 	openSQL := func(t *testing.T, d *database) pool {
 		t.Helper()
 		db := d.drivers[0].openForTest(t, d.url)
-		ignoreContext := func(ctx context.Context, _ *sql.TxOptions) (*sql.Tx, error) { return db.BeginTx(context.WithoutCancel(ctx), nil) }
+		ignoreContext := func(ctx context.Context, _ *sql.TxOptions) (*sql.Tx, error) {
+			return db.BeginTx(context.WithoutCancel(ctx), nil)
+		}
 		return pool{close: func() { must(t, db.Close()) }, run: func(ctx context.Context, d *rheo.Delivery, statement string, hang func()) error {
 			return rheo.NewTransactor(db, ignoreContext, nil).Run(ctx, func(tx *sql.Tx) error {
 				_, err := tx.ExecContext(ctx, statement)

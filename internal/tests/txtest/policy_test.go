@@ -24,10 +24,14 @@ func TestPolicyWithTransactions(t *testing.T) {
 		"PostgreSQL": newDatabase(t), "MySQL": newMySQLDatabase(t), "SQLite": newSQLiteDatabase(t, "&_txlock=immediate&_busy_timeout=60000"),
 	}
 	for name, d := range databases {
-		t.Run(name, func(t *testing.T) { checkPolicy(t, d, rheo.NewTransactor(d.db, d.db.BeginTx, nil), execSQL[*sql.Tx]) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkPolicy(t, d, rheo.NewTransactor(d.db, d.db.BeginTx, nil), execSQL[*sql.Tx])
+		})
 	}
 	t.Run("pgx", func(t *testing.T) {
-		d := databases["PostgreSQL"]
+		t.Parallel()
+		d := newDatabase(t)
 		checkPolicy(t, d, pgstore.NewTransactor(d.pool), func(ctx context.Context, tx pgx.Tx, statement string) error {
 			_, err := tx.Exec(ctx, statement)
 			return err
