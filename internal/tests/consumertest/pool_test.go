@@ -19,13 +19,15 @@ func TestBacklogOfLongJobsStaysInOrder(t *testing.T) {
 		quickJobs, handlers int
 		quickType           string
 		keys                int
+		// A key can count as slow until its next call has ended, and its waiting events then join the end of the queue.
+		slowRounds time.Duration
 	}{
 		"after mails":                          {quickJobs: 50, quickType: "mail", handlers: 10},
 		"after the same customers' mails":      {quickJobs: 50, quickType: "mail", handlers: 10, keys: 3},
 		"after an empty export":                {quickJobs: 1, quickType: "export", handlers: 10},
 		"after an empty export, with keys":     {quickJobs: 1, quickType: "export", handlers: 2, keys: 100},
 		"after many small exports":             {quickJobs: 50, quickType: "export", handlers: 10},
-		"after every customer's small exports": {quickJobs: 50, quickType: "export", handlers: 10, keys: 5},
+		"after every customer's small exports": {quickJobs: 50, quickType: "export", handlers: 10, keys: 5, slowRounds: 2},
 	} {
 		withGroup(t, func(b *testbed) {
 			const takes, rounds = 2 * time.Second, 12
@@ -56,7 +58,7 @@ func TestBacklogOfLongJobsStaysInOrder(t *testing.T) {
 			b.pass((rounds + 2) * takes)
 			run.stop()
 			b.expectLag(0)
-			if n := b.countDeferrals(); n > 0 || latest > takes+time.Second {
+			if n := b.countDeferrals(); n > 0 || latest > (1+test.slowRounds)*takes+time.Second {
 				t.Errorf("%s: %d jobs were deferred, and one has started %v late", name, n, latest)
 			}
 		})

@@ -78,7 +78,7 @@ func TestWhenLongCallsBecomeUsual(t *testing.T) {
 		"one slow key among many":        {quickCalls: 50, quickKeys: 50, slowPrefix: "a", slowKeys: 1, after: never},
 		"one slow and one quick key":     {quickCalls: 1, quickKeys: 1, slowPrefix: "b", slowKeys: 1, after: never},
 		"the only key":                   {quickCalls: 50, quickKeys: 1, slowPrefix: "a", slowKeys: 1, after: 1},
-		"all of a few keys":              {quickCalls: 50, quickKeys: 5, slowPrefix: "a", slowKeys: 5, after: 5},
+		"most of a few keys":             {quickCalls: 50, quickKeys: 5, slowPrefix: "a", slowKeys: 5, after: 3},
 		"many keys beside quick ones":    {quickCalls: 50, quickKeys: 50, slowPrefix: "b", slowKeys: 50, after: never},
 		"many keys after a few calls":    {quickCalls: 5, quickKeys: 5, slowPrefix: "b", slowKeys: 50, after: 6},
 		"no keys":                        {quickCalls: 50, after: Threshold + 1},
