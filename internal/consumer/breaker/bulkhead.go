@@ -232,7 +232,11 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 	limitsKeys := b.config.Owner.DescribeGroup().LimitsKeys
 	kept := make(map[lane]int)
 	for _, p := range h.queue {
-		if most > 0 && kept[p.lane()] < laneSize && p.TimeSinceFetch() < p.chooseQueueTime(limitsKeys, now) {
+		wait := p.chooseQueueTime(limitsKeys, now)
+		if p.succeeds() && b.backlog.polled.Peers == 0 { // no other process could start it sooner
+			wait = max(wait, min(p.cause.SlowTime, maxRest)+time.Second)
+		}
+		if most > 0 && kept[p.lane()] < laneSize && p.TimeSinceFetch() < wait {
 			most--
 			kept[p.lane()]++
 		} else if p.GiveBack() {
