@@ -20,7 +20,7 @@ func TestBacklogOfLongJobsStaysInOrder(t *testing.T) {
 		quickType           string
 		keys                int
 		// A key can count as slow until its next call has ended, and its waiting events then join the end of the queue.
-		slowRounds time.Duration
+		slowRounds int
 	}{
 		"after mails":                          {quickJobs: 50, quickType: "mail", handlers: 10},
 		"after the same customers' mails":      {quickJobs: 50, quickType: "mail", handlers: 10, keys: 3},
@@ -58,7 +58,7 @@ func TestBacklogOfLongJobsStaysInOrder(t *testing.T) {
 			b.pass((rounds + 2) * takes)
 			run.stop()
 			b.expectLag(0)
-			if n := b.countDeferrals(); n > 0 || latest > (1+test.slowRounds)*takes+time.Second {
+			if n := b.countDeferrals(); n > 0 || latest > time.Duration(1+test.slowRounds)*takes+time.Second {
 				t.Errorf("%s: %d jobs were deferred, and one has started %v late", name, n, latest)
 			}
 		})
