@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/observe"
 )
 
 // sharedServer hosts a store and its twins, which are separate stores with the same stream and group names.
@@ -69,6 +71,27 @@ type shop struct {
 	rounds            int       // how often each bystander does its work, so that slipping through once is not enough
 	nearest           int       // the partition of the trouble, unless it is unreachable
 	log               lockedText
+	fetches           fetchTimes
+}
+
+// fetchTimes is an observer that measures the fetches of the import, which are the ones that return several events.
+type fetchTimes struct {
+	count, total atomic.Int64
+}
+
+func (*fetchTimes) Start(ctx context.Context, _ observe.Operation) context.Context { return ctx }
+
+func (*fetchTimes) Notice(context.Context, observe.Notice) {}
+
+func (f *fetchTimes) End(_ context.Context, operation observe.Operation, result observe.Result) {
+	if operation.Name == "store.fetch" && result.Count > 1 {
+		f.count.Add(1)
+		f.total.Add(int64(result.Duration))
+	}
+}
+
+func (f *fetchTimes) average() time.Duration {
+	return time.Duration(f.total.Load() / max(f.count.Load(), 1))
 }
 
 // feed is a stream as one process uses it, with transactions wherever the store has them.
@@ -115,7 +138,7 @@ func (s *shop) ensureAll(ctx context.Context, conn *connection, name string) (*r
 		return nil, err
 	}
 	logger := slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	client := rheo.New(conn.store, &rheo.Options{Logger: logger, ProcessName: rand.Text()})
+	client := rheo.New(conn.store, &rheo.Options{Logger: logger, Observer: &s.fetches, ProcessName: rand.Text()})
 	stream, err := client.EnsureStream(ctx, name, &rheo.StreamConfig{Partitions: len(s.keys)})
 	if err != nil {
 		return nil, err

@@ -163,9 +163,11 @@ func breakProcess(s *shop) {
 
 // The handlers of both imports are slow enough for their backlogs to outlast the bystanders' patience on any machine.
 
+// importTenants has more tenants than handlers, so that only round-robin fetches reach another key. A consumer makes them
+// if it handles at most four events in the time of one fetch. The ten handlers manage two, however slow the store is.
 func importTenants(s *shop) {
 	s.startTrouble(12, 1000, func(ctx context.Context, _ *rheo.Delivery) error {
-		pause(ctx, 100*time.Millisecond)
+		pause(ctx, max(100*time.Millisecond, 5*s.fetches.average()))
 		return nil
 	})
 }
