@@ -30,11 +30,15 @@ func (r *Run) NeedsPoll() bool { return r.wakeups.isIdle.Load() }
 // Polled receives the result of the client's poll, and wakes the fetch loop if events are due.
 func (r *Run) Polled(ctx context.Context, isDue bool, err error) {
 	r.recordPoll(ctx, err)
-	now := time.Now()
-	if r.failures.delayPoll(now).After(now) {
-		return
-	}
 	if err != nil || isDue { // after an error, a fetch may still work, or reveal that the error is fatal
+		r.WakeForEvents()
+	}
+}
+
+// WakeForEvents wakes the fetch loop because of a poll, unless the run is leaving a retry to its peers.
+func (r *Run) WakeForEvents() {
+	now := time.Now()
+	if !r.failures.delayPoll(now).After(now) {
 		timing.TrySend(r.wakeups.events)
 	}
 }

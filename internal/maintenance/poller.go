@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -23,6 +24,7 @@ import (
 type poller struct {
 	config   *Config
 	callTime timing.CallTime
+	due      map[store.GroupName]dueGroup // at the last poll
 
 	hasNotifications bool // whether notifications were working at the last poll
 	streams          map[string]*polledStream
@@ -75,14 +77,26 @@ func pollIdleGroups(ctx context.Context, c *Config) {
 func (p *poller) poll(ctx context.Context) {
 	waiting := slices.DeleteFunc(p.config.Client.ListRuns(), func(r *consumer.Run) bool { return !r.NeedsPoll() })
 	if len(waiting) == 0 {
+		p.due = nil
 		return
 	}
+	began := time.Now()
 	limited, end := p.callTime.WithTimeout(ctx, timing.MaxCallTime)
 	due, err := p.findDue(limited, GroupsOf(waiting))
 	end()
-	isDue := setOf(due)
+	p.due = spreadWakeUps(due, p.due, consumer.PollInterval(p.config.Store))
+	var delayed []*consumer.Run
 	for _, r := range waiting {
-		r.Polled(ctx, isDue[r.Name], err)
+		g, isDue := p.due[r.Name]
+		r.Polled(ctx, isDue && g.wakesAtOnce(), err)
+		if g.delay > 0 {
+			delayed = append(delayed, r)
+		}
+	}
+	slices.SortFunc(delayed, func(a, b *consumer.Run) int { return cmp.Compare(p.due[a.Name].delay, p.due[b.Name].delay) })
+	for _, r := range delayed {
+		timing.WaitUnlessEnded(p.due[r.Name].delay-time.Since(began), ctx.Done())
+		r.WakeForEvents()
 	}
 }
 
