@@ -117,11 +117,9 @@ func bannedWords(content []byte) []string {
 	return found
 }
 
-func TestCommittedFiles(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	root := repositoryRoot(t)
-	// What is not ignored is committed, or is about to be.
+// listCommitted returns the files that are committed or about to be, which are those that git doesn't ignore.
+func listCommitted(t *testing.T, root string) []string {
+	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	cmd.Dir = root
 	out, err := cmd.Output()
@@ -132,7 +130,14 @@ func TestCommittedFiles(t *testing.T) {
 	if len(files) < 2 {
 		t.Fatalf("git knows only %q", files)
 	}
-	for _, file := range files {
+	return files
+}
+
+func TestCommittedFiles(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	root := repositoryRoot(t)
+	for _, file := range listCommitted(t, root) {
 		content, err := os.ReadFile(filepath.Join(root, filepath.FromSlash(file)))
 		if os.IsNotExist(err) {
 			continue // deleted, and not committed yet

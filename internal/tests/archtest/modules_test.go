@@ -92,7 +92,7 @@ func readWorkspace(t *testing.T, root string) workspace {
 // servesProject says of a module that it is for this project's own work: go.work does not use it, so that the first
 // command on a fresh machine does not fetch what it needs, and no user depends on it.
 func servesProject(dir string) bool {
-	return slices.Contains([]string{"bench", "internal"}, firstElement(dir))
+	return slices.Contains([]string{"bench", "docs", "internal"}, firstElement(dir))
 }
 
 // moduleFaults says what is wrong with the modules' files. modules[0] is the root.

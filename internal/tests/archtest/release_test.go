@@ -88,13 +88,13 @@ func TestNoBreakIsExcused(t *testing.T) {
 
 	s.expectFailure("rm -r store go.work && "+check, "newstore: module removed")
 	s.expectFailure("echo 'var X Unknown' >>more.go && "+check, "undefined: Unknown")
-	s.expectFailure("rm -r .ci/released-api && "+check, "the released API is missing")
+	s.expectFailure("rm -r internal/tools/released-api && "+check, "the released API is missing")
 }
 
 func TestNewNameForStoresNeedsAReason(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	const list = ".ci/released-api/additions.txt"
+	const list = "internal/tools/released-api/additions.txt"
 	s := newSandbox(t)
 	s.writeFile("store/store.go", "package store\ntype Request struct{}\n")
 	s.writeFile("store/ledger/ledger.go", "package ledger\ntype Ledger struct{}\n")

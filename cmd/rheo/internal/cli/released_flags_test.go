@@ -16,7 +16,7 @@ var recordFlags = flag.Bool("record-flags", false, "record the present commands 
 // TestReleasedFlags checks that every command and flag of the last release is still there.
 func TestReleasedFlags(t *testing.T) {
 	t.Parallel()
-	const file = "../../../../.ci/released-api/commands.txt"
+	const file = "../../../../internal/tools/released-api/commands.txt"
 	present := listUsages((&app{}).newRootCommand())
 	if *recordFlags {
 		if err := os.WriteFile(file, []byte(strings.Join(present, "\n")+"\n"), 0o600); err != nil {

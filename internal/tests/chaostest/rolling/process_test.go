@@ -19,7 +19,7 @@ const root = "../../../.."
 // buildLastRelease compiles the shop with the code of the last release, and returns the program's path.
 func buildLastRelease(t *testing.T) string {
 	t.Helper()
-	commit, err := os.ReadFile(filepath.Join(root, ".ci", "released-api", "commit.txt"))
+	commit, err := os.ReadFile(filepath.Join(root, "internal", "tools", "released-api", "commit.txt"))
 	noError(t, err)
 	run := func(dir, program string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), program, args...)
