@@ -7,7 +7,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/dashboard/reasons"
-	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -51,8 +51,6 @@ func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (fou
 	})
 }
 
-var sampleDeadLetters = storehook.SampleDeadLetters.(func(*rheo.Group, context.Context, *rheo.GroupInfo, time.Time) ([]rheo.DeadLetter, bool, error))
-
 // sampleLetters returns all of a group's dead letters if that takes only a few store calls, or else the latest ones.
 func (d *Dashboard) sampleLetters(ctx context.Context, g *rheo.GroupInfo) (foundLetters, error) {
 	const fewLetters = 1000
@@ -61,7 +59,7 @@ func (d *Dashboard) sampleLetters(ctx context.Context, g *rheo.GroupInfo) (found
 		return d.deadLetters(ctx, id, &search{})
 	}
 	return share(ctx, d, "last dead "+g.Stream+"\n"+g.Name, func(ctx context.Context, _ foundLetters) (foundLetters, error) {
-		letters, _, err := sampleDeadLetters(d.group(id), ctx, g, time.Time{})
+		letters, _, err := rheohook.Funcs.SampleDeadLetters(d.group(id), ctx, g, time.Time{})
 		found := foundLetters{isSample: true}
 		for i := range letters {
 			l := &letters[i]

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -135,8 +136,6 @@ func (r Reader) readTimelines(ctx context.Context, states []State) error {
 	return err
 }
 
-var nextScheduled = storehook.NextScheduled.(func(*rheo.Client, context.Context, []string) (map[string]rheo.ScheduleInfo, error))
-
 func (r Reader) readSchedules(ctx context.Context, states []State) error {
 	if r.SkipSchedules {
 		return nil
@@ -145,7 +144,7 @@ func (r Reader) readSchedules(ctx context.Context, states []State) error {
 	for i := range states {
 		streams[i] = states[i].Group.Stream
 	}
-	schedules, err := nextScheduled(r.Client, ctx, streams)
+	schedules, err := rheohook.Funcs.NextScheduled(r.Client, ctx, streams)
 	for i := range states {
 		states[i].Schedule = schedules[states[i].Group.Stream]
 		err = states[i].noteError(partSchedule, err)
@@ -193,14 +192,12 @@ func (r Reader) readEvents(ctx context.Context, s *State, used *budget) (err err
 	return err
 }
 
-var sampleDeadLetters = storehook.SampleDeadLetters.(func(*rheo.Group, context.Context, *rheo.GroupInfo, time.Time) ([]rheo.DeadLetter, bool, error))
-
 func (r Reader) readDeadLetters(ctx context.Context, s *State, used *budget) (err error) {
 	if s.Group.DeadLetters == 0 {
 		return nil
 	}
 	if newDiagnosis(s).mayRejectAll() || !r.SkipDeadLetters && used.allowsLetters(s) {
-		s.DeadLetters, s.MoreDeadLetters, err = sampleDeadLetters(r.groupOf(s), ctx, &s.Group, s.Now.Add(-recently))
+		s.DeadLetters, s.MoreDeadLetters, err = rheohook.Funcs.SampleDeadLetters(r.groupOf(s), ctx, &s.Group, s.Now.Add(-recently))
 	}
 	return err
 }
@@ -218,15 +215,13 @@ func (s *State) mayHaveRecentLetters() bool {
 	return g.DeadLetters > 0 && (g.LastFailedAt.IsZero() || s.Now.Sub(g.LastFailedAt) < recently)
 }
 
-var samplePending = storehook.SamplePending.(func(*rheo.Group, context.Context, store.PendingRequest, int) ([]rheo.PendingEvent, error))
-
 // isUnread reports whether only the event's position and state were loaded, and not its content.
 func isUnread(e rheo.PendingEvent) bool { return e.ID == "" }
 
 // readPending samples up to limit pending events, and keeps a partial sample if time runs out. With needsLater, it also
 // samples the events beyond the limit.
 func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int, needsLater bool) error {
-	events, err := samplePending(group, ctx, store.PendingRequest{Limit: limit}, pendingReads)
+	events, err := rheohook.Funcs.SamplePending(group, ctx, store.PendingRequest{Limit: limit}, pendingReads)
 	sample := slices.DeleteFunc(slices.Clone(events), isUnread)
 	if len(sample) == 0 && len(events) > 0 {
 		return err
@@ -246,7 +241,7 @@ func (s *State) readLaterPending(ctx context.Context, group *rheo.Group, last rh
 	for _, distance := range []int64{maxPending, sampledEvents, 0} {
 		after := max(last.Sequence, p.Last-p.NotReached-distance)
 		request := store.PendingRequest{AfterPartition: p.Partition, AfterSequence: after, Limit: sampledEvents}
-		events, err := samplePending(group, ctx, request, laterReads)
+		events, err := rheohook.Funcs.SamplePending(group, ctx, request, laterReads)
 		s.laterPending = slices.DeleteFunc(append(s.laterPending, events...), isUnread)
 		if err != nil || len(events) < sampledEvents || events[len(events)-1].Partition != p.Partition {
 			return err

@@ -45,7 +45,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
-	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -119,7 +119,7 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 	known := new(knownDialect)
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		var kind dialect
-		err := dbpool.LimiterOf(db).Connect(ctx, storehook.HandlerOf([]*rheo.Delivery{d}), func() (err error) {
+		err := dbpool.LimiterOf(db).Connect(ctx, rheohook.Funcs.HandlerOf(d), func() (err error) {
 			kind, err = known.find(ctx, db)
 			return err
 		})

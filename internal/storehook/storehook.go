@@ -1,32 +1,39 @@
 // Package storehook gives stores and tools access to unexported parts of rheo and storekit. For example,
 // pgstore.HandlePgxTx receives only a delivery, but needs the delivery's store before it begins the transaction.
-//
-// Package rheo assigns the variables in this file, so they cannot refer to its types and use any instead. Both sides
-// use type assertions, which panic at run time on a mismatch.
 package storehook
 
-import "github.com/rheo-go/rheo/internal/dbpool"
+import (
+	"context"
+	"time"
 
-// StoreOf returns the rheo.Store that a *rheo.Delivery came from. It returns rheo.ErrInvalid if the delivery did not
-// come from a consumer or receiver.
-var StoreOf func(delivery any) (store any, err error)
+	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/store"
+)
 
-// CommitsAfter returns the Settlement.After that rheo.AckTx would use for a *rheo.Delivery. Call it only after StoreOf
-// has accepted the delivery.
-var CommitsAfter func(delivery any) (sequence int64)
+// Funcs lists the unexported functions of package rheo that other packages need. Since rheo imports this package, its
+// types are parameters here, under their own names. Call the functions through package rheohook.
+type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, ScheduleInfo any] struct {
+	// StoreOf returns the store that a delivery came from, without its wrappers. It returns rheo.ErrInvalid if the
+	// delivery did not come from a consumer or receiver.
+	StoreOf func(d *Delivery) (Store, error)
+	// CommitsAfter returns the Settlement.After that rheo.AckTx would use. Call it only after StoreOf has accepted the
+	// delivery.
+	CommitsAfter func(d *Delivery) (sequence int64)
+	// HandlerOf describes the deliveries' handler to the code that runs its transaction.
+	HandlerOf func(deliveries ...*Delivery) dbpool.Handler
+	// ResultAfterRollback implements storekit.RefuseContinue.
+	ResultAfterRollback func(err error) error
 
-// HandlerOf describes the handler of a []*rheo.Delivery to the code that runs its transaction.
-var HandlerOf func(deliveries any) dbpool.Handler
+	// SamplePending is like rheo.Group.SamplePending, but lets the caller choose the sample's start and size.
+	SamplePending func(g *Group, ctx context.Context, r store.PendingRequest, reads int) ([]PendingEvent, error)
+	// SampleDeadLetters is like rheo.Group.RecentDeadLetters, but makes only one store call.
+	SampleDeadLetters func(g *Group, ctx context.Context, info *GroupInfo, since time.Time) (letters []DeadLetter, isCut bool, err error)
+	// NextScheduled is like rheo.Client.ScheduleInfos, but does not count the events.
+	NextScheduled func(c *Client, ctx context.Context, streams []string) (map[string]ScheduleInfo, error)
 
-// ResultAfterRollback implements storekit.RefuseContinue.
-var ResultAfterRollback func(err error) error
+	// SimulateProcess makes a client behave as if it were in a separate process. Only tests use it.
+	SimulateProcess func(c *Client)
+}
 
-// SamplePending is like rheo.Group.SamplePending, but lets package diagnosis choose the sample's start and size.
-var SamplePending any
-
-// SampleDeadLetters is like rheo.Group.RecentDeadLetters, but makes only one store call. Packages diagnosis and
-// dashboard use it.
-var SampleDeadLetters any
-
-// NextScheduled is like rheo.Client.ScheduleInfos, but does not count the events. Package diagnosis uses it.
-var NextScheduled any
+// Registered holds the [Funcs] that package rheo has filled in.
+var Registered any

@@ -2,17 +2,13 @@ package storeparts
 
 import (
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
-// StoreOf is a typed version of [storehook.StoreOf]. It returns the store without its wrappers.
-func StoreOf(d *rheo.Delivery) (rheo.Store, error) {
-	s, err := storehook.StoreOf(d)
-	if err != nil {
-		return nil, err
-	}
-	return s.(rheo.Store), nil
-}
+// StoreOf returns the store that a delivery came from, without its wrappers. It returns rheo.ErrInvalid if the delivery
+// did not come from a consumer or receiver.
+func StoreOf(d *rheo.Delivery) (rheo.Store, error) { return rheohook.Funcs.StoreOf(d) }
 
-// CommitsAfter is a typed version of [storehook.CommitsAfter].
-func CommitsAfter(d *rheo.Delivery) int64 { return storehook.CommitsAfter(d) }
+// CommitsAfter returns the Settlement.After that rheo.AckTx would use. Call it only after [StoreOf] has accepted the
+// delivery.
+func CommitsAfter(d *rheo.Delivery) int64 { return rheohook.Funcs.CommitsAfter(d) }

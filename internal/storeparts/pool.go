@@ -6,7 +6,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
-	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
 // Pool is a snapshot of a connection pool.
@@ -20,7 +20,7 @@ func DescribeSQLPool(db *sql.DB) Pool { return dbpool.DescribeSQL(db) }
 func BeginTx[P any](
 	ctx context.Context, pool *P, deliveries []*rheo.Delivery, describe func() Pool, begin func() error, abort func(),
 ) (release func(), err error) {
-	h := storehook.HandlerOf(deliveries)
+	h := rheohook.Funcs.HandlerOf(deliveries...)
 	release, err = dbpool.LimiterOf(pool).Begin(ctx, h, describe, begin)
 	if err != nil {
 		return nil, err

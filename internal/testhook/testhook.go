@@ -1,7 +1,10 @@
-// Package testhook gives the tests in internal/tests/consumertest access to the internals of package rheo, which
-// assigns these variables.
+// Package testhook gives tests and their harnesses access to the internals of package rheo.
 package testhook
 
-// SimulateProcess makes a *rheo.Client behave as if it were in a separate process. The parameter is untyped because
-// rheo imports this package.
-var SimulateProcess func(client any)
+import (
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rheohook"
+)
+
+// SimulateProcess makes a client behave as if it were in a separate process.
+func SimulateProcess(c *rheo.Client) { rheohook.Funcs.SimulateProcess(c) }

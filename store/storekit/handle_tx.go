@@ -7,7 +7,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
-	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
 // A handler that does its work and acknowledges the event in one transaction has exactly-once effects. This file
@@ -37,7 +37,7 @@ func HandleSQLTx[T any](
 // pool size that would have avoided it.
 func RunHandlerTx(ctx context.Context, db *sql.DB, d *rheo.Delivery, run func(tx *sql.Tx) error) error {
 	begin := func() (dbpool.OwnedTx[*sql.Tx], error) { return dbpool.Begin(ctx, db, nil) }
-	return dbpool.RunHandlerTx(ctx, db, storehook.HandlerOf([]*rheo.Delivery{d}), begin, func(tx dbpool.OwnedTx[*sql.Tx]) error {
+	return dbpool.RunHandlerTx(ctx, db, rheohook.Funcs.HandlerOf(d), begin, func(tx dbpool.OwnedTx[*sql.Tx]) error {
 		return RefuseContinue(run(tx.Value))
 	})
 }
@@ -54,7 +54,7 @@ func RunSQLTx(ctx context.Context, db *sql.DB, run func(tx *sql.Tx) error) error
 // RefuseContinue returns the result for a handler whose transaction was rolled back because of err. That is
 // normally err itself, but [rheo.Continue] is turned into a rejection, because the next step would skip the work
 // that was rolled back. For the same reason, [rheo.BatchErrors] becomes a single error for the whole batch.
-func RefuseContinue(err error) error { return storehook.ResultAfterRollback(err) }
+func RefuseContinue(err error) error { return rheohook.Funcs.ResultAfterRollback(err) }
 
 // CheckSQLTx returns [rheo.ErrInvalid] if tx is not a database/sql transaction, or is a wrapper that would rewrite
 // the store's statements.

@@ -88,7 +88,7 @@ var singlePackages = map[string]layer{
 
 // mayImport says what the code of a layer, tests apart, may import of this repository beyond its own directory.
 var mayImport = map[layer][]layer{
-	core:        {contract, internal, hooks},
+	core:        {contract, internal},
 	contract:    {},
 	ledger:      {},
 	kit:         {core, contract, ledger, kit, internal},
@@ -100,6 +100,7 @@ var mayImport = map[layer][]layer{
 	command:     {core, contract, suite, store, integration, analysis}, // rheo prove runs the suite
 	testkit:     {core, contract, store, testkit},
 	harness:     {core, contract, store, integration, marks, hooks},
+	hooks:       {core, internal},
 	example:     {core, contract, store, integration},
 	bench:       {core, contract, ledger, kit, internal, suite, store, integration},
 }
