@@ -1,10 +1,17 @@
 package rheo
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/internal/wording"
+	"github.com/rheo-go/rheo/store"
 )
 
 // This file defines the states that a trace shows. trace_state.go decides which state an event is in.
@@ -114,4 +121,327 @@ func (s EventState) describeState() string {
 		return "handled or skipped by a seek, an earlier filter or its start"
 	}
 	return string(s.State)
+}
+
+// This file reads what a group has stored about a set of events, for Group.StateOf and for traces. trace_state.go
+// derives the events' states from those facts.
+
+// StateOf returns the status of an event in this group. If the event has no sequence number, StateOf looks it up by key
+// and ID, as [Group.Wait] does. StateOf returns [ErrNotFound] if the stream never contained the event, or no longer
+// remembers its ID.
+//
+// An event that is scheduled for later has the state [StateScheduled]. Stores have no index for these IDs, so if an
+// event is not in the log, StateOf reads the stream's scheduled events, soonest first, until it finds it. If
+// ctx's deadline expires during that scan, it returns [ErrNotFound] and says so.
+func (g *Group) StateOf(ctx context.Context, event Event) (EventState, error) {
+	state, err := g.readState(ctx, &event)
+	return state, g.wrapError("trace an event of", err)
+}
+
+func (g *Group) readState(ctx context.Context, event *Event) (EventState, error) {
+	if err := cmp.Or(g.checkCall(ctx), g.stream.checkFindable(event)); err != nil {
+		return EventState{}, err
+	}
+	state, err := g.readLoggedState(ctx, event)
+	if !errors.Is(err, errNotInLog) {
+		return state, err
+	}
+	scheduled, err := g.stream.findScheduledByID(ctx, event)
+	if err != nil {
+		return EventState{}, err
+	}
+	if scheduled != nil {
+		return g.readScheduledState(ctx, scheduled)
+	}
+	state, err = g.readLoggedState(ctx, event) // the event may have become due since the first lookup
+	if errors.Is(err, errNotInLog) {
+		err = fmt.Errorf("%w: event %q with the key %q is neither in the log nor scheduled; it may have been cancelled or removed, "+
+			"or its transaction has not committed", ErrNotFound, event.ID, event.Key)
+	}
+	return state, err
+}
+
+// findScheduledByID returns the scheduled event with the same key and ID, or nil if there is none.
+func (s *Stream) findScheduledByID(ctx context.Context, event *Event) (found *ScheduledEvent, err error) {
+	if !s.client.store.canSchedule() {
+		return found, nil
+	}
+	for page, err := range s.scheduledPages(ctx, Filter{IDs: []string{event.ID}}) {
+		// The database role may have access only to the log, and a caller's deadline may be too short for a long scan.
+		if errors.Is(err, ErrRefused) || errors.Is(err, context.DeadlineExceeded) {
+			return nil, fmt.Errorf("%w: the log does not have event %q with the key %q, and the scheduled events cannot be read: %s",
+				ErrNotFound, event.ID, event.Key, err.Error())
+		}
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(page, func(e ScheduledEvent) bool { return e.Key == event.Key }); i >= 0 {
+			return &page[i], nil
+		}
+	}
+	return found, nil
+}
+
+func (g *Group) readScheduledState(ctx context.Context, e *ScheduledEvent) (EventState, error) {
+	if _, err := g.readInfo(ctx); err != nil { // the group must exist, as for any other event
+		return EventState{}, err
+	}
+	return EventState{Group: g.name, State: StateScheduled, Until: e.At}, nil
+}
+
+func (g *Group) readLoggedState(ctx context.Context, event *Event) (EventState, error) {
+	traced, err := g.stream.readTraced(ctx, event)
+	if err != nil {
+		return EventState{}, err
+	}
+	info, err := g.readInfoWithProcesses(ctx)
+	if err != nil {
+		return EventState{}, err
+	}
+	states, err := g.readStates(ctx, &info, []*TracedEvent{traced})
+	if err != nil {
+		return EventState{}, err
+	}
+	return states[0], nil
+}
+
+// readTraced reads an event by sequence number, or else by key and ID. If the event was trimmed or erased, the result
+// has only its offset and the ID that the caller supplied.
+func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, error) {
+	info, err := s.readInfo(ctx, s.client.store)
+	if err != nil {
+		return nil, err
+	}
+	at := offset{event.Partition, event.Sequence}
+	if at.sequence == 0 {
+		at, err = s.findOffset(ctx, event, len(info.Last))
+		if err == nil && at.partition < len(info.Last) && at.sequence > info.Last[at.partition] { // it has just been appended
+			info, err = s.readInfo(ctx, s.client.store)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if at.partition >= len(info.Last) || at.sequence > info.Last[at.partition] {
+		return nil, fmt.Errorf("%w: the stream has no event %d in partition %d", ErrNotFound, at.sequence, at.partition)
+	}
+	stored, err := s.readAt(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	if stored != nil {
+		return &TracedEvent{Event: *stored}, nil
+	}
+	gone := Event{ID: event.ID, Stream: s.name, Partition: at.partition, Sequence: at.sequence}
+	return &TracedEvent{Event: gone, IsErased: at.sequence >= info.First[at.partition]}, nil
+}
+
+// readStates returns each event's state in this group. Read info after the events, so that it covers them.
+func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*TracedEvent) ([]EventState, error) {
+	filter, err := info.Config.Filter.parse()
+	if err != nil {
+		return nil, err
+	}
+	var unsure []offset
+	for _, e := range events {
+		if e.Partition >= len(info.Partitions) {
+			return nil, errGroupReplaced
+		}
+		if mayBePendingOrDead(info, &e.Event) {
+			unsure = append(unsure, offset{e.Partition, e.Sequence})
+		}
+	}
+	snapshot, err := g.readSnapshot(ctx, info, sortOffsets(unsure))
+	if err != nil {
+		return nil, err
+	}
+	limits, err := g.readLimitsOf(ctx, info, events)
+	if err != nil {
+		return nil, err
+	}
+	states := make([]EventState, len(events))
+	for i, e := range events {
+		at := offset{e.Partition, e.Sequence}
+		facts := eventFacts{group: info, filter: filter, limits: limits, isFinished: snapshot.finished[at]}
+		if !mayBePendingOrDead(info, &e.Event) {
+			facts.isFinished = at.sequence <= info.Partitions[at.partition].Frontier
+		}
+		if pending, ok := snapshot.pending[at]; ok {
+			facts.pending = &pending
+		}
+		if letter, ok := snapshot.deadLetters[at]; ok {
+			facts.deadLetter = &letter
+		}
+		states[i] = concludeState(e, &facts)
+	}
+	return states, nil
+}
+
+// mayBePendingOrDead reports whether e may be pending or a dead letter. For any other event, info alone determines the
+// state.
+func mayBePendingOrDead(info *GroupInfo, e *Event) bool {
+	p := &info.Partitions[e.Partition]
+	return e.Sequence <= cursorOf(p) && (e.Sequence > p.Frontier || info.DeadLetters > 0)
+}
+
+// readLimitsOf returns the group-wide limit and the limits on the events' keys.
+func (g *Group) readLimitsOf(ctx context.Context, info *GroupInfo, events []*TracedEvent) (limits []Limit, err error) {
+	if !info.HasLimits || info.Unfinished <= info.InFlight {
+		return nil, nil
+	}
+	scopes := []rates.Scope{rates.Group}
+	for _, e := range events {
+		if scope := rates.Key(e.Key); e.Key != "" && !slices.Contains(scopes, scope) {
+			scopes = append(scopes, scope)
+		}
+	}
+	read, err := g.newLimitRecords(info.ID).Read(ctx, scopes...)
+	if err != nil {
+		return nil, err
+	}
+	rule := rates.Rule{Rate: store.Rate(info.Config.Rate), PerKey: store.Rate(info.Config.RatePerKey)}
+	for _, scope := range scopes {
+		state := read.States[scope]
+		state.Key = scope.Key
+		limits = appendLimit(limits, rule, scope, state, read.Now)
+	}
+	return limits, nil
+}
+
+// A group keeps no record of a successfully handled event. This file infers an event's state from what the group does
+// keep: its progress, pending events, dead letters, filter and store.History.
+//
+// These functions do no I/O, so a rule that needs a new fact also requires a change to trace_read.go. A new State needs
+// a description in event_state.go, and a new reason for waiting must also be added to waitObstacle in wait_waiter.go.
+
+// eventFacts is everything that a group has stored about one event.
+type eventFacts struct {
+	group  *GroupInfo
+	filter []store.Predicate // the group's filter
+	limits []Limit           // group-wide and per key, possibly including other keys
+
+	isFinished bool                // the group has handled or skipped the event
+	pending    *store.PendingEvent // nil unless the event is pending
+	deadLetter *DeadLetter         // nil unless the event is a dead letter
+}
+
+// concludeState returns an event's state and, if it is waiting, the reason.
+func concludeState(e *TracedEvent, facts *eventFacts) EventState {
+	state := chooseState(e, facts)
+	state.Group = facts.group.Name
+	if state.State == StateNotReached || state.State == StateWaiting || state.State == StateFailed {
+		state.Why = explainWait(facts.group, facts.limits, &e.Event, &state)
+	}
+	return state
+}
+
+// chooseState depends on the order of its cases: records about the event itself take precedence over inferences.
+func chooseState(e *TracedEvent, facts *eventFacts) EventState {
+	at := offset{e.Partition, e.Sequence}
+	history := &facts.group.History
+	isRemoved := e.Payload == nil // trimmed or erased, so check IsErased first
+	switch {
+	case e.IsErased:
+		return EventState{State: StateErased}
+	case facts.deadLetter != nil:
+		letter := facts.deadLetter
+		return EventState{State: StateDeadLetter, Attempts: letter.Attempts, Error: letter.Reason, At: letter.FailedAt}
+	case facts.pending != nil:
+		return describePending(facts.pending)
+	case facts.isFinished && at.partition < len(history.Start) && at.sequence <= history.Start[at.partition]:
+		return EventState{State: StateBeforeStart}
+	case !isRemoved && !meetsAll(facts.filter, &e.Event):
+		return EventState{State: StateFiltered}
+	case !facts.isFinished:
+		return EventState{State: StateNotReached}
+	case isInSpans(history.Discarded, at):
+		return EventState{State: StateHandledOrDiscarded, At: history.DiscardedAt}
+	case mayHaveSkipped(history, &e.Event), mayPrecedeStart(facts.group, &e.Event):
+		return EventState{State: StateHandledOrSkipped}
+	case isRemoved && (len(facts.filter) > 0 || facts.group.Partitions[at.partition].Missed > 0):
+		return EventState{State: StateHandledOrSkipped, Why: "retention has removed the event"}
+	}
+	return EventState{State: StateFinished}
+}
+
+func describePending(p *store.PendingEvent) EventState {
+	s := EventState{State: StateWaiting, Attempts: p.Attempts, Consumer: p.Consumer, GivenUp: p.GivenUp, Until: p.Until}
+	s.Error, _ = lease.SplitProgress(p.LastError)
+	if p.Consumer != "" {
+		s.State = StateInFlight
+		s.Until = time.Time{}
+	} else if p.Attempts > 0 {
+		s.State = StateFailed
+	}
+	return s
+}
+
+func isInSpans(spans map[int]store.Span, at offset) bool {
+	span := spans[at.partition]
+	return span.First <= at.sequence && at.sequence <= span.Last
+}
+
+// mayPrecedeStart guesses from timestamps whether e lies before the start of a group that has not recorded its start
+// offsets.
+func mayPrecedeStart(info *GroupInfo, e *Event) bool {
+	if info.History.IsComplete || info.Config.Start == Beginning || e.Timestamp.After(info.CreatedAt) {
+		return false
+	}
+	start, isTime := info.Config.Start.parseTime()
+	return !isTime || e.Timestamp.Before(start)
+}
+
+// explainWait explains why an unfinished event is not in flight, other than its own retry delay. If several reasons
+// apply, it picks the one likely to last longest.
+func explainWait(info *GroupInfo, limits []Limit, e *Event, s *EventState) string {
+	var limit Limit
+	for _, l := range limits {
+		if (l.Key == "" || l.Key == e.Key) && (limit.Kind == "" || l.Kind != LimitRate) {
+			limit = l
+		}
+	}
+	subject := "its key"
+	if limit.Key == "" {
+		subject = "the group"
+	}
+	hold := slices.IndexFunc(info.Holds, func(h Hold) bool {
+		return h.Kind == HoldEverything || h.Kind == HoldKey && h.Key == e.Key || h.Kind == HoldType && h.Type == e.Type
+	})
+	p := &info.Partitions[e.Partition]
+	switch {
+	case info.Paused != "":
+		return "the group is paused: " + info.Paused
+	case limit.Kind == LimitPause:
+		return "its key is paused: " + limit.Reason
+	case !info.HasConsumers && info.InFlight == 0:
+		return "no consumer runs"
+	case limit.Kind == LimitThrottle:
+		return "a handler has throttled " + subject + " until " + limit.Until.Format("2006-01-02 15:04:05Z")
+	case limit.Kind == LimitRate:
+		return "the rate limit of " + subject + " is used up"
+	case s.State == StateFailed:
+		return ""
+	case hold >= 0:
+		return "a circuit breaker is open, because such events " + explainHold(&info.Holds[hold])
+	case s.State == StateNotReached:
+		return p.Blocked
+	case !s.Until.IsZero():
+		return "a consumer has given it back with a delay"
+	}
+	return explainTurn(info, p, e)
+}
+
+func explainTurn(info *GroupInfo, p *PartitionInfo, e *Event) string {
+	behind := "it is behind an earlier event of its key"
+	if info.Config.Ordering == OrderingPartition {
+		behind = "it is behind an earlier event of its partition"
+	}
+	mayBeBehind := info.Config.Ordering == OrderingPartition || e.Key != "" && (info.Config.Ordering == OrderingKey || info.Config.MaxPerKey > 0)
+	switch {
+	case !mayBeBehind || !p.Estimated && p.WaitingForKey == 0:
+		return "it needs a free consumer"
+	case !p.Estimated && p.Ready == 0:
+		return behind
+	}
+	return behind + ", or needs a free consumer"
 }
