@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -233,4 +234,193 @@ func (b *backend) AnnounceLimits(ctx context.Context, g store.LimitGroup, a stor
 	return b.observe(ctx, operation, func(ctx context.Context) error {
 		return b.direct.limits.AnnounceLimits(ctx, g, a)
 	})
+}
+
+func (b *backend) checkScheduler() error {
+	if !b.canSchedule() {
+		return b.unsupported("keep scheduled events")
+	}
+	return nil
+}
+
+func (b *backend) Schedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) error {
+	if err := b.checkScheduler(); err != nil {
+		return err
+	}
+	operation := observe.Operation{Name: "store.schedule", Stream: r.Stream, Count: len(events)}
+	_, err := observeCall(ctx, b, operation, func(ctx context.Context) ([]ScheduledEvent, error) {
+		if err := b.direct.scheduler.Schedule(ctx, r, events); err != nil {
+			return nil, err
+		}
+		return events, nil
+	}, describeCount)
+	return err
+}
+
+func (b *backend) Unschedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) ([]string, error) {
+	if err := b.checkScheduler(); err != nil {
+		return nil, err
+	}
+	operation := observe.Operation{Name: "store.unschedule", Stream: r.Stream, Count: len(events)}
+	return observeCall(ctx, b, operation, func(ctx context.Context) ([]string, error) {
+		return b.direct.scheduler.Unschedule(ctx, r, events)
+	}, describeCount)
+}
+
+// AppendScheduled reports the number of appended events to the observer, because package rheootel adds this operation's
+// Count to its metric of appended events.
+func (b *backend) AppendScheduled(ctx context.Context, stream string, events []ScheduledEvent) (int, error) {
+	if err := b.checkScheduler(); err != nil {
+		return 0, err
+	}
+	operation := observe.Operation{Name: "store.append_scheduled", Stream: stream, Count: len(events)}
+	return observeCall(ctx, b, operation, func(ctx context.Context) (int, error) {
+		return b.direct.scheduler.AppendScheduled(ctx, stream, events)
+	}, describeNumber)
+}
+
+func (b *backend) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]ScheduledEvent, error) {
+	if err := b.checkScheduler(); err != nil {
+		return nil, err
+	}
+	operation := observe.Operation{Name: "store.scheduled", Stream: r.Stream, Count: r.Limit}
+	return observeCall(ctx, b, operation, func(ctx context.Context) ([]ScheduledEvent, error) {
+		return b.direct.scheduler.Scheduled(ctx, r)
+	}, describeCount)
+}
+
+func (b *backend) NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error) {
+	if err := b.checkScheduler(); err != nil {
+		return nil, now, err
+	}
+	operation := observe.Operation{Name: "store.next_scheduled"}
+	err = b.observe(ctx, operation, func(ctx context.Context) error {
+		next, now, err = b.direct.scheduler.NextScheduled(ctx, streams)
+		return err
+	})
+	return next, now, err
+}
+
+// PollScheduled replaces a call to NextScheduled, and is reported to the observer as one.
+func (b *backend) PollScheduled(ctx context.Context, streams []string, within time.Duration) (next map[string]time.Time, now time.Time, err error) {
+	poller, ok := b.direct.scheduler.(storehook.SchedulePoller)
+	if !ok {
+		return b.NextScheduled(ctx, streams)
+	}
+	operation := observe.Operation{Name: "store.next_scheduled"}
+	err = b.observe(ctx, operation, func(ctx context.Context) error {
+		next, now, err = poller.PollScheduled(ctx, streams, within)
+		return err
+	})
+	return next, now, err
+}
+
+func (b *backend) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]Event, error) {
+	if err := b.checkScheduler(); err != nil {
+		return nil, err
+	}
+	operation := observe.Operation{Name: "store.find_ids", Stream: stream}
+	return observeCall(ctx, b, operation, func(ctx context.Context) ([]Event, error) {
+		return b.direct.scheduler.FindIDs(ctx, stream, ids)
+	}, describeCount)
+}
+
+func (b *backend) CountScheduled(ctx context.Context, stream string) (int64, error) {
+	if err := b.checkScheduler(); err != nil {
+		return 0, err
+	}
+	operation := observe.Operation{Name: "store.count_scheduled", Stream: stream}
+	return observeCall(ctx, b, operation, func(ctx context.Context) (int64, error) {
+		return b.direct.scheduler.CountScheduled(ctx, stream)
+	}, nil)
+}
+
+func (b *backend) CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error) {
+	if b.direct.surveyor == nil {
+		return b.countScheduledOfEach(ctx, streams)
+	}
+	operation := observe.Operation{Name: "store.count_scheduled_of"}
+	return observeCall(ctx, b, operation, func(ctx context.Context) (map[string]int64, error) {
+		return b.direct.surveyor.CountScheduledOf(ctx, streams...)
+	}, nil)
+}
+
+func (b *backend) countScheduledOfEach(ctx context.Context, names []string) (map[string]int64, error) {
+	counts := make(map[string]int64)
+	for _, name := range names {
+		n, err := b.CountScheduled(ctx, name)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+		counts[name] = n
+	}
+	return counts, nil
+}
+
+// OpenLog returns nil if the store has no [SearchLog].
+func (b *backend) OpenLog(ctx context.Context, stream string) (SearchLog, error) {
+	if b.direct.searcher == nil {
+		return nil, nil
+	}
+	operation := observe.Operation{Name: "store.open_log", Stream: stream}
+	log, err := observeCall(ctx, b, operation, func(ctx context.Context) (SearchLog, error) {
+		return b.direct.searcher.OpenLog(ctx, stream)
+	}, nil)
+	if err != nil {
+		return nil, ignoreUnsupported(err)
+	}
+	return backendLog{direct: log, backend: b, stream: stream}, nil
+}
+
+// backendLog reports the calls of a [SearchLog] to the observer.
+type backendLog struct {
+	direct  SearchLog
+	backend *backend
+	stream  string
+}
+
+func (l backendLog) StreamID() string      { return l.direct.StreamID() }
+func (l backendLog) MeasuresCheaply() bool { return l.direct.MeasuresCheaply() }
+
+// ReadMarks returns no marks if the database refuses access to them, so that a role without that privilege can still
+// search.
+func (l backendLog) ReadMarks(ctx context.Context, blocks []store.Block) ([]store.TimeMark, error) {
+	operation := observe.Operation{Name: "store.read_marks", Stream: l.stream}
+	found, err := observeCall(ctx, l.backend, operation, func(ctx context.Context) ([]store.TimeMark, error) {
+		return l.direct.ReadMarks(ctx, blocks)
+	}, nil)
+	if errors.Is(err, ErrRefused) {
+		return nil, nil
+	}
+	return found, err
+}
+
+func (l backendLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]store.TimeMark, error) {
+	operation := observe.Operation{Name: "store.measure_marks", Stream: l.stream}
+	return observeCall(ctx, l.backend, operation, func(ctx context.Context) ([]store.TimeMark, error) {
+		return l.direct.MeasureMarks(ctx, blocks)
+	}, nil)
+}
+
+func (l backendLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error {
+	operation := observe.Operation{Name: "store.save_marks", Stream: l.stream}
+	return l.backend.observe(ctx, operation, func(ctx context.Context) error {
+		return l.direct.SaveMarks(ctx, marks)
+	})
+}
+
+func (l backendLog) HasIndexFor(ctx context.Context, r store.QueryRequest) (bool, error) {
+	operation := observe.Operation{Name: "store.has_index_for", Stream: l.stream}
+	return observeCall(ctx, l.backend, operation, func(ctx context.Context) (bool, error) {
+		return l.direct.HasIndexFor(ctx, r)
+	}, nil)
+}
+
+func (l backendLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []Event, more bool, err error) {
+	operation := observe.Operation{Name: "store.query", Stream: l.stream, Count: r.Limit}
+	events, err = observeCall(ctx, l.backend, operation, func(ctx context.Context) ([]Event, error) {
+		events, more, err = l.direct.Query(ctx, r, within)
+		return events, err
+	}, describeCount)
+	return events, more, err
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 
+	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -139,4 +141,172 @@ func (g *Group) seekAndNote(ctx context.Context, after []int64) error {
 		return markAmbiguous(err, len(skipped) > 0)
 	}
 	return markAmbiguous(g.changeHistory(ctx, store.HistoryChange{RestartedAfter: after}), true)
+}
+
+// RetryKeyNow is like [Group.RetryNow] for a single key, and also lifts any [Throttle] on that key. It returns the
+// number of events that were waiting for a retry or for the throttle. The group's rate limits still apply, and a
+// paused key stays paused; see [Group.ResumeKey].
+//
+// RetryKeyNow scans all of the group's pending events. If it fails, call it again.
+func (g *Group) RetryKeyNow(ctx context.Context, key string) (int64, error) {
+	n, err := g.retryKeyNow(ctx, key)
+	return n, g.wrapError("retry a key of", err)
+}
+
+func (g *Group) retryKeyNow(ctx context.Context, key string) (int64, error) {
+	if err := g.checkKeyCall(ctx, key); err != nil {
+		return 0, err
+	}
+	var undelayed int64
+	retried, err := g.repairInSteps(ctx, store.RetryNow, g.findWaiting(ctx, key, func(e *PendingEvent) bool {
+		if e.Until.IsZero() {
+			undelayed++
+		}
+		return !e.Until.IsZero()
+	}))
+	if err != nil {
+		return retried, err
+	}
+	wasThrottled, err := g.endKeyThrottle(ctx, key)
+	if wasThrottled {
+		retried += undelayed
+	}
+	return retried, markAmbiguous(err, true)
+}
+
+func (g *Group) endKeyThrottle(ctx context.Context, key string) (wasThrottled bool, err error) {
+	endThrottle := func(_ rates.Scope, s *rates.State, now rates.Time) {
+		wasThrottled = s.ThrottledUntil > now
+		s.ThrottledUntil = 0
+	}
+	err = g.newLimitRecords(anyGroupID).Edit(ctx, endThrottle, rates.Key(key))
+	if err == nil {
+		err = g.openKeys(ctx, []string{key})
+	}
+	if errors.Is(err, ErrUnsupported) {
+		return false, nil
+	}
+	return wasThrottled, err
+}
+
+// GiveUpKey moves one key's pending events to the dead-letter queue, and returns the number moved. Use it when a
+// customer is gone for good. It covers events that have failed or are held back by a rate limit, throttle or pause,
+// but not events that are in flight or that the group has not reached yet. Later events with the key are delivered
+// as usual unless the key is paused.
+//
+// GiveUpKey scans all of the group's pending events. If it fails, call it again.
+func (g *Group) GiveUpKey(ctx context.Context, key string) (int64, error) {
+	var n int64
+	err := g.checkKeyCall(ctx, key)
+	if err == nil {
+		n, err = g.repairInSteps(ctx, store.GiveUp, g.findWaiting(ctx, key, func(*PendingEvent) bool { return true }))
+	}
+	return n, g.wrapError("give up a key of", err)
+}
+
+// findWaiting yields the offsets of the key's pending events that are not in flight and that isSelected accepts.
+func (g *Group) findWaiting(ctx context.Context, key string, isSelected func(*PendingEvent) bool) iter.Seq2[offset, error] {
+	return func(yield func(offset, error) bool) {
+		for event, err := range g.pendingEvents(ctx, 0) {
+			if err != nil {
+				yield(offset{}, err)
+				return
+			}
+			isWaiting := event.Key == key && event.Consumer == ""
+			if isWaiting && isSelected(&event) && !yield(offset{event.Partition, event.Sequence}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// A replay or redrive can select millions of scattered events. A single request would stall the group's consumers and
+// overflow its ledger (the stored list of unfinished events), so we send batches, called steps, and the store makes
+// room before each one. Steps follow the log's order, so that an ordered group receives the events in order.
+
+// repairStep is the number of events per step. For a replay it counts ranges, whose cost doesn't depend on their
+// length.
+const repairStep = 1000
+
+type progressKey struct{}
+
+// WithProgress returns a context that makes bulk operations such as [Group.Replay], [Group.Redrive] and
+// [Group.GiveUp] call report after each batch. The callback runs on the caller's goroutine, and receives the number
+// of events changed so far. To follow a search, use [WithSearchProgress]; to save a handler's progress, use
+// [Continue].
+func WithProgress(ctx context.Context, report func(changed int64)) context.Context {
+	return context.WithValue(ctx, progressKey{}, report)
+}
+
+// repairInSteps applies action to the events at the offsets, which must ascend within each partition. It returns the
+// number changed, even on an error.
+func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, offsets iter.Seq2[offset, error]) (changed int64, err error) {
+	return g.continueRepair(ctx, 0, action, offsets)
+}
+
+// continueRepair is like repairInSteps, but starts its count at changed.
+func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, offsets iter.Seq2[offset, error]) (int64, error) {
+	report, _ := ctx.Value(progressKey{}).(func(int64))
+	for ranges, err := range splitIntoSteps(action, offsets) {
+		if err == nil {
+			err = g.noteRepair(ctx, action, ranges)
+		}
+		if err != nil {
+			return changed, markAmbiguous(err, changed > 0)
+		}
+		n, err := g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
+		if err != nil {
+			return changed, markAmbiguous(err, changed > 0)
+		}
+		changed += n
+		if report != nil {
+			report(changed)
+		}
+	}
+	return changed, nil
+}
+
+func splitIntoSteps(action store.RepairAction, offsets iter.Seq2[offset, error]) iter.Seq2[map[int][]store.Range, error] {
+	return func(yield func(map[int][]store.Range, error) bool) {
+		ranges := make(map[int][]store.Range)
+		size := 0
+		previous := offset{partition: -1}
+		for p, err := range offsets {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			continuesRange := p == offset{previous.partition, previous.sequence + 1}
+			if action != store.Replay || !continuesRange {
+				size++
+			}
+			if size > repairStep {
+				if !yield(ranges, nil) {
+					return
+				}
+				ranges = make(map[int][]store.Range)
+				size = 1
+			}
+			ranges[p.partition] = store.ExtendRanges(ranges[p.partition], p.sequence)
+			previous = p
+		}
+		if size > 0 {
+			yield(ranges, nil)
+		}
+	}
+}
+
+// repairEvents applies action to offsets in any order, ignoring events to which the action doesn't apply.
+func (g *Group) repairEvents(ctx context.Context, action store.RepairAction, offsets []offset) (int, error) {
+	if err := g.checkCall(ctx); err != nil || len(offsets) == 0 {
+		return 0, err
+	}
+	n, err := g.repairInSteps(ctx, action, func(yield func(offset, error) bool) {
+		for _, p := range sortOffsets(offsets) {
+			if !yield(p, nil) {
+				return
+			}
+		}
+	})
+	return int(n), err
 }
