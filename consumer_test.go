@@ -66,3 +66,13 @@ func TestRunAllWithoutConsumers(t *testing.T) {
 		}
 	})
 }
+
+func TestJSONOfHealthHasItsError(t *testing.T) {
+	t.Parallel()
+	group := rheo.New(memstore.New(nil), nil).Stream("orders").Group("billing")
+	health := rheo.NewConsumer(group, nil, nil).Health()
+	text := string(rheo.JSON(health))
+	if !strings.Contains(text, `"error":`+string(rheo.JSON(health.Err.Error()))) {
+		t.Errorf("%s lacks the error %q", text, health.Err)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -203,4 +204,130 @@ func groupWith(ctx context.Context, events ...rheo.Event) *rheo.Group {
 		log.Fatal(err)
 	}
 	return group
+}
+
+// Run two consumers together. Each group receives only the event types that it has handlers for.
+func ExampleRunAll() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	orders, err := rheo.New(memstore.New(nil), nil).EnsureStream(ctx, "orders", nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	placed := rheo.NewType[int]("order.placed")
+	billed := rheo.NewType[int]("order.billed")
+	if _, err := orders.Append(ctx, placed.New("alice", 12)); err != nil {
+		log.Fatal(err)
+	}
+
+	bill := func(ctx context.Context, d *rheo.Delivery, total int) error {
+		fmt.Printf("bill %s: %d\n", d.Key, total)
+		event := billed.New(d.Key, total)
+		event.ID = d.ID + "/billed" // so that a redelivery does not append it twice
+		_, err := orders.Append(ctx, event)
+		return err
+	}
+	ship := func(_ context.Context, d *rheo.Delivery, _ int) error {
+		fmt.Println("ship to", d.Key)
+		stop() // in a real service, a signal cancels ctx
+		return nil
+	}
+	newConsumer := func(name string, handlers ...rheo.TypeHandler) *rheo.Consumer {
+		group, err := orders.EnsureGroup(ctx, name, &rheo.GroupConfig{Filter: rheo.FilterFor(handlers...), Revision: 1})
+		if err != nil {
+			log.Fatal(err)
+		}
+		return rheo.NewConsumer(group, rheo.Route(handlers...), nil)
+	}
+
+	billing := newConsumer("billing", placed.Handle(bill))
+	shipping := newConsumer("shipping", billed.Handle(ship))
+	if err := rheo.RunAll(ctx, billing, shipping); err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// bill alice: 12
+	// ship to alice
+}
+
+// This middleware reports failures, but not a handler that merely postpones its event.
+func ExampleIsFailure() {
+	reportFailures := func(next rheo.Handler) rheo.Handler {
+		return func(ctx context.Context, d *rheo.Delivery) error {
+			err := next(ctx, d)
+			if rheo.IsFailure(err) {
+				fmt.Println("failed:", err)
+			}
+			return err
+		}
+	}
+	for _, result := range []error{nil, rheo.Release(time.Minute), errors.New("disk full")} {
+		handler := reportFailures(func(context.Context, *rheo.Delivery) error { return result })
+		_ = handler(context.Background(), &rheo.Delivery{})
+	}
+	// Output: failed: disk full
+}
+
+// Downloads get three attempts in a group that allows 25, and somebody is told if the last one fails.
+func ExamplePolicy() {
+	download := rheo.NewType[string]("download")
+	ctx, stop := context.WithCancel(context.Background())
+	workers := groupWith(ctx, download.New("", "talk.mp4"))
+
+	fetch := func(context.Context, *rheo.Delivery, string) error { return errors.New("disk full") }
+	handler := rheo.Route(download.Handle(fetch).With(rheo.Policy{
+		MaxAttempts: 3,
+		Timeout:     10 * time.Minute,
+		RetryDelay:  func(attempt int, _ error) time.Duration { return time.Duration(attempt) * time.Millisecond },
+		OnLastFailure: func(_ context.Context, d *rheo.Delivery, failure error) error {
+			defer stop()
+			file, err := download.Decode(d.Event)
+			fmt.Printf("%s has failed %d times: %v\n", file, d.Attempt, failure)
+			return err
+		},
+	}))
+	if err := rheo.NewConsumer(workers, handler, nil).Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: talk.mp4 has failed 3 times: disk full
+}
+
+// The job runs now, and then every day at midnight UTC.
+func ExampleStartingNow() {
+	ctx, stop := context.WithCancel(context.Background())
+	workers := groupWith(ctx)
+
+	var repeating sync.WaitGroup
+	defer repeating.Wait()
+	repeating.Go(func() {
+		daily := rheo.StartingNow(rheo.Every(24 * time.Hour))
+		if err := workers.Stream().Repeat(ctx, "prune", daily, rheo.Event{Type: "prune"}); err != nil {
+			log.Print(err)
+		}
+	})
+	err := rheo.NewConsumer(workers, func(_ context.Context, d *rheo.Delivery) error {
+		fmt.Println(d.Type)
+		stop()
+		return nil
+	}, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx)
+	if err != nil {
+		log.Print(err)
+	}
+	// Output: prune
+}
+
+// A job that is scheduled for later already has a state.
+func ExampleGroup_StateOf_scheduled() {
+	ctx := context.Background()
+	workers := groupWith(ctx)
+	export := rheo.Event{ID: "export-17", Key: "alice"}
+	if _, err := workers.Stream().Schedule(ctx, rheo.ScheduledEvent{At: time.Now().Add(time.Hour), Event: export}); err != nil {
+		log.Fatal(err)
+	}
+	state, err := workers.StateOf(ctx, export)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(state.State, "in", time.Until(state.Until).Round(time.Hour))
+	// Output: scheduled in 1h0m0s
 }

@@ -2,12 +2,14 @@ package rheo_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/memstore"
+	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 type Order struct{ Total int }
@@ -104,4 +106,59 @@ func ExampleJSON() {
 	placed := rheo.Event{Type: "order.placed", Payload: rheo.JSON(Order{Total: 12})}
 	fmt.Println(placed.Type, string(placed.Payload))
 	// Output: order.placed {"Total":12}
+}
+
+// The handler of a new type also gets the events of the old one.
+func ExampleNewType() {
+	type PriceV1 struct{ Euros int }
+	type Price struct{ Cents int }
+	pricedV1 := rheo.NewType[PriceV1]("product.priced")
+	priced := rheo.NewType[Price]("product.priced.v2", rheo.Upgrade(pricedV1, func(old PriceV1) (Price, error) {
+		return Price{Cents: 100 * old.Euros}, nil
+	}))
+
+	ctx, stop := context.WithCancel(context.Background())
+	catalog := groupWith(ctx, pricedV1.New("tea", PriceV1{Euros: 3}))
+	handler := rheo.Route(priced.Handle(func(_ context.Context, d *rheo.Delivery, price Price) error {
+		fmt.Println(d.Key, price.Cents)
+		stop()
+		return nil
+	}))
+	if err := rheo.NewConsumer(catalog, handler, nil).Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: tea 300
+}
+
+// The order and its event are stored together, or not at all. See examples/sql for a complete program.
+func ExampleStream_AppendTx() {
+	ctx := context.Background()
+	db, err := sql.Open("sqlite", "file:shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_txlock=immediate") // import _ "modernc.org/sqlite"
+	if err != nil {
+		log.Fatal(err)
+	}
+	store := sqlitestore.New(db, nil)
+	defer store.Close()
+	if err := store.EnsureSchema(ctx); err != nil {
+		log.Fatal(err)
+	}
+	orders, err := rheo.New(store, nil).EnsureStream(ctx, "orders", nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS orders (customer TEXT, total INTEGER)"); err != nil {
+		log.Fatal(err)
+	}
+
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	err = txs.Run(ctx, func(tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ('alice', 12)"); err != nil {
+			return err
+		}
+		placed := rheo.Event{Type: "order.placed", Key: "alice", Payload: rheo.JSON(Order{Total: 12})}
+		return orders.AppendTx(ctx, txs.Tx(tx), placed)
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
 }
