@@ -193,7 +193,7 @@ func describeErrors(returned []error, result *observe.Result) {
 	}
 }
 
-// This file forwards the methods of Store and reports each call to the observer.
+// The methods below forward those of Store, and report each call to the observer.
 //
 // Don't change the operation names. They are public, and rheootel and other packages match on them.
 

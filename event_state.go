@@ -14,7 +14,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file defines the states that a trace shows. trace_state.go decides which state an event is in.
+// This file defines the states that Group.StateOf and traces show, reads what a group has stored about a set of events,
+// and derives their states from those facts.
 
 // EventState describes the status of an event in one group.
 type EventState struct {
@@ -122,9 +123,6 @@ func (s EventState) describeState() string {
 	}
 	return string(s.State)
 }
-
-// This file reads what a group has stored about a set of events, for Group.StateOf and for traces. trace_state.go
-// derives the events' states from those facts.
 
 // StateOf returns the status of an event in this group. If the event has no sequence number, StateOf looks it up by key
 // and ID, as [Group.Wait] does. StateOf returns [ErrNotFound] if the stream never contained the event, or no longer
@@ -308,11 +306,11 @@ func (g *Group) readLimitsOf(ctx context.Context, info *GroupInfo, events []*Tra
 	return limits, nil
 }
 
-// A group keeps no record of a successfully handled event. This file infers an event's state from what the group does
+// A group keeps no record of a successfully handled event. The functions below infer its state from what the group does
 // keep: its progress, pending events, dead letters, filter and store.History.
 //
-// These functions do no I/O, so a rule that needs a new fact also requires a change to trace_read.go. A new State needs
-// a description in event_state.go, and a new reason for waiting must also be added to waitObstacle in wait_waiter.go.
+// They do no I/O, so a rule that needs a new fact must have it read first. A new State needs a description, and a new
+// reason for waiting must also be added to waitObstacle in wait.go.
 
 // eventFacts is everything that a group has stored about one event.
 type eventFacts struct {

@@ -259,8 +259,7 @@ func (s *runSettings) isStopping() bool {
 	}
 }
 
-// This file turns a timeout or a panic under a policy into an error, so that policy.go can treat it like any other
-// failure.
+// A timeout or a panic under a policy is turned into an error, so that the policy can treat it like any other failure.
 
 // callWithTimeout calls the handler. If either timeout has expired, it names that timeout in the handler's error, which
 // may say only "context canceled".

@@ -88,7 +88,8 @@ func placeInTime(e Event) marks.Place {
 	return marks.Place{Timestamp: e.Timestamp.UnixMicro(), Partition: e.Partition, Sequence: e.Sequence}
 }
 
-// This file finds each partition's first or last event within a time range, for retention and for resolving positions.
+// The functions below find each partition's first or last event within a time range, for retention and for
+// resolving positions.
 
 // findFirstUpTo returns each partition's first event within the time range, searching partition p no further than
 // sequence number until[p]. Sequence is 0 for a partition without such an event.

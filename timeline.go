@@ -15,7 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A GroupInfo shows where a group is now, and a timeline shows how it got there. timeline_save.go writes timelines.
+// A GroupInfo shows where a group is now, and a timeline shows how it got there.
 
 // Timeline is a group's recent history, as recorded by its consumers. Times are converted to this process's clock.
 type Timeline struct {
@@ -189,8 +189,8 @@ func (info *GroupInfo) sumActivity() *activity.Report {
 	return sum
 }
 
-// This file extends the timelines of the groups that this process consumes, with one sample per minute and an entry for
-// each drain. It makes the same few store calls for any number of groups, and no calls while they are all idle.
+// A process extends the timelines of the groups that it consumes, with one sample per minute and an entry for each
+// drain. It makes the same few store calls for any number of groups, and no calls while they are all idle.
 
 // recordDrain records a finished drain, even one without events, because that shows that the job is running. It reports
 // whether the timeline could be read, which tells the caller that a final heartbeat is worth trying. The result is

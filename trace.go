@@ -17,8 +17,8 @@ import (
 )
 
 // A trace answers "what happened to order 4711?". This file finds the matches, which are the events with that ID or
-// key. trace_links.go adds their causes and effects, trace_scheduled.go the scheduled events, and trace_read.go each
-// event's state in every group. The searches are in trace_search.go, and the notes in trace_notes.go.
+// key. trace_links.go adds their causes and effects, and event_state.go each event's state in every group. The searches
+// are in trace_search.go.
 
 // Trace is a tree of events, linked by cause and effect, that shows each event's state in every group.
 type Trace struct {
@@ -309,7 +309,7 @@ func compareTraced(a, b *Event) int {
 }
 
 // A trace's notes tell the user what it omitted or could not find. Any step may call addNote, noteCut or noteGap, and
-// the remaining notes are written at the end. Nothing in this file calls the store.
+// the remaining notes are written at the end. Notes never call the store.
 
 // traceNotes becomes Notes, NotSearched and IsCut of the [Trace].
 type traceNotes struct {

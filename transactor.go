@@ -119,8 +119,8 @@ func describeHandler(deliveries []*Delivery, s Store) dbpool.Handler {
 	return h
 }
 
-// This file implements Transactor for libraries built on database/sql. It contains no SQL, because each transaction is
-// bound to the store of the stream or delivery, which lets one program run on any of the SQL stores.
+// The Transactor for libraries built on database/sql contains no SQL, because each transaction is bound to the store of
+// the stream or delivery. That lets one program run on any of the SQL stores.
 
 // SQLExecutor is the database/sql transaction inside your library's transaction, usually a [*sql.Tx]. It must also have
 // the methods Commit and Rollback, so that a pool is not mistaken for a transaction.

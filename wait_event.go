@@ -21,7 +21,7 @@ type awaitedEvent struct {
 	// verifiedError is the last handler error at this offset that we confirmed as this event's, rather than that of an
 	// event that took the offset after a failover.
 	verifiedError string
-	isCompared    bool // already checked against the group's filter; see wait_filter.go
+	isCompared    bool // already checked against the group's filter; see wait_poll.go
 }
 
 func (e *awaitedEvent) String() string {
@@ -67,8 +67,8 @@ func (e *awaitedEvent) verifyOffset(sequences map[eventID]int64, ids map[offset]
 	return nil
 }
 
-// This file finds the sequence numbers of awaited events for which we have only a key and an ID. Each poll looks them
-// up in the store's ID index, but a store may forget an ID while the event is still in the log, as Redis does. Wait
+// For some awaited events, we have only a key and an ID, and must find the sequence number. Each poll looks them up
+// in the store's ID index, but a store may forget an ID while the event is still in the log, as Redis does. Wait
 // therefore scans the log before it reports an event as missing. Because the scan can be slow, it runs on the caller's
 // goroutine and context, while polling continues for the other waiters.
 
