@@ -75,7 +75,9 @@ func pollIdleGroups(ctx context.Context, c *Config) {
 }
 
 func (p *poller) poll(ctx context.Context) {
-	waiting := slices.DeleteFunc(p.config.Client.ListRuns(), func(r *consumer.Run) bool { return !r.NeedsPoll() })
+	waiting := slices.DeleteFunc(p.config.Client.ListRuns(), func(r *consumer.Run) bool {
+		return !r.NeedsPoll() && p.due[r.Name].delay == 0 // a delayed run may still be in its last fetch
+	})
 	if len(waiting) == 0 {
 		p.due = nil
 		return

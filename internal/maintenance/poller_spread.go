@@ -33,10 +33,13 @@ func (g dueGroup) wakesAtOnce() bool { return g.delay == 0 || g.polls == spreadA
 
 // spreadWakeUps returns the state of the groups that are due now, given the result for the previous poll.
 func spreadWakeUps(due []store.GroupName, previous map[store.GroupName]dueGroup, interval time.Duration) map[store.GroupName]dueGroup {
-	span := interval * 3 / 4 // the last group must be idle again by the next poll
+	span := interval * 3 / 4 // leaves time for the last group to fetch before the next poll
 	groups := make(map[store.GroupName]dueGroup, len(due))
 	for i, name := range slices.SortedFunc(slices.Values(due), compareGroups) {
 		g := previous[name]
+		if g.delay > span { // the interval has become shorter
+			g = dueGroup{}
+		}
 		g.polls++
 		if g.polls == spreadAfter {
 			g.delay = span / time.Duration(len(due)) * time.Duration(i)
