@@ -47,7 +47,6 @@ type typeSpeed struct {
 	quickCalls int      // since usual was last replaced
 	quickKeys  []uint64 // keys without a slow call since their last quick one
 	slowKeys   []uint64 // keys with a slow call that started after the last quick one had ended
-	slowedKeys int      // how many of quickKeys have had a slow call since the last quick one
 }
 
 // IsSlow reports whether a running or successful call is slow. It never is until its type has succeeded once.
@@ -78,10 +77,7 @@ func (all *Speeds) NoteSlow(call *Call, now time.Time) Others {
 		return Others{Keys: true, Types: len(all.byType) > 0}
 	}
 	key := hashKey(&call.Event)
-	if i := slices.Index(s.quickKeys, key); i >= 0 {
-		s.quickKeys = slices.Delete(s.quickKeys, i, i+1)
-		s.slowedKeys++
-	}
+	s.quickKeys = slices.DeleteFunc(s.quickKeys, func(quick uint64) bool { return quick == key })
 	if !now.Add(-call.Took).Before(s.lastQuick) {
 		s.slowKeys = addKey(s.slowKeys, key, Threshold+1)
 	}
@@ -92,15 +88,14 @@ func (all *Speeds) NoteSlow(call *Call, now time.Time) Others {
 //
 // If more keys have been slow in a row than are known to be quick, it is the type that takes long, and no key is to
 // blame. The type then counts as having become slow only if it used to be quick for a while, and if there are other
-// types to protect, or most of its quick keys haven't slowed down. Otherwise this is its usual duration, as with exports
-// of which the first happened to be empty.
+// types or quick keys to protect. Otherwise this is its usual duration, as with exports of which the first happened to
+// be empty.
 func (all *Speeds) NoteSuccess(call *Call, now time.Time) (isSlow bool) {
 	all.overall.measure(call.Took, now)
 	s := all.findOrAdd(call.Type)
 	if s.isSlow(call.Took) {
 		others := all.NoteSlow(call, now)
-		areMostStillQuick := call.Key != "" && len(s.quickKeys) > s.slowedKeys
-		hasBecomeSlow := s.quickCalls >= Threshold && (others.Types || areMostStillQuick)
+		hasBecomeSlow := s.quickCalls >= Threshold && (others.Types || others.Keys && call.Key != "")
 		if len(s.slowKeys) > len(s.quickKeys) && !hasBecomeSlow {
 			*s = typeSpeed{}
 		}
@@ -111,7 +106,6 @@ func (all *Speeds) NoteSuccess(call *Call, now time.Time) (isSlow bool) {
 	s.quickCalls++
 	s.quickKeys = addKey(s.quickKeys, hashKey(&call.Event), Threshold)
 	s.slowKeys = s.slowKeys[:0]
-	s.slowedKeys = 0
 	all.worked += call.Took
 	return false
 }
