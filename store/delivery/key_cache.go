@@ -147,22 +147,29 @@ func (k *keyCache) clone() *keyCache {
 	return &keyCache{known: *k.known.Clone(), newest: k.newest}
 }
 
-// covers reports whether the cache has the keys of all open events, and of the next new event if a claim could take
-// any. A false positive only costs another pass, because a claim stops at an unknown key.
+// covers reports whether keys that were read for an earlier ledger are enough for a claim on l. The claim needs the
+// keys of the open events, and that of the next new event. A wrong true only costs another pass, because a claim stops
+// at an unknown key.
+//
+// Suppose that we read the keys of the open events and of the new events 901 to 950, and then lost the race to a fetch
+// that moved the cursor to 920. That fetch has opened 901 to 920, and the next new event is 921, so we have every key.
+// Only a group with waiting rows needs a closer look, because the fetch may also have loaded event 300 from them.
 func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	// Our keys reach beyond the cursor. Unless other fetches have loaded older events from waiting rows, we therefore
-	// have the key of every event that they took.
-	if l.Cursor() < k.newest.sequence && l.Rows().Count == 0 {
+	reachesPastCursor := l.Cursor() < k.newest.sequence
+	hasWaitingRows := l.Rows().Count > 0
+	if reachesPastCursor && !hasWaitingRows {
 		return true
 	}
-	// Missing first evicts the keys of new events from the copy, so it also lists new events whose keys we do have.
+	// Missing lists the open events first. It then lists the new events that the claim could take, even if we have
+	// their keys, because it evicts those from the cache that it is given.
 	missing := plan.Missing(k.known.Clone(), l, log)
 	if len(missing) == 0 {
 		return true
 	}
-	coversOpenEvents := l.Cursor() < missing[0].From
-	coversNextNewEvent := missing[0].From <= k.newest.sequence
-	return coversOpenEvents && coversNextNewEvent
+	firstListed := missing[0].From
+	hasOpenEvents := firstListed > l.Cursor()
+	hasNextNewEvent := firstListed <= k.newest.sequence
+	return hasOpenEvents && hasNextNewEvent
 }

@@ -1,7 +1,7 @@
 -- has_pending reports whether the stream has committed events that are still waiting for a sequence. Appends, fetches
 -- and reads all call it, so it must remain a single lookup, and a false negative would make them overtake or miss those
--- events. It ignores a low-water mark that was copied from another server; see move_events. sql/append_one.sql has a
--- copy of the condition.
+-- events. It ignores a low-water mark that was copied from another server; see docs/design/transactions.md.
+-- sql/append_one.sql has a copy of the condition.
 CREATE OR REPLACE FUNCTION {has_pending}(of_stream bigint) RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

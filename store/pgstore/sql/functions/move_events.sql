@@ -7,16 +7,20 @@
 --     dropped        the events dropped because their ID exists with different content (exact duplicates aren't listed)
 --     types          each event's type
 --
+-- The steps are:
+--
+--  1. Take the stream's advisory lock, and read its low-water mark.
+--  2. List the staged events above the mark, up to max_events and max_bytes. is_cut means that more may be left.
+--  3. Delete a mark that was copied from another server, or try to raise ours once in 16 serials.
+--  4. Lock the partitions, and insert the events whose IDs are new.
+--  5. If some weren't new, list those that conflict. Then delete the staged rows.
+--
+-- docs/design/transactions.md explains the low-water mark, with an example. It requires that steps 1 and 2 neither write
+-- nor lock a row, because that would assign a transaction ID. has_pending and sql/append_one.sql repeat the lookup of
+-- the mark.
+--
 -- It finds rows again by ctid, which is fast even with bad statistics. ctids aren't unique in a partitioned table, so
 -- it also compares the primary key, adding 0 to stop the planner from using that index.
---
--- The stream's row in the moved table is a low-water mark: only serials above its through column are searched, and
--- candidate is the next value for through. raise_moved requires that nothing writes or locks a row before last_serial
--- is read. has_pending and sql/append_one.sql repeat the lookup of the mark.
---
--- A mark is valid only on the server that wrote it, because logical replication and dumps copy the row but not the
--- transaction IDs, and possibly not the serial sequence. A copied mark, whose xmin differs from its writer, is ignored.
--- It is removed only once all events have been moved, because until then some serials may come from the other server.
 CREATE OR REPLACE FUNCTION {move_events}(
     of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json,
     OUT types text[]

@@ -1,13 +1,8 @@
--- raise_moved advances the stream's low-water mark in the moved table. Staged events are searched only above the mark's
--- through column, so a mark that is too high would hide events. The mark therefore advances to its candidate only when
--- no open transaction can hold a serial at or below that value.
+-- raise_moved raises the stream's low-water mark to its candidate, and makes last_serial the next candidate, unless an
+-- older transaction may still commit a lower serial. docs/design/transactions.md explains the mark, with an example.
 --
--- This relies on two rules: a transaction that stages an event is assigned its ID before the event gets its serial, and
--- the caller has no ID until it has read last_serial.
---
--- The writer column is the transaction that wrote the mark, which readers compare with xmin to detect a copied row.
--- move_events calls this function under its advisory lock. events is the size of its batch, and determines the
--- probability of reading pg_locks.
+-- move_events calls this function under its advisory lock, and before it has a transaction ID. events is the size of
+-- its batch, and determines the probability of reading pg_locks.
 CREATE OR REPLACE FUNCTION {raise_moved}(of_stream bigint, mark {moved}, last_serial bigint, events integer) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     IF mark.writer >= pg_snapshot_xmin(pg_current_snapshot()) AND mark.writer < pg_snapshot_xmax(pg_current_snapshot()) THEN
