@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -34,15 +36,31 @@ func TestWrongPassword(t *testing.T) {
 	}).Database(s.database.Name())
 	s.open(t)
 	expectError(t, s.runConsumer(t), rheo.ErrRefused, "password")
-	expectError(t, s.Ping(t.Context()), rheo.ErrRefused, "password")
+	expectRefusedLogin(t, func() error { return s.Ping(t.Context()) })
 	var calls sync.WaitGroup
 	for range 20 {
 		calls.Go(func() {
-			_, _, err := s.tryAppend(t.Context(), "s", eventsFor(0, "a")...)
-			expectError(t, err, rheo.ErrRefused, "password")
+			expectRefusedLogin(t, func() error {
+				_, _, err := s.tryAppend(t.Context(), "s", eventsFor(0, "a")...)
+				return err
+			})
 		})
 	}
 	calls.Wait()
+}
+
+// expectRefusedLogin repeats a call for which the driver has lost the reason. After a failed login, the driver closes
+// the connection of its own monitor, and sometimes gives that as the reason for clearing its pool. The store then has
+// no proof of a wrong password, and must report a temporary error.
+func expectRefusedLogin(t *testing.T, call func() error) {
+	t.Helper()
+	var err error
+	await.Poll(time.Minute, func() bool {
+		err = call()
+		hasLostReason := errors.Is(err, rheo.ErrUnavailable) && strings.Contains(err.Error(), "use of closed network connection")
+		return !hasLostReason
+	})
+	expectError(t, err, rheo.ErrRefused, "password")
 }
 
 // TestMissingPermission checks that a consumer does not wait if its user lacks a permission from the start.
