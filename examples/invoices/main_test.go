@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/inbox"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -115,9 +116,7 @@ func finishOrder(t *testing.T, group *rheo.Group, run func(context.Context) erro
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- run(ctx) }()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for range ticker.C {
+	await.Until(t, "the order is finished", func() bool {
 		stream, err := group.Stream().Info(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -126,10 +125,8 @@ func finishOrder(t *testing.T, group *rheo.Group, run func(context.Context) erro
 		if err != nil {
 			t.Fatal(err)
 		}
-		if stream.Events == 1 && info.Unfinished == 0 {
-			break
-		}
-	}
+		return stream.Events == 1 && info.Unfinished == 0
+	})
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/examples/jobs"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -335,14 +336,13 @@ func (b *testbed) redrive() {
 
 func waitFor(t *testing.T, want string, read func() string) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	end := time.Now().Add(patience)
-	for got := read(); got != want; got = read() {
-		if time.Now().After(end) {
-			t.Fatalf("got %s, want %s", got, want)
-		}
-		<-tick.C
+	var got string
+	isWanted := func() bool {
+		got = read()
+		return got == want
+	}
+	if !await.Poll(patience, isWanted) {
+		t.Fatalf("got %s, want %s", got, want)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 )
 
 // lostNetwork ends the calls on all connections, but the server does not learn of it. It then refuses new connections until isDown is false.
@@ -81,9 +82,9 @@ func TestAbandonedStatementEndsAfterAnOutage(t *testing.T) {
 			} else {
 				checkError(t, <-result, rheo.ErrUnavailable, "")
 			}
-			waitUntil(t, "the store looks for the statement", func() bool { return network.refused.Load() > 0 })
+			await.Until(t, "the store looks for the statement", func() bool { return network.refused.Load() > 0 })
 			network.isDown.Store(false)
-			waitUntil(t, "the statement has ended", func() bool {
+			await.Until(t, "the statement has ended", func() bool {
 				return queryValue[int](t, direct.db, "SELECT COUNT(*) FROM information_schema.processlist "+
 					"WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info LIKE '%FOR UPDATE%'") == 0
 			})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -70,7 +71,7 @@ func TestServerEndsFrozenTransaction(t *testing.T) {
 	frozen := beginTx(t, openPool(t, dsn))
 	noError(t, p.ackInTx(frozen, leases))
 	execSQL(t, frozen, "SET wait_timeout = 1")
-	waitUntil(t, "the lease can be released", func() bool { return p.settleIn(p.store, store.Release, leases) == nil })
+	await.Until(t, "the lease can be released", func() bool { return p.settleIn(p.store, store.Release, leases) == nil })
 	if frozen.Commit() == nil {
 		t.Error("the transaction has committed after its lease had ended")
 	}

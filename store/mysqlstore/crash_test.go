@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/crashload"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store"
@@ -34,7 +35,7 @@ func TestGalera(t *testing.T) { //nolint:tparallel // the parts share a cluster,
 	var pools []*sql.DB
 	for _, node := range nodes {
 		db := openPool(t, node.DSN(database))
-		waitUntil(t, "the node has the database", func() bool { return db.Ping() == nil })
+		await.Until(t, "the node has the database", func() bool { return db.Ping() == nil })
 		pools = append(pools, db)
 	}
 	ensureSchemaTogether(t, pools...)

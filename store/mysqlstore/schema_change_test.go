@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
@@ -31,7 +32,7 @@ func TestMigrationWaitsAsideForAReport(t *testing.T) {
 	s := mysqlstore.New(db, &mysqlstore.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	migrated := make(chan error, 1)
 	go func() { migrated <- s.EnsureSchema(t.Context()) }()
-	waitUntil(t, "the migration logs", func() bool { return len(log) > 0 })
+	await.Until(t, "the migration logs", func() bool { return len(log) > 0 })
 	if line := <-log; !strings.Contains(line, "lock on `rheo_lag`") {
 		t.Errorf("the log has %s", line)
 	}

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -76,18 +77,6 @@ func checkError(tb testing.TB, err, kind error, text string) {
 	tb.Helper()
 	if !errors.Is(err, kind) || !strings.Contains(err.Error(), text) {
 		tb.Errorf("got %v, want %q with %q", err, kind, text)
-	}
-}
-
-// waitUntil fails the test if ok does not become true. Only a test that fails reaches the limit.
-func waitUntil(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(3 * time.Minute); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			tb.Fatalf("still waiting until %s", what)
-		}
 	}
 }
 
@@ -208,7 +197,7 @@ func (p *process) readLog() []rheo.Event {
 // waitForStatement waits until the server runs a statement with this text in the database, and returns the whole statement.
 func (p *process) waitForStatement(text, except string) (statement string) {
 	p.tb.Helper()
-	waitUntil(p.tb, "the server runs "+text, func() bool {
+	await.Until(p.tb, "the server runs "+text, func() bool {
 		statement = queryValue[string](p.tb, p.db, "SELECT COALESCE(MAX(info), '') FROM information_schema.processlist "+
 			"WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info LIKE '%"+text+"%'")
 		return statement != "" && statement != except

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
@@ -56,7 +57,7 @@ func outlastWaitTimeout(t *testing.T, db *sql.DB, tx *sql.Tx) {
 	var id int64
 	noError(t, tx.QueryRowContext(t.Context(), "SELECT CONNECTION_ID()").Scan(&id))
 	execSQL(t, tx, "SET SESSION wait_timeout = 1")
-	waitUntil(t, "the server closes the connection", func() bool {
+	await.Until(t, "the server closes the connection", func() bool {
 		return queryValue[int](t, db, fmt.Sprint("SELECT count(*) FROM information_schema.processlist WHERE id = ", id)) == 0
 	})
 }

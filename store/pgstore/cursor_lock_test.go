@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -36,7 +37,7 @@ func TestFetchInOnePartitionUndoesNoSeek(t *testing.T) {
 	END $$`)
 	stopper := lockStopper{d, conn}
 	awaitLockOrResult := func(process string, result chan error) (isWaiting bool) {
-		waitUntil(t, "the "+process+" process waits or returns", func() bool {
+		await.Until(t, "the "+process+" process waits or returns", func() bool {
 			isWaiting, err = d.isWaitingForLock(ctx, process)
 			failOn(t, err)
 			return isWaiting || len(result) > 0

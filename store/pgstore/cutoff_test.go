@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -55,7 +56,7 @@ func TestEnsureSchemaTellsTheTruth(t *testing.T) {
 	direct := newPool(t, d.directURL, nil)
 	const countTables = "SELECT count(*) FROM pg_class WHERE relkind = 'r'"
 	for cut, isReached := int64(0), true; isReached; cut += int64(cutoff.Stride(int(cut))) {
-		waitUntil(t, "the pool has reconnected", func() bool { return d.pool.Ping(t.Context()) == nil })
+		await.Until(t, "the pool has reconnected", func() bool { return d.pool.Ping(t.Context()) == nil })
 		before := queryValue[int](t, direct, countTables)
 		trips := proxy.Trips()
 		proxy.CutAt(1+cut/2, cut%2 == 1)

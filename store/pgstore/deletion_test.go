@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -33,7 +34,7 @@ func TestDeletionHoldsUpNobody(t *testing.T) {
 		}
 		return n
 	}
-	waitUntil(t, "the deletion has made its first step", func() bool { return countEvents() < 5000 })
+	await.Until(t, "the deletion has made its first step", func() bool { return countEvents() < 5000 })
 	for _, name := range []string{"orders", "other"} {
 		stream := d.createStream(t, name, 2, "g")
 		if _, err := stream.AppendTo(ctx, 0, eventsWithIDs("a", "b")...); err != nil {

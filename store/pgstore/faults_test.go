@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -68,7 +69,7 @@ func TestFaults(t *testing.T) {
 		}
 	}
 	wrongPassword := withUser(t, d.url, "guarded", "wrong")
-	waitUntil(t, "the server checks passwords", func() bool { return tryConnect(t, wrongPassword) != nil })
+	await.Until(t, "the server checks passwords", func() bool { return tryConnect(t, wrongPassword) != nil })
 	empty := cluster.Database(t)
 	for _, c := range []struct {
 		name, url, prefix string
@@ -96,7 +97,7 @@ func TestFaults(t *testing.T) {
 	if _, err := d.pool.Exec(t.Context(), "COPY (SELECT 1) TO PROGRAM 'cat >/dev/null; kill -TERM $(head -n 1 postmaster.pid)'"); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the server refuses connections", func() bool { return tryConnect(t, d.url) != nil })
+	await.Until(t, "the server refuses connections", func() bool { return tryConnect(t, d.url) != nil })
 	checkError(t, "a server that stops", late.Ping(t.Context()), rheo.ErrUnavailable, "shutting down")
 	cluster.Kill(t)
 	checkError(t, "no server", late.Ping(t.Context()), rheo.ErrUnavailable)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -144,7 +145,7 @@ func TestWaitingFetchUsesNewFilter(t *testing.T) {
 			t.Errorf("fetched %d events with the error %v, want both", len(deliveries), err)
 		}
 	})
-	waitUntil(t, "the fetch waits for the cursor", func() (isWaiting bool) {
+	await.Until(t, "the fetch waits for the cursor", func() (isWaiting bool) {
 		const query = "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE $1 = ANY (pg_blocking_pids(pid)))"
 		failOn(t, pool.QueryRow(ctx, query, int32(tx.Conn().PgConn().PID())).Scan(&isWaiting))
 		return isWaiting

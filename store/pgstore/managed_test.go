@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/profile"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
@@ -129,9 +130,9 @@ func TestFailingListenerIsLogged(t *testing.T) {
 	d.createStream(t, "orders", 1)
 	_, stop := d.store.Notify("orders")
 	defer stop()
-	waitUntil(t, "the cause is logged", func() bool { return strings.Contains(log.String(), "the token has expired") })
+	await.Until(t, "the cause is logged", func() bool { return strings.Contains(log.String(), "the token has expired") })
 	isRepaired.Store(true)
-	waitUntil(t, "the recovery is logged", func() bool { return strings.Contains(log.String(), "the listener works again") })
+	await.Until(t, "the recovery is logged", func() bool { return strings.Contains(log.String(), "the listener works again") })
 }
 
 func TestProfileRotatingPasswords(t *testing.T) {
@@ -166,12 +167,12 @@ func TestProfileRotatingPasswords(t *testing.T) {
 		return len(pids) == 1 && pids[0] != known
 	}
 	for range 2 {
-		waitUntil(t, "it listens", isBack)
+		await.Until(t, "it listens", isBack)
 		known = pids[0]
 		rotate()
 		runSQL(t, admin.url, fmt.Sprintf("SELECT pg_terminate_backend(%d)", known))
 	}
-	waitUntil(t, "it listens with the last password", isBack)
+	await.Until(t, "it listens with the last password", isBack)
 	profile.Run(t, s)
 }
 

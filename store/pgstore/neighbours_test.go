@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -53,7 +54,7 @@ func TestListenerFollowsRecreatedTables(t *testing.T) {
 	runSQL(t, d.url, "DROP SCHEMA events CASCADE")
 	failOn(t, d.store.EnsureSchema(t.Context()))
 	failOn(t, errorOf(d.createStream(t, "orders", 1).Append(t.Context(), rheo.Event{})))
-	waitUntil(t, "it listens on the new channel", func() bool {
+	await.Until(t, "it listens on the new channel", func() bool {
 		runSQL(t, d.url, `NOTIFY "events.rheo_wake"`) // ends the listener's wait early
 		return queryValue[bool](t, d.pool, `SELECT count(*) > 0 FROM pg_stat_activity
 			WHERE query LIKE '%LISTEN "rheo_' || 'events.rheo_pending'::regclass::oid || '"'`)
@@ -75,7 +76,7 @@ func TestMigrationDoesNotWaitForAnotherSchema(t *testing.T) {
 	result := make(chan error, 1)
 	go func() { result <- blocked.EnsureSchema(ctx) }()
 
-	waitUntil(t, "the first store keeps earlier releases out with a shared lock", func() bool {
+	await.Until(t, "the first store keeps earlier releases out with a shared lock", func() bool {
 		return queryValue[bool](t, pool, `SELECT count(*) > 0 FROM pg_locks l JOIN pg_database d ON d.oid = l.database
 			WHERE d.datname = current_database() AND l.locktype = 'advisory' AND l.mode = 'ShareLock'
 			  AND int8send(l.classid::bigint << 32 | l.objid::bigint) = substr(sha256('rheo schema .rheo_'), 1, 8)`)

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -84,7 +85,7 @@ func TestPairsInOnePartition(t *testing.T) {
 			early, fetchErr = first.fetch(ctx, stream.Name(), "g", 10, time.Hour)
 			hasEnded.Store(true)
 		})
-		waitUntil(t, "the fetch stops or ends", func() bool {
+		await.Until(t, "the fetch stops or ends", func() bool {
 			wasStopped, err = stopper.IsStopped(ctx)
 			failOn(t, err)
 			return wasStopped || hasEnded.Load()

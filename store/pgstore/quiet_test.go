@@ -3,6 +3,7 @@ package pgstore_test
 import (
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -24,7 +25,7 @@ func TestStoreFindsOutWhetherNotificationsWork(t *testing.T) {
 	waitForHint(t, "the start of listening", probes)
 
 	here := openDatabase(t, url, pgstore.Options{}, nil)
-	waitUntil(t, "the store has hints", func() bool { return hasHints(here) })
+	await.Until(t, "the store has hints", func() bool { return hasHints(here) })
 	if hasHints(openDatabase(t, url, pgstore.Options{WithoutNotify: true}, nil)) {
 		t.Error("a store without notifications has hints")
 	}

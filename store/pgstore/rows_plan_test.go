@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -84,7 +85,7 @@ func TestFetchesStayOnOneConnection(t *testing.T) {
 	if !isKept {
 		t.Error("no fetch has kept its connection")
 	}
-	waitUntil(t, "the connection is back in the pool", func() bool { return d.pool.Stat().AcquiredConns() == 0 })
+	await.Until(t, "the connection is back in the pool", func() bool { return d.pool.Stat().AcquiredConns() == 0 })
 }
 
 func TestLimitedKeyDoesNotReadItsQueue(t *testing.T) {

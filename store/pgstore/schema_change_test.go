@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -40,7 +41,7 @@ func TestMigrationWaitsAsideForADump(t *testing.T) {
 	firstCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	first := start(firstCtx, &firstLog)
-	waitUntil(t, "the log names the dump", func() bool { return strings.Contains(firstLog.String(), session) })
+	await.Until(t, "the log names the dump", func() bool { return strings.Contains(firstLog.String(), session) })
 	second := start(ctx, &secondLog)
 	runSQL(t, url, `INSERT INTO rheo_pending (stream_id, ts, partition, id, key, type, payload) VALUES (1, now(), 0, 'a', '', '', 'null');
 		UPDATE rheo_ledgers SET version = 1`)
@@ -95,7 +96,7 @@ func TestPayloadIndexStopsNoAppends(t *testing.T) {
 	}
 	const builders = `FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE 'CREATE INDEX%'`
 	interrupted := start(ctx)
-	waitUntil(t, "the build waits", func() bool { return queryValue[int](t, d.pool, "SELECT count(*) "+builders) == 1 })
+	await.Until(t, "the build waits", func() bool { return queryValue[int](t, d.pool, "SELECT count(*) "+builders) == 1 })
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if _, err := orders.Append(limited, rheo.Event{}); err != nil {

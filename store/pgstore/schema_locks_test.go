@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -94,7 +95,7 @@ func TestUpgradeBesideTransactions(t *testing.T) {
 		}
 		result <- err
 	}()
-	waitUntil(t, "the upgrade waits", func() bool {
+	await.Until(t, "the upgrade waits", func() bool {
 		return queryValue[bool](t, pool, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation')")
 	})
 	failOn(t, errorOf(writer.Exec(t.Context(), "LOCK rheo_events, rheo_ledgers, rheo_groups IN ROW EXCLUSIVE MODE")))
@@ -112,7 +113,7 @@ func TestUpgradeMakesAutovacuumYield(t *testing.T) {
 		INSERT INTO rheo_events (stream_id, sequence, ts, partition, id, key, type, payload)
 		SELECT 1, n, now(), 0, n, '', '', to_jsonb(repeat('x', 500)) FROM generate_series(1, 4000) n`)
 	pool := newPool(t, url, nil)
-	waitUntil(t, "autovacuum works", func() bool {
+	await.Until(t, "autovacuum works", func() bool {
 		return queryValue[bool](t, pool, "SELECT EXISTS (SELECT FROM pg_stat_progress_vacuum WHERE relid = 'rheo_events'::regclass)")
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

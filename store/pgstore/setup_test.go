@@ -255,18 +255,6 @@ func checkIDs(tb testing.TB, what string, got []string, want ...string) {
 // machine with much other work.
 const patience = 5 * time.Minute
 
-// waitUntil fails the test if ok does not become true.
-func waitUntil(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("after %v still waiting until %s", patience, what)
-		}
-	}
-}
-
 // checkError checks the kind of an error, and that its message has the words.
 func checkError(t *testing.T, what string, err, kind error, words ...string) {
 	t.Helper()

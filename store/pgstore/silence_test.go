@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -119,7 +120,7 @@ func TestConsumerAfterSilence(t *testing.T) {
 		if _, err := direct.Stream("orders").Append(ctx, numberedEvents(100)...); err != nil {
 			t.Fatal(err)
 		}
-		waitUntil(t, "the consumer handles more", func() bool { return handled.Load() >= want })
+		await.Until(t, "the consumer handles more", func() bool { return handled.Load() >= want })
 	}
 	handleMore()
 	proxy.Silence()
@@ -178,7 +179,7 @@ func TestPoolOfBusyServer(t *testing.T) {
 		return conn
 	}
 	// Even a good connection may answer too late on a slow machine, so this can take several rounds.
-	waitUntil(t, "the pool keeps the connection that answers", func() bool {
+	await.Until(t, "the pool keeps the connection that answers", func() bool {
 		good := acquire()
 		idle := d.pool.AcquireAllIdle(t.Context())
 		useProxy.Store(true)

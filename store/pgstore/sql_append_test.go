@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -54,7 +55,7 @@ func TestAppendFromATrigger(t *testing.T) {
 	defer stop()
 	waitForHint(t, "the start of listening", hints)
 	runSQL(t, d.url, "INSERT INTO orders VALUES (4, 'Ada')")
-	waitUntil(t, "the store has moved the event by itself", func() bool { return queryValue[int](t, d.pool, "SELECT count(*) FROM rheo_events") == 4 })
+	await.Until(t, "the store has moved the event by itself", func() bool { return queryValue[int](t, d.pool, "SELECT count(*) FROM rheo_events") == 4 })
 }
 
 func TestSQLChoosesThePartitionsOfErlang(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -107,7 +108,7 @@ func (d *database) interruptCommit(t *testing.T, call func(context.Context) erro
 	ctx, cancel := context.WithTimeout(t.Context(), patience+time.Minute)
 	result := make(chan error, 1)
 	go func() { result <- call(ctx) }()
-	waitUntil(t, "the call waits or returns", func() (waits bool) {
+	await.Until(t, "the call waits or returns", func() (waits bool) {
 		err := d.pool.QueryRow(t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')").Scan(&waits)
 		return err != nil || waits || len(result) > 0
 	})

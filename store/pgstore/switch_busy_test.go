@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -92,7 +93,7 @@ func stopSwitch(t *testing.T, from pgstore.Layout) *stoppedSwitch {
 	failOn(t, errorOf(gate.Exec(ctx, "SELECT pg_advisory_xact_lock(1)")))
 	result := make(chan error, 1)
 	go func() { result <- errorOf(s.operator.store.Switch(ctx, otherLayout(from))) }()
-	waitUntil(t, "the switch copies", func() bool {
+	await.Until(t, "the switch copies", func() bool {
 		return len(result) > 0 || s.queryNumber(t, "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'") > 0
 	})
 	if len(result) > 0 {

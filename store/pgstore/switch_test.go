@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -126,7 +127,7 @@ func TestConsumersFollowASwitch(t *testing.T) {
 	layout := pgstore.Ledgers
 	for round := range int64(rounds) {
 		e.must(errorOf(orders.Append(ctx, numberedEvents(each)...)))
-		waitUntil(t, "the consumers work", func() bool { return e.queryNumber(t, "SELECT count(*) FROM effects") > round*each })
+		await.Until(t, "the consumers work", func() bool { return e.queryNumber(t, "SELECT count(*) FROM effects") > round*each })
 		layout = otherLayout(layout)
 		operator.switchAll(t, layout)
 	}

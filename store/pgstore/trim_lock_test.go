@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -37,13 +38,13 @@ func TestTrimWaitsForNewGroup(t *testing.T) {
 
 	created := make(chan error, 1)
 	go func() { created <- d.store.EnsureGroup(ctx, "orders", "billing", rheo.GroupConfig{}, []int64{0}) }()
-	waitUntil(t, "the creation stops", func() bool { return len(created) > 0 || countWaiting() == 1 })
+	await.Until(t, "the creation stops", func() bool { return len(created) > 0 || countWaiting() == 1 })
 	if len(created) > 0 {
 		t.Fatalf("the creation has not stopped: %v", <-created)
 	}
 	trimmed := make(chan error, 1)
 	go func() { trimmed <- errorOf(d.store.Trim(ctx, request)) }()
-	waitUntil(t, "the trim waits or returns", func() bool { return len(trimmed) > 0 || countWaiting() == 2 })
+	await.Until(t, "the trim waits or returns", func() bool { return len(trimmed) > 0 || countWaiting() == 2 })
 	commit(t, gate)
 	failOn(t, <-created)
 	failOn(t, <-trimmed)

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/rowstest"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -96,7 +97,7 @@ func (e effects) check(t *testing.T, events int) {
 // waitForLock waits until a session of the database waits for another one.
 func (e effects) waitForLock(t *testing.T) {
 	t.Helper()
-	waitUntil(t, "a session waits for a lock", e.hasWaitingSession)
+	await.Until(t, "a session waits for a lock", e.hasWaitingSession)
 }
 
 func (e effects) hasWaitingSession() (isWaiting bool) {

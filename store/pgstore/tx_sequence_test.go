@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -221,7 +222,7 @@ func TestTransactionsOfABusyStreamDoNotNotify(t *testing.T) {
 	defer stop()
 	waitForHint(t, "the start of listening", hints)
 	tx := &notifyCounter{Tx: begin(t, there.pool)}
-	waitUntil(t, "the stream is busy", func() bool {
+	await.Until(t, "the stream is busy", func() bool {
 		for range 20 {
 			if err := orders.AppendTx(t.Context(), pgstore.PgxTx(tx), rheo.Event{}); err != nil {
 				t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -76,13 +77,13 @@ func TestNotificationsAloneDeliverAndPassEvents(t *testing.T) {
 		} else {
 			failOn(t, errorOf(writer.Stream("orders").Append(t.Context(), e)))
 		}
-		waitUntil(t, "event "+e.ID+" is handled", func() bool {
+		await.Until(t, "event "+e.ID+" is handled", func() bool {
 			_, isHandled := handled.Load(e.ID)
 			return isHandled || !slices.Contains(types, e.Type)
 		})
 	}
 	failOn(t, errorOf(orders.Append(t.Context(), rheo.Event{Type: "seen"})))
-	waitUntil(t, "the group has passed all events", func() bool { return queryValue[int](t, admin.pool, "SELECT sum(lag) FROM rheo_lag") == 0 })
+	await.Until(t, "the group has passed all events", func() bool { return queryValue[int](t, admin.pool, "SELECT sum(lag) FROM rheo_lag") == 0 })
 }
 
 // A commit that has notified keeps the lock for notifications while it waits for the standby, which never answers.
@@ -96,7 +97,7 @@ func TestDeliveryDoesNotWaitForNotifications(t *testing.T) {
 	blocking.Go(func() {
 		_, _ = d.pool.Exec(t.Context(), "SET LOCAL synchronous_commit = on; CREATE TABLE jobs (); NOTIFY jobs")
 	})
-	waitUntil(t, "the commit waits", func() bool {
+	await.Until(t, "the commit waits", func() bool {
 		return queryValue[bool](t, d.pool, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')")
 	})
 	orders := d.createStream(t, "orders", 1, "g")

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -72,7 +73,7 @@ func TestHintsFromAnotherProcess(t *testing.T) {
 	if _, err := here.pool.Exec(t.Context(), "SELECT pg_terminate_backend($1)", lost[0]); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "it listens again", func() bool { pids := here.listeners(t); return len(pids) == 1 && pids[0] != lost[0] })
+	await.Until(t, "it listens again", func() bool { pids := here.listeners(t); return len(pids) == 1 && pids[0] != lost[0] })
 	for len(hints) > 0 {
 		<-hints
 	}

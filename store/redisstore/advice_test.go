@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -85,7 +86,7 @@ func TestAdviseOnReplicas(t *testing.T) {
 	if _, err := testservers.OwnRedis(t).Run(t.Context(), "replicaof", host, port); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the advice names the setting", func() bool {
+	await.Until(t, "the advice names the setting", func() bool {
 		advice, _ := s.Advise(t.Context())
 		return len(advice) == 1 && strings.Contains(advice[0], "min-replicas-to-write")
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/crashload"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
@@ -80,7 +81,7 @@ func TestReplacedMaster(t *testing.T) {
 		}
 		awaitReplication(t, master, replica)
 		master.Kill(t)
-		waitUntil(t, "the replica is a master", func() bool {
+		await.Until(t, "the replica is a master", func() bool {
 			out, err := replica.Run(t.Context(), "ROLE")
 			return err == nil && len(out) >= 6 && out[:6] == "master"
 		})
@@ -97,7 +98,7 @@ func awaitReplication(t *testing.T, master, replica *testservers.RedisServer) {
 		}
 		return infoField(out, field)
 	}
-	waitUntil(t, "the replica has all data", func() bool {
+	await.Until(t, "the replica has all data", func() bool {
 		return offset(master, "master_repl_offset") == offset(replica, "slave_repl_offset")
 	})
 }

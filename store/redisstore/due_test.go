@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -78,7 +79,7 @@ func TestFindDueWithoutAClusterClient(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{WithoutBlockingReads: true})
-	waitUntil(t, "the cluster is ready", func() bool {
+	await.Until(t, "the cluster is ready", func() bool {
 		info, err := server.Run(t.Context(), "CLUSTER", "INFO")
 		return err == nil && strings.Contains(info, "cluster_state:ok")
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -37,7 +38,7 @@ func TestReplica(t *testing.T) {
 	s.createProgress(t)
 	held := s.fetchEvents(t, "g", 1)[0]
 	onReplica := openSubject(t, newClient(t, replica.URL()), redisstore.Options{Prefix: s.prefix})
-	waitUntil(t, "the replica has the stream", func() bool {
+	await.Until(t, "the replica has the stream", func() bool {
 		info, err := onReplica.orders.Info(t.Context())
 		return err == nil && info.Events == 10
 	})
@@ -391,15 +392,3 @@ func TestContextEndsWhileTheServerIsSilent(t *testing.T) {
 // patience is how long tests wait for something that always happens. Only a test that fails needs it, so it is long enough for a
 // machine with much other work.
 const patience = 5 * time.Minute
-
-// waitUntil looks again and again until ok returns true.
-func waitUntil(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("after %v still not true: %s", patience, what)
-		}
-	}
-}

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -93,7 +94,7 @@ func TestRedisCameBackEmpty(t *testing.T) {
 	checkErrors(t, calls, rheo.ErrUnavailable, "cannot reach Redis")
 	server.Empty(t)
 	server.Restart(t)
-	waitUntil(t, "the client has a connection again", func() bool { return s.Ping(t.Context()) == nil })
+	await.Until(t, "the client has a connection again", func() bool { return s.Ping(t.Context()) == nil })
 	// A settle looks only at the group, which does not exist either.
 	checkErrors(t, calls, rheo.ErrNotFound, "stream does not exist", "settle")
 	if err := calls["settle"](); !errors.Is(err, rheo.ErrNotFound) {

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store"
@@ -92,7 +93,7 @@ func TestConnectionLostDuringACall(t *testing.T) {
 			want = rheo.ErrAmbiguous
 		}
 		// If the proxy swallowed the reply to a background PING, the call would have no connection to be sent on.
-		waitUntil(t, "the store has checked its connections", func() bool { return !s.IsRenewingConnections() })
+		await.Until(t, "the store has checked its connections", func() bool { return !s.IsRenewingConnections() })
 		if _, err := s.Renew(ctx, renewRequest(time.Minute, held[3])); err != nil { // this opens a connection
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -242,7 +243,7 @@ func TestHintsFromNewStream(t *testing.T) {
 	s.createProgress(t)
 	hints, stop := s.Notify("orders")
 	defer stop()
-	waitUntil(t, "a connection waits in a blocking read", func() bool {
+	await.Until(t, "a connection waits in a blocking read", func() bool {
 		return strings.Contains(s.do(t, "client", "list").(string), "cmd=xread ")
 	})
 	for len(hints) > 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/redisstore"
@@ -66,7 +67,7 @@ func TestDeadConnectionsAreDropped(t *testing.T) {
 	if !errors.Is(err, rheo.ErrAmbiguous) {
 		t.Fatalf("on a dead connection: %v", err)
 	}
-	waitUntil(t, "the dead connections are closed", func() bool {
+	await.Until(t, "the dead connections are closed", func() bool {
 		return s.redis.PoolStats().IdleConns == 0
 	})
 	s.appendEvents(t, rheo.Event{ID: "maybe"})

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -96,7 +97,7 @@ func (s *subject) killBlockingReads(t *testing.T) {
 			servers = append(servers, closeLater(t, redis.NewClient(&redis.Options{Addr: address})))
 		}
 	}
-	waitUntil(t, "a connection waits in a blocking read", func() bool {
+	await.Until(t, "a connection waits in a blocking read", func() bool {
 		killed := 0
 		for _, server := range servers {
 			list, err := server.ClientList(t.Context()).Result()

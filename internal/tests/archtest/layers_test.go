@@ -23,7 +23,7 @@ const (
 	integration layer = "integration" // one other library, or the dashboard
 	testkit     layer = "testkit"     // for the tests of users
 	harness     layer = "harness"     // for the tests of stores; no code imports it
-	marks       layer = "marks"       // says in which tier a test runs
+	marks       layer = "marks"       // what any test may need: its tier, and a way to wait
 	hooks       layer = "hooks"       // lets tests reach into package rheo
 	command     layer = "command"     // the CLI
 	example     layer = "example"
@@ -55,6 +55,7 @@ var layers = map[string]layer{
 
 	"internal/tests/simulation": harness,
 	"internal/tests/tier":       marks,
+	"internal/tests/await":      marks,
 	"internal/testhook":         hooks,
 
 	"diagnosis":         analysis,

@@ -9,6 +9,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 )
 
 // Each store gets one screen, because axe-core takes most of the time. With -screenshots, both get all.
@@ -44,6 +45,7 @@ func checkDashboard(t *testing.T, store rheo.Store, on screen) {
 		b.waitFor(`!("live" in document.body.dataset) || document.querySelector(".live").innerText == "Live"`)
 		b.checkPage(page.name)
 	}
+	checkHeader(b)
 	evaluate[bool](b, findControl("Pause…")+".click(); true") // without the mouse, because the live text above can move the button
 	b.waitFor(`document.querySelector("dialog[open]")`)
 	b.checkPage("confirm")
@@ -53,6 +55,24 @@ func checkDashboard(t *testing.T, store rheo.Store, on screen) {
 	b.open("dead-letters")
 	b.see("rheo redrive shipments labels --reason")
 	b.checkPage("read-only")
+}
+
+// checkHeader gives the store a long name, on a screen that is too wide for the layout of a phone.
+func checkHeader(b *tab) {
+	b.Helper()
+	defer b.setScreen(b.screen)
+	b.setScreen(screen{800, b.screen.scheme})
+	const measure = `document.querySelector(".top").offsetHeight`
+	const rename = `{ const name = document.querySelector(".brand span"); const old = name.innerText; name.innerText = %q; old }`
+	name := evaluate[string](b, fmt.Sprintf(rename, ""))
+	oneLine := evaluate[int](b, measure)
+	evaluate[string](b, fmt.Sprintf(rename, "postgres://orders.eu-central-1.db.example.com/shop"))
+	height := evaluate[int](b, measure)
+	right := evaluate[int](b, `Math.ceil(document.querySelector(".live").getBoundingClientRect().right)`)
+	if height != oneLine || right > 800 {
+		b.Errorf("with a long name, the header is %d instead of %d pixels high, and ends at %d", height, oneLine, right)
+	}
+	evaluate[string](b, fmt.Sprintf(rename, name))
 }
 
 // redriveAfterAlert goes from the link in an alert to 500 dead letters that are handled.
@@ -67,7 +87,7 @@ func redriveAfterAlert(b *tab, s *shop, labels *rheo.Group) {
 	b.checkPage("try")
 	b.click("Redrive the other 499")
 	b.see("499 events will be delivered again", "12 dead letters, 1 reason")
-	waitUntil(b.T, "the labels", func() bool { return s.readInfo(labels).Unfinished == 0 })
+	await.Until(b.T, "the labels", func() bool { return s.readInfo(labels).Unfinished == 0 })
 	if dead := s.readInfo(labels).DeadLetters; dead != 12 || b.clicks > 5 {
 		b.Errorf("after %d clicks, %d dead letters are left", b.clicks, dead)
 	}
@@ -107,7 +127,7 @@ func TestKeyboard(t *testing.T) {
 	s.pauseNewsletter()
 	tabTo := func(element string) {
 		b.waitFor(element)
-		waitUntil(t, "the focus on "+element, func() bool {
+		await.Until(t, "the focus on "+element, func() bool {
 			if b.isTrue("document.activeElement == " + element) {
 				return true
 			}

@@ -64,18 +64,6 @@ func startBrowser(t *testing.T) (axe string) {
 // patience is how long tests wait for something that always happens. Only a test that fails needs it.
 const patience = 3 * time.Minute
 
-// waitUntil fails the test if ok does not become true.
-func waitUntil(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("after %v still waiting for %s", patience, what)
-		}
-	}
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -55,7 +56,7 @@ func TestLongNight(t *testing.T) {
 		}
 		return rheo.Reject(fmt.Errorf("charge %s: status %d", d.ID, []int{401, 404, 429, 500}[d.Sequence/500%4]))
 	})
-	waitUntil(t, "the dead letters", func() bool { return s.readInfo(billing).DeadLetters == int64(letters) })
+	await.Until(t, "the dead letters", func() bool { return s.readInfo(billing).DeadLetters == int64(letters) })
 	s.isFixed.Store(true)
 
 	b := newTab(t, s.url, lightDesktop)
@@ -78,7 +79,7 @@ func TestLongNight(t *testing.T) {
 	b.click("Redrive 50 events")
 	b.see("No dead letter matches")
 
-	waitUntil(t, "the customer's events", func() bool { return s.readInfo(billing).Unfinished == 0 })
+	await.Until(t, "the customer's events", func() bool { return s.readInfo(billing).Unfinished == 0 })
 	left, err := rheo.Collect(billing.DeadLetters(t.Context(), rheo.Filter{Keys: []string{customer}}))
 	must(t, err)
 	if dead := s.readInfo(billing).DeadLetters; int(dead) != letters-62 || len(left) > 0 {

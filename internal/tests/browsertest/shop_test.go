@@ -16,6 +16,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/dashboard"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -151,7 +152,7 @@ func (s *shop) startShipments() *rheo.Group {
 		}
 		return nil
 	})
-	waitUntil(s.T, "the dead letters", func() bool { return s.readInfo(labels).DeadLetters == 512 })
+	await.Until(s.T, "the dead letters", func() bool { return s.readInfo(labels).DeadLetters == 512 })
 	return labels
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
@@ -146,7 +147,7 @@ func keepTwinsBusy(s *shop) {
 			}
 		})
 	}
-	waitUntil(s.t, "the streams are busy", func() bool { return published.Load() > 30*int64(1+len(s.twins)) })
+	await.Until(s.t, "the streams are busy", func() bool { return published.Load() > 30*int64(1+len(s.twins)) })
 }
 
 // breakProcess gives a head start to a process whose calls all fail.
@@ -157,7 +158,7 @@ func breakProcess(s *shop) {
 		failures.Add(1)
 		return errors.New("no route to the card service")
 	})
-	waitUntil(s.t, "the process has failed repeatedly", func() bool { return failures.Load() >= 5 })
+	await.Until(s.t, "the process has failed repeatedly", func() bool { return failures.Load() >= 5 })
 	s.serveBilling(s.invoices.handle)
 }
 
@@ -188,7 +189,7 @@ func (s *shop) startTrouble(keys, eventsPerKey int, handle rheo.Handler) {
 		calls.Add(1)
 		return handle(ctx, d)
 	})
-	waitUntil(s.t, "the handlers have started", func() bool { return calls.Load() >= int64(keys) })
+	await.Until(s.t, "the handlers have started", func() bool { return calls.Load() >= int64(keys) })
 }
 
 func hangAfterAppend(s *shop) {
@@ -220,7 +221,7 @@ func (s *shop) abandonAck(beforeFailing func()) {
 		beforeFailing()
 		return errors.New("connection reset by peer")
 	})
-	waitUntil(s.t, "the lease is over", func() bool { return expiresAt.Load() != nil && time.Now().After(*expiresAt.Load()) })
+	await.Until(s.t, "the lease is over", func() bool { return expiresAt.Load() != nil && time.Now().After(*expiresAt.Load()) })
 }
 
 // delayRepair keeps replaying an event whose transaction hangs. On MySQL, the first replay waits for that transaction.
@@ -234,7 +235,7 @@ func delayRepair(s *shop) {
 			hasReplayed.Store(true)
 		}
 	})
-	waitUntil(s.t, "the replay is done or waiting for a lock", func() bool {
+	await.Until(s.t, "the replay is done or waiting for a lock", func() bool {
 		var engine, name, status string
 		if operator.kind == mysqlStore {
 			noError(s.t, operator.db.QueryRow("SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status))

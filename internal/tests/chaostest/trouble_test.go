@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
@@ -210,18 +211,11 @@ func (s *service) waitUntilIdle() {
 // waitUntil also fails if Run returns.
 func (s *service) waitUntil(what string, isDone func() bool) {
 	s.t.Helper()
-	if !pollUntil(func() bool { return len(s.ended) > 0 || isDone() }) {
+	if !await.Poll(patience, func() bool { return len(s.ended) > 0 || isDone() }) {
 		s.t.Fatalf("waited in vain until %s; Health: %v; the log:\n%s", what, s.consumer.Health().Err, s.log.String())
 	}
 	if len(s.ended) > 0 {
 		s.t.Fatalf("Run has returned: %v", <-s.ended)
-	}
-}
-
-func waitUntil(t *testing.T, what string, isDone func() bool) {
-	t.Helper()
-	if !pollUntil(isDone) {
-		t.Fatalf("waited in vain until %s", what)
 	}
 }
 
@@ -236,15 +230,6 @@ func pause(ctx context.Context, d time.Duration) bool {
 	case <-time.After(d):
 		return true
 	}
-}
-
-func pollUntil(isDone func() bool) bool {
-	for start := time.Now(); !isDone(); <-time.After(20 * time.Millisecond) {
-		if time.Since(start) > patience {
-			return false
-		}
-	}
-	return true
 }
 
 // lockedText is a log that a test can read while it is written.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/observe"
 )
 
@@ -95,15 +96,7 @@ func (s *shop) deliverEvent(stream *rheo.Stream) {
 // would count for the calls that are measured meanwhile.
 func (s *shop) awaitFirstTrim() {
 	s.t.Helper()
-	limit := time.After(2 * time.Minute)
-	poll := time.Tick(time.Millisecond)
-	for len(s.client.TrimBacklog()) == 0 {
-		select {
-		case <-poll:
-		case <-limit:
-			s.t.Fatal("retention has not looked at the orders")
-		}
-	}
+	await.Until(s.t, "retention has looked at the orders", func() bool { return len(s.client.TrimBacklog()) > 0 })
 }
 
 // measureReceive returns the cost of receiving and finishing one new event. Billing must have no other event.

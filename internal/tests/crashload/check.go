@@ -1,9 +1,8 @@
 package crashload
 
 import (
-	"time"
-
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -82,12 +81,8 @@ func (l *Load) readPartition(s rheo.Store, partition int) []rheo.Event {
 
 func (l *Load) waitUntil(what string, isTrue func() bool) {
 	l.t.Helper()
-	const patience = 5 * time.Minute // only reached if the test hangs
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); !isTrue(); <-tick.C {
-		if l.t.Failed() || time.Now().After(end) {
-			l.t.Fatalf("gave up waiting until %s", what)
-		}
+	await.Until(l.t, what, func() bool { return l.t.Failed() || isTrue() })
+	if l.t.Failed() {
+		l.t.Fatalf("gave up waiting until %s", what)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/inbox"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
@@ -130,21 +131,13 @@ func consumeAll(t *testing.T, group *rheo.Group, handler rheo.Handler) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- rheo.NewConsumer(group, handler, nil).Run(ctx) }()
-	timeout := time.After(5 * time.Minute)
-	for ticker := time.NewTicker(5 * time.Millisecond); ; {
+	await.Until(t, "all events are finished", func() bool {
 		info, err := group.Info(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info.Unfinished == 0 {
-			break
-		}
-		select {
-		case <-ticker.C:
-		case <-timeout:
-			t.Fatalf("%d events are not finished", info.Unfinished)
-		}
-	}
+		return info.Unfinished == 0
+	})
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)

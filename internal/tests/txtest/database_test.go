@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -108,7 +109,7 @@ func consume(t *testing.T, group *rheo.Group, handler rheo.Handler) {
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- rheo.NewConsumer(group, handler, nil).Run(ctx) }()
-	waitUntil(t, "all events are finished", func() bool {
+	await.Until(t, "all events are finished", func() bool {
 		info, err := group.Info(t.Context())
 		must(t, err)
 		return info.Lag == 0

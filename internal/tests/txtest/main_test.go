@@ -18,18 +18,6 @@ func TestMain(m *testing.M) {
 // patience is how long tests wait for something that always happens. Only a test that fails needs it.
 const patience = 5 * time.Minute
 
-// waitUntil fails the test if ok does not become true.
-func waitUntil(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("after %v still waiting until %s", patience, what)
-		}
-	}
-}
-
 func must(tb testing.TB, err error) {
 	tb.Helper()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
@@ -162,7 +163,7 @@ func checkMisuse(t *testing.T, d misusedDatabase, r txRunner, m misuse) {
 	ended := make(chan error, 1)
 	go func() { ended <- consumer.Run(ctx) }()
 	var info rheo.GroupInfo
-	waitUntil(t, "all events are finished", func() bool {
+	await.Until(t, "all events are finished", func() bool {
 		info, err = group.Info(ctx)
 		must(t, err)
 		return info.Unfinished == 0

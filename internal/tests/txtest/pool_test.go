@@ -17,6 +17,7 @@ import (
 	_ "github.com/mattn/go-sqlite3"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -112,17 +113,6 @@ func (l *logText) has(part string) bool {
 	return strings.Contains(l.text.String(), part)
 }
 
-func awaitTrue(t *testing.T, what string, isTrue func() bool) {
-	t.Helper()
-	poll := time.NewTicker(10 * time.Millisecond)
-	defer poll.Stop()
-	for deadline := time.Now().Add(time.Minute); !isTrue(); <-poll.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("it has not happened that %s", what)
-		}
-	}
-}
-
 func (p smallPool) createStream(t *testing.T, log *logText) *rheo.Stream {
 	t.Helper()
 	t.Cleanup(func() { _ = p.store.Close() })
@@ -163,7 +153,7 @@ func TestHandlersLeaveOneConnectionFree(t *testing.T) {
 				runUntilCleanup(t, rheo.NewConsumer(group, handler, &rheo.ConsumerOptions{Concurrency: 4}))
 			}
 			advice := fmt.Sprintf("pool_size=%d needed_size=16 setting=%s", smallPoolSize, pool.setting)
-			awaitTrue(t, "the log has "+advice, func() bool { return log.has(advice) && begun.Load() >= smallPoolSize-1 })
+			await.Until(t, "the log has "+advice, func() bool { return log.has(advice) && begun.Load() >= smallPoolSize-1 })
 			if n := begun.Load(); n != smallPoolSize-1 {
 				t.Fatalf("%d handlers have a connection of %d", n, smallPoolSize)
 			}
@@ -207,12 +197,12 @@ func TestTimeoutNamesTheFullPool(t *testing.T) {
 
 			consumer := rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error { return nil }, nil)
 			runUntilCleanup(t, consumer)
-			awaitTrue(t, "Health names the pool", func() bool { return strings.Contains(fmt.Sprint(consumer.Health().Err), want) })
-			awaitTrue(t, "the log names the pool", func() bool { return log.has("the pool has no free connection") && log.has(want) })
+			await.Until(t, "Health names the pool", func() bool { return strings.Contains(fmt.Sprint(consumer.Health().Err), want) })
+			await.Until(t, "the log names the pool", func() bool { return log.has("the pool has no free connection") && log.has(want) })
 			for _, giveBack := range borrowed {
 				giveBack()
 			}
-			awaitTrue(t, "the consumer is healthy", func() bool { return consumer.Health().Err == nil })
+			await.Until(t, "the consumer is healthy", func() bool { return consumer.Health().Err == nil })
 		})
 	}
 }

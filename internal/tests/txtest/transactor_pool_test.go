@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/inbox"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
@@ -102,10 +103,10 @@ func TestNineGORMGroupsOnTenConnections(t *testing.T) {
 			b := startBacklog(t, rheo.New(renewals, nil), events, handlers...)
 
 			// The handlers keep their connections until every group has renewed its leases on the remaining one.
-			waitUntil(t, "the handlers fill the pool", func() bool { return begun.Load() >= connections-1 })
+			await.Until(t, "the handlers fill the pool", func() bool { return begun.Load() >= connections-1 })
 			renewals.groups.Clear()
 			for _, group := range b.groups {
-				waitUntil(t, group.Name()+" renews its leases", func() bool {
+				await.Until(t, group.Name()+" renews its leases", func() bool {
 					if begun.Load() >= connections {
 						t.Fatal("the handlers took every connection")
 					}

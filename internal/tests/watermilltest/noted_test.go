@@ -13,6 +13,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/rheowatermill"
 )
 
@@ -73,18 +74,8 @@ func (s *untilNoted) forward(in <-chan *message.Message, out chan<- *message.Mes
 }
 
 func (s *untilNoted) waitUntilNoted() {
-	poll := time.NewTicker(10 * time.Millisecond)
-	defer poll.Stop()
-	for patience := time.After(time.Minute); ; {
-		if s.published.Load() == reconnectMessages && s.noted() {
-			return
-		}
-		select {
-		case <-poll.C:
-		case <-patience:
-			s.t.Errorf("waited a minute for all to be noted; %d are published", s.published.Load())
-			return
-		}
+	if !await.Poll(time.Minute, func() bool { return s.published.Load() == reconnectMessages && s.noted() }) {
+		s.t.Errorf("waited a minute for all to be noted; %d are published", s.published.Load())
 	}
 }
 

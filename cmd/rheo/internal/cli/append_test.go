@@ -19,6 +19,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -145,7 +146,7 @@ func TestBatchWait(t *testing.T) {
 		if _, err := io.WriteString(writer, "1\n"); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the event is in the stream", func() bool {
+		await.Until(t, "the event is in the stream", func() bool {
 			info, err := stream.Info(t.Context())
 			return err == nil && info.Events == n+1
 		})

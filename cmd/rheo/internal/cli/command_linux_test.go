@@ -4,6 +4,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/await"
 )
 
 // TestSecondInterrupt checks that the second signal ends the process and its command at once, and that the event comes again.
@@ -21,7 +23,7 @@ func TestSecondInterrupt(t *testing.T) {
 	if _, code := p.rest(); code != exitFailed {
 		t.Errorf("exit %d\n%s", code, &p.stderr)
 	}
-	eventually(t, "the command has ended", func() bool { return gone(pid) })
+	await.Until(t, "the command has ended", func() bool { return gone(pid) })
 	if found := events(t, s.ok("consume", "n", "g", "--limit", "1")); len(found) != 1 {
 		t.Errorf("%+v", found)
 	}
@@ -38,5 +40,5 @@ func TestKilledWithCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = p.Wait()
-	eventually(t, "the command has ended", func() bool { return gone(pid) })
+	await.Until(t, "the command has ended", func() bool { return gone(pid) })
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
@@ -189,7 +190,7 @@ func TestExecLeavesNothing(t *testing.T) {
 	s := newShell(t)
 	s.createOne(t)
 	out := s.ok("consume", "n", "g", "--limit", "1", "--exec", "sleep 600 & echo $!")
-	eventually(t, "the command's own child has ended", func() bool { return gone(strings.TrimSpace(out)) })
+	await.Until(t, "the command's own child has ended", func() bool { return gone(strings.TrimSpace(out)) })
 }
 
 func gone(pid string) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
@@ -63,7 +64,7 @@ func TestCopyFollows(t *testing.T) {
 	s.refused(exitFailed, "the source itself", "copy", "n", "--to", s.store)
 	follower := s.start("copy", "n", "--as", "m", "--follow")
 	s.ok("append", "n")
-	eventually(t, "both events are copied", func() bool { return strings.Count(s.run("query", "m", "--json").stdout, "\n") == 2 })
+	await.Until(t, "both events are copied", func() bool { return strings.Count(s.run("query", "m", "--json").stdout, "\n") == 2 })
 	if err := follower.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}

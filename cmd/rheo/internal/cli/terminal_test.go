@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 )
 
 func TestWrapLines(t *testing.T) {
@@ -150,7 +151,7 @@ func TestWatchShowsChanges(t *testing.T) {
 	p := s.start("lag", "--watch", "--interval", "20ms", "--json")
 	contains(t, p.line(), `"unfinished":1`)
 	s.ok("append", "n")
-	eventually(t, "the new event is counted", func() bool { return strings.Contains(p.line(), `"unfinished":2`) })
+	await.Until(t, "the new event is counted", func() bool { return strings.Contains(p.line(), `"unfinished":2`) })
 	if err := p.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}

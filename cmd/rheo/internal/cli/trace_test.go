@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -88,7 +89,7 @@ func TestGroupInfoListsIdleProcesses(t *testing.T) {
 		exited <- Run(ctx, s.args([]string{"consume", "n", "g", "--exec", "true", "--concurrency", "17"}), strings.NewReader(""), io.Discard, io.Discard)
 	}()
 	row := regexp.MustCompile(`consumers:\nPROCESS .*\n(\S+ +){4}17 +\d+s ago\n`)
-	eventually(t, "the process is listed", func() bool { return row.MatchString(s.ok("group", "info", "n", "g")) })
+	await.Until(t, "the process is listed", func() bool { return row.MatchString(s.ok("group", "info", "n", "g")) })
 	stop()
 	<-exited
 }
