@@ -7,11 +7,11 @@ import (
 
 // The layout of the chart, in pixels.
 const (
-	chartWidth, chartHeight  = 800, 340
-	panelLeft, panelDistance = 210, 196
-	panelTop, longestBar     = 72, 125
-	barHeight, barDistance   = 18, 22
-	shapeDistance            = 58
+	chartWidth, chartHeight  = 800, 400
+	panelLeft, panelDistance = 250, 182
+	panelTop, longestBar     = 72, 110
+	barHeight, barDistance   = 15, 19
+	shapeDistance            = 72
 )
 
 // The chart has its own background, because a page can be dark although the browser prefers light.
@@ -22,7 +22,9 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 } .bold { font-weight: 60
 </style>
 `
 
-var chartSystems = []struct{ name, label, class string }{{service, "Rheo", "postgres"}, {riverService, "River", "river"}}
+var chartSystems = []struct{ name, label, class string }{
+	{service, "Rheo", "postgres"}, {defaultRiverService, "River, defaults", "river"}, {riverService, "River, tuned", "river"},
+}
 
 // drawChart returns an SVG of the service beside River, with a row for each shape and a panel for each quantity.
 func drawChart(results map[scene][]result) []byte {
@@ -35,16 +37,16 @@ func drawChart(results map[scene][]result) []byte {
 	c.write(16, 26, "bold", title)
 	for row, s := range shapes {
 		top := panelTop + row*shapeDistance
-		c.write(16, top+25, "", s.label)
+		c.write(16, top+barDistance+12, "", s.label)
 		for i, system := range chartSystems {
-			c.write(panelLeft-8, top+i*barDistance+14, "note end", system.label)
+			c.write(panelLeft-8, top+i*barDistance+12, "note end", system.label)
 		}
 	}
 	c.drawPanel(0, "latency, median", "%.0f ms", readValue)
 	c.drawPanel(1, "latency, p99", "%.0f ms", readP99)
 	c.drawPanel(2, "database CPU for an order", "%.1f ms", readCPU)
 	c.write(16, chartHeight-30, "note", "Shorter is better. Three processes, except in the last row, with 1 ms of network latency each way.")
-	c.write(16, chartHeight-12, "note", "Rheo also keeps the order of each key and applies a filter. River does neither.")
+	c.write(16, chartHeight-12, "note", "Rheo also keeps the order of each key and applies a filter. River does neither. Tuned, its FetchCooldown is 5 ms instead of 100.")
 	fmt.Fprintln(&c.svg, "</svg>")
 	return c.svg.Bytes()
 }
@@ -74,7 +76,7 @@ func (c *chart) drawPanel(column int, heading, format string, read func(result) 
 			length := int(value * longestBar / longest)
 			y := panelTop + row*shapeDistance + i*barDistance
 			fmt.Fprintf(&c.svg, `<rect x="%d" y="%d" width="%d" height="%d" class="%s"/>`+"\n", left, y, length, barHeight, system.class)
-			c.write(left+length+6, y+14, "", fmt.Sprintf(format, value))
+			c.write(left+length+6, y+12, "", fmt.Sprintf(format, value))
 		}
 	}
 }

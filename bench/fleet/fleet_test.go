@@ -43,13 +43,19 @@ const (
 	fewKeys  = "200"    // only 200 keys
 	filtered = "filter" // the group's filter passes one more event for every two that it selects
 	inTx     = "tx"     // each handler runs in a transaction that also finishes its event
+	// River normally has a short FetchCooldown in these benchmarks.
+	defaultCooldown = "default"
 	// The handlers of further groups do nothing. River has a queue for each, and a job for each group that wants an event.
 	fiveGroups = "five" // five groups get each event
 	idleGroups = "idle" // 19 more groups want other types
 )
 
 // The service has all features. River has neither order nor filters.
-const service, riverService = "postgres-key-filter-tx", "river-tx"
+const (
+	service             = "postgres-key-filter-tx"
+	riverService        = "river-tx"
+	defaultRiverService = riverService + "-" + defaultCooldown
+)
 
 func (s scene) has(feature string) bool {
 	return slices.Contains(strings.Split(s.system, "-")[1:], feature)
@@ -98,7 +104,7 @@ func listScenes() (all []scene) {
 		{"sqlite-key-filter-" + idleGroups, light, 1, 0, 1},
 	}
 	for _, s := range shapes {
-		for _, system := range []string{service, riverService, "mariadb-key-filter", "mongodb-key-filter", "redis-key-filter"} {
+		for _, system := range []string{service, riverService, defaultRiverService, "mariadb-key-filter", "mongodb-key-filter", "redis-key-filter"} {
 			all = append(all, s.sceneOf(system))
 		}
 	}

@@ -323,6 +323,13 @@ func (g group) openRedis(url string) (rheo.Store, rheo.Handler) {
 // By default River waits 100 ms between two fetches, which would leave its workers idle.
 const riverCooldown = 5 * time.Millisecond
 
+func (g group) chooseRiverCooldown() time.Duration {
+	if g.scene.has(defaultCooldown) {
+		return river.FetchCooldownDefault
+	}
+	return riverCooldown
+}
+
 func (g group) prepareRiver(server *testservers.Cluster) system {
 	url := server.Database(g)
 	proxy := testservers.NewProxy(g, server.Address())
@@ -331,7 +338,7 @@ func (g group) prepareRiver(server *testservers.Cluster) system {
 	g.check(err)
 	_, err = migrator.Migrate(g.Context(), rivermigrate.DirectionUp, nil)
 	g.check(err)
-	writer, err := river.NewClient(riverpgxv5.New(admin), &river.Config{Logger: g.logger, FetchCooldown: riverCooldown})
+	writer, err := river.NewClient(riverpgxv5.New(admin), &river.Config{Logger: g.logger, FetchCooldown: g.chooseRiverCooldown()})
 	g.check(err)
 
 	publish := func(first, count int) {
@@ -384,7 +391,8 @@ func (g group) connectRiver(pool *pgxpool.Pool) process {
 	for _, name := range append(g.scene.listOtherGroups(), river.QueueDefault) {
 		queues[name] = river.QueueConfig{MaxWorkers: handlers}
 	}
-	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: g.logger, Workers: workers, FetchCooldown: riverCooldown, Queues: queues})
+	config := &river.Config{Logger: g.logger, Workers: workers, FetchCooldown: g.chooseRiverCooldown(), Queues: queues}
+	client, err := river.NewClient(riverpgxv5.New(pool), config)
 	g.check(err)
 	return newRiverProcess(client)
 }

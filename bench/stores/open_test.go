@@ -25,24 +25,31 @@ import (
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
-// poolSize leaves connections for the consumer while every writer is using one.
-const poolSize = writers + 8
+// poolSize leaves connections for the consumer while every writer and handler is using one.
+const poolSize = writers + 16
+
+// database is an open store. inTransactions is nil if the store can't share the application's transactions.
+type database struct {
+	store          rheo.Store
+	inTransactions *workload
+}
 
 // Each measurement starts its own server, so that one store's background work doesn't slow down the next store.
 var stores = []struct {
-	name string
-	open func(*testing.B) rheo.Store
+	name            string
+	open            func(*testing.B) database
+	hasTransactions bool
 }{
-	{"PostgreSQL", openPostgres},
-	{"MariaDB", openMySQL},
-	{"SQLite", openSQLite},
-	{"MongoDB", openMongo},
-	{"Redis", openRedis},
-	{"Files", openFiles},
-	{"Memory", func(*testing.B) rheo.Store { return memstore.New(nil) }},
+	{"PostgreSQL", openPostgres, true},
+	{"MariaDB", openMySQL, true},
+	{"SQLite", openSQLite, true},
+	{"MongoDB", openMongo, true},
+	{"Redis", openRedis, false},
+	{"Files", openFiles, false},
+	{"Memory", func(*testing.B) database { return database{store: memstore.New(nil)} }, false},
 }
 
-func openPostgres(b *testing.B) rheo.Store {
+func openPostgres(b *testing.B) database {
 	b.Helper()
 	config, err := pgxpool.ParseConfig(testservers.OwnPostgres(b).Database(b))
 	must(b, err)
@@ -50,41 +57,42 @@ func openPostgres(b *testing.B) rheo.Store {
 	pool, err := pgxpool.NewWithConfig(b.Context(), config)
 	must(b, err)
 	b.Cleanup(pool.Close)
-	return prepareStore(b, pgstore.New(pool, nil))
+	return database{prepareStore(b, pgstore.New(pool, nil)), inPgxTransactions(b, pool)}
 }
 
-func openMySQL(b *testing.B) rheo.Store {
+func openMySQL(b *testing.B) database {
 	b.Helper()
 	server := testservers.OwnMySQL(b)
 	db := openPool(b, "mysql", server.DSN(server.CreateDatabase(b)))
-	return prepareStore(b, mysqlstore.New(db, nil))
+	return database{prepareStore(b, mysqlstore.New(db, nil)), inSQLTransactions(b, db)}
 }
 
-func openSQLite(b *testing.B) rheo.Store {
+func openSQLite(b *testing.B) database {
 	b.Helper()
 	const settings = "?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
 	db := openPool(b, "sqlite", filepath.Join(b.TempDir(), "bench.db")+settings)
-	return prepareStore(b, sqlitestore.New(db, nil))
+	return database{prepareStore(b, sqlitestore.New(db, nil)), inSQLTransactions(b, db)}
 }
 
-func openMongo(b *testing.B) rheo.Store {
+func openMongo(b *testing.B) database {
 	b.Helper()
 	client, err := mongo.Connect(options.Client().ApplyURI(testservers.OwnMongoSet(b, 1).URL()).SetMaxPoolSize(poolSize))
 	must(b, err)
 	b.Cleanup(func() { must(b, client.Disconnect(context.WithoutCancel(b.Context()))) })
-	return prepareStore(b, mongostore.New(client.Database("bench"), nil))
+	db := client.Database("bench")
+	return database{prepareStore(b, mongostore.New(db, nil)), inMongoTransactions(b, db)}
 }
 
-func openRedis(b *testing.B) rheo.Store {
+func openRedis(b *testing.B) database {
 	b.Helper()
 	client := redis.NewClient(&redis.Options{Addr: testservers.OwnRedis(b).Address(), PoolSize: poolSize})
 	b.Cleanup(func() { must(b, client.Close()) })
-	return prepareStore(b, redisstore.New(client, nil))
+	return database{store: prepareStore(b, redisstore.New(client, nil))}
 }
 
-func openFiles(b *testing.B) rheo.Store {
+func openFiles(b *testing.B) database {
 	b.Helper()
-	return prepareStore(b, filestore.New(b.TempDir(), nil))
+	return database{store: prepareStore(b, filestore.New(b.TempDir(), nil))}
 }
 
 func openPool(b *testing.B, driver, dsn string) *sql.DB {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -26,7 +27,7 @@ const (
 	writers    = 16
 	keys       = 10_000
 	maxBacklog = 1000
-	warmUp     = time.Second
+	warmUp     = 3 * time.Second
 )
 
 var payload = []byte(`{"note":"` + strings.Repeat("x", 189) + `"}`) // 200 bytes
@@ -35,25 +36,38 @@ func TestMain(m *testing.M) { os.Exit(testservers.Main(m).Run()) }
 
 func BenchmarkStores(b *testing.B) {
 	rates := map[string][]float64{}
+	measure := func(name string, run func(*testing.B) float64) {
+		b.Run(name, func(b *testing.B) {
+			rate := run(b)
+			rates[name] = append(rates[name], rate)
+			b.ReportMetric(rate, "events/s")
+			b.ReportMetric(0, "ns/op")
+		})
+	}
 	for range *rounds {
 		for _, s := range stores {
-			b.Run(s.name, func(b *testing.B) {
-				rate := measureRate(b, s.open(b))
-				rates[s.name] = append(rates[s.name], rate)
-				b.ReportMetric(rate, "events/s")
-				b.ReportMetric(0, "ns/op")
+			measure(s.name, func(b *testing.B) float64 {
+				b.Helper()
+				return measureRate(b, s.open(b).store, withoutTransactions)
+			})
+			if !s.hasTransactions {
+				continue
+			}
+			measure(s.name+"-tx", func(b *testing.B) float64 {
+				b.Helper()
+				db := s.open(b)
+				return measureRate(b, db.store, db.inTransactions)
 			})
 		}
 	}
-	for _, s := range stores {
-		if r := slices.Sorted(slices.Values(rates[s.name])); len(r) > 0 {
-			b.Logf("%-10s median %6.0f events/s, from %.0f to %.0f", s.name, r[len(r)/2], r[0], r[len(r)-1])
-		}
+	for _, name := range slices.Sorted(maps.Keys(rates)) {
+		r := slices.Sorted(slices.Values(rates[name]))
+		b.Logf("%-13s median %6.0f events/s, from %.0f to %.0f", name, r[len(r)/2], r[0], r[len(r)-1])
 	}
 }
 
 // measureRate returns how many events per second pass from the writers to the handler.
-func measureRate(b *testing.B, s rheo.Store) float64 {
+func measureRate(b *testing.B, s rheo.Store, w *workload) float64 {
 	b.Helper()
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -73,17 +87,20 @@ func measureRate(b *testing.B, s rheo.Store) float64 {
 
 	backlog := make(chan struct{}, maxBacklog)
 	var handled atomic.Int64
-	start(rheo.NewConsumer(billing, func(_ context.Context, d *rheo.Delivery) error {
+	start(rheo.NewConsumer(billing, func(ctx context.Context, d *rheo.Delivery) error {
 		if d.Attempt > 1 {
 			b.Errorf("event %d was redelivered", d.Sequence)
 			return nil
+		}
+		if err := w.handle(ctx, d); err != nil {
+			return err
 		}
 		<-backlog
 		handled.Add(1)
 		return nil
 	}, nil).Run)
 	for range writers {
-		start(func(ctx context.Context) error { return appendOrders(ctx, orders, backlog) })
+		start(func(ctx context.Context) error { return appendOrders(ctx, orders, w, backlog) })
 	}
 
 	<-time.After(warmUp)
@@ -93,7 +110,7 @@ func measureRate(b *testing.B, s rheo.Store) float64 {
 	return float64(handled.Load()) / time.Since(began).Seconds()
 }
 
-func appendOrders(ctx context.Context, orders *rheo.Stream, backlog chan<- struct{}) error {
+func appendOrders(ctx context.Context, orders *rheo.Stream, w *workload, backlog chan<- struct{}) error {
 	for {
 		select {
 		case backlog <- struct{}{}:
@@ -101,7 +118,7 @@ func appendOrders(ctx context.Context, orders *rheo.Stream, backlog chan<- struc
 			return nil
 		}
 		order := rheo.Event{Type: "order.placed", Key: fmt.Sprint("customer-", rand.IntN(keys)), Payload: payload}
-		if _, err := orders.Append(ctx, order); err != nil {
+		if err := w.publish(ctx, orders, order); err != nil {
 			return err
 		}
 	}
