@@ -62,7 +62,8 @@ func checkCycle(t *testing.T, subject Subject, w Workload) {
 func testedSubjects(tb testing.TB) []Subject {
 	tb.Helper()
 	subjects := append(Subjects(), SQLiteSubjects()...)
-	if !tier.IsLong() {
+	_, isBenchmark := tb.(*testing.B)
+	if !isBenchmark && !tier.IsLong() {
 		return subjects
 	}
 	at := func(url string) Server { return func(context.Context) (string, error) { return url, nil } }
