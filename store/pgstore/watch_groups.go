@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -45,6 +46,7 @@ func (g *groupWatch) hear(n *notice) {
 	if n.WakesAll {
 		g.consumers.Wake()
 	}
+	skipDelay := g.chooseSkipDelay()
 	if n.hasNewEvents() {
 		g.mu.Lock()
 		g.heardAt = time.Now()
@@ -54,8 +56,17 @@ func (g *groupWatch) hear(n *notice) {
 	if wanted > 0 {
 		g.member.Call(n.Ticket, wanted-n.Taken[g.name])
 	} else if n.hasNewEvents() {
-		g.member.CallLater(g.skipDelay)
+		g.member.CallLater(skipDelay)
 	}
+}
+
+// chooseSkipDelay returns a random, shorter delay when a stream becomes busy. Its groups would otherwise all skip at the
+// same moment for as long as it stays busy, and hold up the group that wants the events.
+func (g *groupWatch) chooseSkipDelay() time.Duration {
+	if g.isServed() {
+		return g.skipDelay
+	}
+	return rand.N(max(g.skipDelay, 1))
 }
 
 // skipOtherTypes makes the groups skip their unwanted events immediately, because a caller is waiting for them to catch
