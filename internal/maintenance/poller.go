@@ -90,7 +90,7 @@ func (p *poller) poll(ctx context.Context) {
 	var delayed []*consumer.Run
 	for _, r := range waiting {
 		g, isDue := p.due[r.Name]
-		r.Polled(ctx, isDue && g.wakesAtOnce(), err)
+		r.Polled(ctx, isDue && g.wakesAtOnce, err)
 		if g.delay > 0 {
 			delayed = append(delayed, r)
 		}

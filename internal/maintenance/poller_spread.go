@@ -18,18 +18,16 @@ import (
 //
 // No gap is longer than the poll interval. The price is one extra fetch.
 
-// spreadAfter is the number of polls in a row at which a group must be due to get a delay. A lower one would make the
-// extra fetch common on streams with about one event per poll.
-const spreadAfter = 3
+// spreadAfter is how long a group must be due at every poll to get a delay. It keeps the extra fetch rare on a stream
+// whose events come and go.
+const spreadAfter = 3 * time.Second
 
 // dueGroup is a group that the last poll found due.
 type dueGroup struct {
-	polls int           // how many polls in a row have found it due
-	delay time.Duration // when to wake it after a poll, if positive
+	dueFor      time.Duration // the sum of the intervals in a row after which it was due
+	delay       time.Duration // when to wake it after a poll, if positive
+	wakesAtOnce bool          // whether to wake it right after the poll, which is in addition to the delay
 }
-
-// wakesAtOnce reports whether the group is woken right after the poll, in addition to any delayed wake-up.
-func (g dueGroup) wakesAtOnce() bool { return g.delay == 0 || g.polls == spreadAfter }
 
 // spreadWakeUps returns the state of the groups that are due now, given the result for the previous poll.
 func spreadWakeUps(due []store.GroupName, previous map[store.GroupName]dueGroup, interval time.Duration) map[store.GroupName]dueGroup {
@@ -40,8 +38,10 @@ func spreadWakeUps(due []store.GroupName, previous map[store.GroupName]dueGroup,
 		if g.delay > span { // the interval has become shorter
 			g = dueGroup{}
 		}
-		g.polls++
-		if g.polls == spreadAfter {
+		g.wakesAtOnce = g.delay == 0
+		wasDueFor := g.dueFor
+		g.dueFor += interval
+		if wasDueFor < spreadAfter && g.dueFor >= spreadAfter {
 			g.delay = span / time.Duration(len(due)) * time.Duration(i)
 		}
 		groups[name] = g

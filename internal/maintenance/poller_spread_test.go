@@ -11,10 +11,7 @@ import (
 func TestDelaysFitShorterInterval(t *testing.T) {
 	t.Parallel()
 	due := []store.GroupName{{Group: "a"}, {Group: "b"}, {Group: "c"}}
-	var groups map[store.GroupName]dueGroup
-	for range spreadAfter + 1 {
-		groups = spreadWakeUps(due, groups, 3*time.Second)
-	}
+	groups := spreadWakeUps(due, nil, 3*time.Second)
 	if groups[due[2]].delay <= time.Second {
 		t.Fatalf("the last group has a delay of only %v", groups[due[2]].delay)
 	}
