@@ -58,7 +58,7 @@ func checkCycle(t *testing.T, subject Subject, w Workload) {
 	}
 }
 
-// testedSubjects are all, or in short mode those without a server.
+// testedSubjects includes the subjects with a server only for a benchmark, or in the long tier.
 func testedSubjects(tb testing.TB) []Subject {
 	tb.Helper()
 	subjects := append(Subjects(), SQLiteSubjects()...)
