@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20270103103430-c9943efab77b
+	github.com/rheo-go/rheo v0.0.0-20270103132500-9e51d1a93c43
 	go.uber.org/goleak v1.3.0
 )
 
