@@ -37,7 +37,7 @@ func drawChart(results map[scene][]result) []byte {
 	c.write(16, 26, "bold", title)
 	for row, s := range shapes {
 		top := panelTop + row*shapeDistance
-		c.write(16, top+barDistance+12, "", s.label)
+		c.write(16, top+12, "", s.label)
 		for i, system := range chartSystems {
 			c.write(panelLeft-8, top+i*barDistance+12, "note end", system.label)
 		}
@@ -46,7 +46,7 @@ func drawChart(results map[scene][]result) []byte {
 	c.drawPanel(1, "latency, p99", "%.0f ms", readP99)
 	c.drawPanel(2, "database CPU for an order", "%.1f ms", readCPU)
 	c.write(16, chartHeight-30, "note", "Shorter is better. Three processes, except in the last row, with 1 ms of network latency each way.")
-	c.write(16, chartHeight-12, "note", "Rheo also keeps the order of each key and applies a filter. River does neither. Tuned, its FetchCooldown is 5 ms instead of 100.")
+	c.write(16, chartHeight-12, "note", "Only Rheo keeps order per key and applies a filter. The tuned River has a FetchCooldown of 5 ms instead of 100.")
 	fmt.Fprintln(&c.svg, "</svg>")
 	return c.svg.Bytes()
 }
