@@ -16,9 +16,11 @@ func TestIdleGroupsSkipOneAfterAnother(t *testing.T) {
 	t.Parallel()
 	const groups = 19
 	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
-		for _, name := range numbered("rare", groups) {
-			defer b.startForType(name, succeed).stop()
+		runs := make([]*running, groups)
+		for i, name := range numbered("rare", groups) {
+			runs[i] = b.startForType(name, succeed)
 		}
+		defer stopAll(runs)
 		b.appendLive(400, "frequent")
 		b.store.Forget()
 		b.appendLive(200, "frequent")
@@ -55,11 +57,13 @@ func TestSpreadDelaysNoWork(t *testing.T) {
 		}
 		stream := inOwnProcess(rheo.New(polledStore{b.connect(b.store)}, nil)).Stream("stream")
 		names := numbered("type", 8)
-		for _, name := range names {
+		runs := make([]*running, len(names))
+		for i, name := range names {
 			group, err := stream.EnsureGroup(t.Context(), name, &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{name}}})
 			b.must(err)
-			defer b.run(rheo.NewConsumer(group, noteWait, nil)).stop()
+			runs[i] = b.run(rheo.NewConsumer(group, noteWait, nil))
 		}
+		defer stopAll(runs)
 
 		appended := 0
 		for range 10 {
