@@ -82,9 +82,9 @@ func TestAbandonedStatementEndsAfterAnOutage(t *testing.T) {
 			} else {
 				checkError(t, <-result, rheo.ErrUnavailable, "")
 			}
-			await.Until(t, "the store looks for the statement", func() bool { return network.refused.Load() > 0 })
+			await.Within(t, patience, "the store looks for the statement", func() bool { return network.refused.Load() > 0 })
 			network.isDown.Store(false)
-			await.Until(t, "the statement has ended", func() bool {
+			await.Within(t, patience, "the statement has ended", func() bool {
 				return queryValue[int](t, direct.db, "SELECT COUNT(*) FROM information_schema.processlist "+
 					"WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info LIKE '%FOR UPDATE%'") == 0
 			})

@@ -71,7 +71,7 @@ func TestServerEndsFrozenTransaction(t *testing.T) {
 	frozen := beginTx(t, openPool(t, dsn))
 	noError(t, p.ackInTx(frozen, leases))
 	execSQL(t, frozen, "SET wait_timeout = 1")
-	await.Until(t, "the lease can be released", func() bool { return p.settleIn(p.store, store.Release, leases) == nil })
+	await.Within(t, patience, "the lease can be released", func() bool { return p.settleIn(p.store, store.Release, leases) == nil })
 	if frozen.Commit() == nil {
 		t.Error("the transaction has committed after its lease had ended")
 	}

@@ -35,7 +35,7 @@ func TestGalera(t *testing.T) { //nolint:tparallel // the parts share a cluster,
 	var pools []*sql.DB
 	for _, node := range nodes {
 		db := openPool(t, node.DSN(database))
-		await.Until(t, "the node has the database", func() bool { return db.Ping() == nil })
+		await.Within(t, patience, "the node has the database", func() bool { return db.Ping() == nil })
 		pools = append(pools, db)
 	}
 	ensureSchemaTogether(t, pools...)

@@ -33,7 +33,7 @@ func (p *process) waitForLockers(n int) {
 	p.tb.Helper()
 	database := queryValue[string](p.tb, p.db, "SELECT DATABASE()")
 	lockWait := regexp.MustCompile(`TO BE GRANTED:\n.* of table \W` + regexp.QuoteMeta(database) + `\W`) // the quotes depend on sql_mode
-	await.Until(p.tb, fmt.Sprint(n, " transactions wait"), func() bool {
+	await.Within(p.tb, patience, fmt.Sprint(n, " transactions wait"), func() bool {
 		var engine, name, status string
 		noError(p.tb, p.db.QueryRowContext(p.tb.Context(), "SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status))
 		return len(lockWait.FindAllString(status, -1)) == n
@@ -68,7 +68,7 @@ func checkQueues(t *testing.T, p *process) {
 	p.waitForLockers(queued + 1)
 	noError(t, first.Commit())
 	noError(t, (<-locked).Commit())
-	await.Until(t, "the settlement has passed the transactions", isSettled.Load)
+	await.Within(t, patience, "the settlement has passed the transactions", isSettled.Load)
 	for range queued - 1 {
 		noError(t, (<-locked).Commit())
 	}

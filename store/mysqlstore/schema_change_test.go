@@ -32,7 +32,7 @@ func TestMigrationWaitsAsideForAReport(t *testing.T) {
 	s := mysqlstore.New(db, &mysqlstore.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	migrated := make(chan error, 1)
 	go func() { migrated <- s.EnsureSchema(t.Context()) }()
-	await.Until(t, "the migration logs", func() bool { return len(log) > 0 })
+	await.Within(t, patience, "the migration logs", func() bool { return len(log) > 0 })
 	if line := <-log; !strings.Contains(line, "lock on `rheo_lag`") {
 		t.Errorf("the log has %s", line)
 	}

@@ -22,6 +22,9 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
+// patience is how long a test waits for something that always happens.
+const patience = 3 * time.Minute
+
 func TestMain(m *testing.M) {
 	_ = mysql.SetLogger(&mysql.NopLogger{}) // it would print each connection that a test cuts
 	goleak.VerifyTestMain(testservers.Main(m))
@@ -197,7 +200,7 @@ func (p *process) readLog() []rheo.Event {
 // waitForStatement waits until the server runs a statement with this text in the database, and returns the whole statement.
 func (p *process) waitForStatement(text, except string) (statement string) {
 	p.tb.Helper()
-	await.Until(p.tb, "the server runs "+text, func() bool {
+	await.Within(p.tb, patience, "the server runs "+text, func() bool {
 		statement = queryValue[string](p.tb, p.db, "SELECT COALESCE(MAX(info), '') FROM information_schema.processlist "+
 			"WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info LIKE '%"+text+"%'")
 		return statement != "" && statement != except

@@ -57,7 +57,7 @@ func outlastWaitTimeout(t *testing.T, db *sql.DB, tx *sql.Tx) {
 	var id int64
 	noError(t, tx.QueryRowContext(t.Context(), "SELECT CONNECTION_ID()").Scan(&id))
 	execSQL(t, tx, "SET SESSION wait_timeout = 1")
-	await.Until(t, "the server closes the connection", func() bool {
+	await.Within(t, patience, "the server closes the connection", func() bool {
 		return queryValue[int](t, db, fmt.Sprint("SELECT count(*) FROM information_schema.processlist WHERE id = ", id)) == 0
 	})
 }

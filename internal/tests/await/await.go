@@ -13,13 +13,18 @@ const patience = 5 * time.Minute
 // is waiting for.
 func Until(tb testing.TB, description string, isTrue func() bool) {
 	tb.Helper()
-	if !Poll(patience, isTrue) {
-		tb.Fatalf("gave up waiting: %s", description)
+	Within(tb, patience, description, isTrue)
+}
+
+// Within is like [Until], for a test that has a limit of its own.
+func Within(tb testing.TB, limit time.Duration, description string, isTrue func() bool) {
+	tb.Helper()
+	if !Poll(limit, isTrue) {
+		tb.Fatalf("gave up waiting after %v: %s", limit, description)
 	}
 }
 
-// Poll reports whether isTrue has returned true within the limit. Use it instead of [Until] if the test has a limit of
-// its own, or more to say about a failure.
+// Poll reports whether isTrue has returned true within the limit. Use it if the test has more to say about a failure.
 func Poll(limit time.Duration, isTrue func() bool) bool {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

@@ -87,7 +87,7 @@ func redriveAfterAlert(b *tab, s *shop, labels *rheo.Group) {
 	b.checkPage("try")
 	b.click("Redrive the other 499")
 	b.see("499 events will be delivered again", "12 dead letters, 1 reason")
-	await.Until(b.T, "the labels", func() bool { return s.readInfo(labels).Unfinished == 0 })
+	await.Within(b.T, patience, "the labels", func() bool { return s.readInfo(labels).Unfinished == 0 })
 	if dead := s.readInfo(labels).DeadLetters; dead != 12 || b.clicks > 5 {
 		b.Errorf("after %d clicks, %d dead letters are left", b.clicks, dead)
 	}
@@ -127,7 +127,7 @@ func TestKeyboard(t *testing.T) {
 	s.pauseNewsletter()
 	tabTo := func(element string) {
 		b.waitFor(element)
-		await.Until(t, "the focus on "+element, func() bool {
+		await.Within(t, patience, "the focus on "+element, func() bool {
 			if b.isTrue("document.activeElement == " + element) {
 				return true
 			}

@@ -56,7 +56,7 @@ func TestLongNight(t *testing.T) {
 		}
 		return rheo.Reject(fmt.Errorf("charge %s: status %d", d.ID, []int{401, 404, 429, 500}[d.Sequence/500%4]))
 	})
-	await.Until(t, "the dead letters", func() bool { return s.readInfo(billing).DeadLetters == int64(letters) })
+	await.Within(t, patience, "the dead letters", func() bool { return s.readInfo(billing).DeadLetters == int64(letters) })
 	s.isFixed.Store(true)
 
 	b := newTab(t, s.url, lightDesktop)
@@ -79,7 +79,7 @@ func TestLongNight(t *testing.T) {
 	b.click("Redrive 50 events")
 	b.see("No dead letter matches")
 
-	await.Until(t, "the customer's events", func() bool { return s.readInfo(billing).Unfinished == 0 })
+	await.Within(t, patience, "the customer's events", func() bool { return s.readInfo(billing).Unfinished == 0 })
 	left, err := rheo.Collect(billing.DeadLetters(t.Context(), rheo.Filter{Keys: []string{customer}}))
 	must(t, err)
 	if dead := s.readInfo(billing).DeadLetters; int(dead) != letters-62 || len(left) > 0 {

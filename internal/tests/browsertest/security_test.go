@@ -31,7 +31,7 @@ func TestOtherSite(t *testing.T) {
 	rename := strings.NewReplacer("127.0.0.1", "evil.example").Replace
 	for _, site := range []string{evil.URL, rename(evil.URL)} {
 		b.do(chromedp.Navigate(site))
-		await.Until(t, "the refusal of the frame", func() bool { return strings.Contains(fmt.Sprint(b.takeFaults()), "frame-ancestors") })
+		await.Within(t, patience, "the refusal of the frame", func() bool { return strings.Contains(fmt.Sprint(b.takeFaults()), "frame-ancestors") })
 		if evaluate[bool](b, fmt.Sprintf(`fetch(%q).then(() => true, () => false)`, s.url)) {
 			t.Errorf("%s can read the overview", site)
 		}
@@ -93,7 +93,7 @@ func TestHostileText(t *testing.T) {
 	}
 	// It goes outside of main, where no update of the page removes it.
 	evaluate[bool](b, `document.body.insertAdjacentHTML("beforeend", "<img src=//evil.example onerror='window.hasRun = true'>"); true`)
-	await.Until(t, "the refusal of the script", func() bool { return strings.Contains(fmt.Sprint(b.takeFaults()), "script-src") })
+	await.Within(t, patience, "the refusal of the script", func() bool { return strings.Contains(fmt.Sprint(b.takeFaults()), "script-src") })
 	if findings := fmt.Sprint(b.runAxe()); !strings.Contains(findings, "image-alt") || b.isTrue("window.hasRun") {
 		t.Errorf("the script has run, or axe-core has missed an image without a text: %s", findings)
 	}

@@ -152,7 +152,7 @@ func (s *shop) startShipments() *rheo.Group {
 		}
 		return nil
 	})
-	await.Until(s.T, "the dead letters", func() bool { return s.readInfo(labels).DeadLetters == 512 })
+	await.Within(s.T, patience, "the dead letters", func() bool { return s.readInfo(labels).DeadLetters == 512 })
 	return labels
 }
 

@@ -134,7 +134,7 @@ func (b *tab) isTrue(condition string) bool {
 
 func (b *tab) waitFor(condition string) {
 	b.Helper()
-	await.Until(b.T, condition, func() bool { return b.isTrue(condition) })
+	await.Within(b.T, patience, condition, func() bool { return b.isTrue(condition) })
 }
 
 func (b *tab) see(texts ...string) {
@@ -153,7 +153,7 @@ func findControl(text string) string {
 func (b *tab) pointAt(element string) (x, y float64) {
 	b.Helper()
 	b.waitFor(element)
-	await.Until(b.T, "the mouse on "+element, func() bool {
+	await.Within(b.T, patience, "the mouse on "+element, func() bool {
 		at := evaluate[[]float64](b, `{ const e = `+element+`; e.scrollIntoView({block: "nearest"});
 			const box = e.getBoundingClientRect(); [box.x + box.width / 2, box.y + box.height / 2] }`)
 		x, y = at[0], at[1]

@@ -147,7 +147,7 @@ func keepTwinsBusy(s *shop) {
 			}
 		})
 	}
-	await.Until(s.t, "the streams are busy", func() bool { return published.Load() > 30*int64(1+len(s.twins)) })
+	await.Within(s.t, patience, "the streams are busy", func() bool { return published.Load() > 30*int64(1+len(s.twins)) })
 }
 
 // breakProcess gives a head start to a process whose calls all fail.
@@ -158,7 +158,7 @@ func breakProcess(s *shop) {
 		failures.Add(1)
 		return errors.New("no route to the card service")
 	})
-	await.Until(s.t, "the process has failed repeatedly", func() bool { return failures.Load() >= 5 })
+	await.Within(s.t, patience, "the process has failed repeatedly", func() bool { return failures.Load() >= 5 })
 	s.serveBilling(s.invoices.handle)
 }
 
@@ -189,7 +189,7 @@ func (s *shop) startTrouble(keys, eventsPerKey int, handle rheo.Handler) {
 		calls.Add(1)
 		return handle(ctx, d)
 	})
-	await.Until(s.t, "the handlers have started", func() bool { return calls.Load() >= int64(keys) })
+	await.Within(s.t, patience, "the handlers have started", func() bool { return calls.Load() >= int64(keys) })
 }
 
 func hangAfterAppend(s *shop) {
@@ -221,7 +221,7 @@ func (s *shop) abandonAck(beforeFailing func()) {
 		beforeFailing()
 		return errors.New("connection reset by peer")
 	})
-	await.Until(s.t, "the lease is over", func() bool { return expiresAt.Load() != nil && time.Now().After(*expiresAt.Load()) })
+	await.Within(s.t, patience, "the lease is over", func() bool { return expiresAt.Load() != nil && time.Now().After(*expiresAt.Load()) })
 }
 
 // delayRepair keeps replaying an event whose transaction hangs. On MySQL, the first replay waits for that transaction.
@@ -235,7 +235,7 @@ func delayRepair(s *shop) {
 			hasReplayed.Store(true)
 		}
 	})
-	await.Until(s.t, "the replay is done or waiting for a lock", func() bool {
+	await.Within(s.t, patience, "the replay is done or waiting for a lock", func() bool {
 		var engine, name, status string
 		if operator.kind == mysqlStore {
 			noError(s.t, operator.db.QueryRow("SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status))

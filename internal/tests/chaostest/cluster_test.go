@@ -62,7 +62,7 @@ func newRedisCluster(t *testing.T) site {
 			// A campaign allows no loss, so the replica gets everything first. The failover of a single server has one that is behind.
 			master("CLIENT PAUSE 600000 WRITE")
 			offset := readField(master("INFO replication"), "master_repl_offset")
-			await.Until(t, "the replica has caught up", func() bool { return readField(replica("INFO replication"), "master_repl_offset") >= offset })
+			await.Within(t, patience, "the replica has caught up", func() bool { return readField(replica("INFO replication"), "master_repl_offset") >= offset })
 			nodes.Masters[0].Kill(t)
 			t.Log("a master is killed")
 		},

@@ -135,7 +135,7 @@ func playFailover(t *testing.T, kind string) {
 		t.Helper()
 		for want := h.countConfirmed() + more; h.countConfirmed() < want; {
 			before := h.countConfirmed()
-			await.Until(t, "another event is confirmed", func() bool { return h.countConfirmed() > before })
+			await.Within(t, patience, "another event is confirmed", func() bool { return h.countConfirmed() > before })
 		}
 	}
 	waitForEvents(200)
@@ -170,7 +170,7 @@ func playFailover(t *testing.T, kind string) {
 func waitUntilFinished(t *testing.T, group *rheo.Group) {
 	t.Helper()
 	for left := int64(math.MaxInt64); left > 0; {
-		await.Until(t, fmt.Sprintf("%s has fewer than %d events left", group.Name(), left), func() bool {
+		await.Within(t, patience, fmt.Sprintf("%s has fewer than %d events left", group.Name(), left), func() bool {
 			info, err := group.Info(t.Context())
 			if err != nil || info.Unfinished >= left {
 				return false

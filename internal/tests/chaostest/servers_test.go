@@ -74,7 +74,7 @@ func startPostgres(t *testing.T) *primary {
 				address: standby.Address(), promote: func() { runPsql(t, standby, "postgres", "SELECT pg_promote()") },
 				catchUp: func() {
 					hasAll := fmt.Sprintf("SELECT pg_last_wal_replay_lsn() >= '%s'", runPsql(t, server, "postgres", "SELECT pg_current_wal_lsn()"))
-					await.Until(t, "the standby has caught up", func() bool { return runPsql(t, standby, "postgres", hasAll) == "t" })
+					await.Within(t, patience, "the standby has caught up", func() bool { return runPsql(t, standby, "postgres", hasAll) == "t" })
 				},
 			}
 		},
@@ -110,7 +110,7 @@ func startMariaDB(t *testing.T) *primary {
 				address: second.Address(), promote: func() { runMySQL(t, second, "STOP SLAVE") },
 				catchUp: func() {
 					hasAll := fmt.Sprintf("SELECT MASTER_GTID_WAIT('%s', 1)", runMySQL(t, server, "SELECT @@gtid_binlog_pos"))
-					await.Until(t, "the replica has caught up", func() bool { return runMySQL(t, second, hasAll) == "0" })
+					await.Within(t, patience, "the replica has caught up", func() bool { return runMySQL(t, second, hasAll) == "0" })
 				},
 			}
 		},
@@ -163,7 +163,7 @@ func startRedis(t *testing.T) *primary {
 				address: second.Address(), promote: func() { secondAdmin("REPLICAOF NO ONE") },
 				catchUp: func() {
 					mark := admin("INCR mark")
-					await.Until(t, "the replica has caught up", func() bool { return secondAdmin("MGET mark") == "["+mark+"]" })
+					await.Within(t, patience, "the replica has caught up", func() bool { return secondAdmin("MGET mark") == "["+mark+"]" })
 				},
 			}
 		},
@@ -202,7 +202,7 @@ func mongoSteps(t *testing.T, admin func(string) (bson.Raw, error), commands ...
 // electMongo makes the member the primary.
 func electMongo(t *testing.T, admin func(string) (bson.Raw, error)) {
 	t.Helper()
-	await.Until(t, "the member is the primary", func() bool {
+	await.Within(t, patience, "the member is the primary", func() bool {
 		_, _ = admin(`{"replSetStepUp": 1}`) // it fails until the member can win
 		hello, err := admin(`{"hello": 1}`)
 		return err == nil && hello.Lookup("isWritablePrimary").Boolean()

@@ -96,7 +96,7 @@ func (s *shop) deliverEvent(stream *rheo.Stream) {
 // would count for the calls that are measured meanwhile.
 func (s *shop) awaitFirstTrim() {
 	s.t.Helper()
-	await.Until(s.t, "retention has looked at the orders", func() bool { return len(s.client.TrimBacklog()) > 0 })
+	await.Within(s.t, 2*time.Minute, "retention has looked at the orders", func() bool { return len(s.client.TrimBacklog()) > 0 })
 }
 
 // measureReceive returns the cost of receiving and finishing one new event. Billing must have no other event.

@@ -153,7 +153,7 @@ func TestHandlersLeaveOneConnectionFree(t *testing.T) {
 				runUntilCleanup(t, rheo.NewConsumer(group, handler, &rheo.ConsumerOptions{Concurrency: 4}))
 			}
 			advice := fmt.Sprintf("pool_size=%d needed_size=16 setting=%s", smallPoolSize, pool.setting)
-			await.Until(t, "the log has "+advice, func() bool { return log.has(advice) && begun.Load() >= smallPoolSize-1 })
+			await.Within(t, time.Minute, "the log has "+advice, func() bool { return log.has(advice) && begun.Load() >= smallPoolSize-1 })
 			if n := begun.Load(); n != smallPoolSize-1 {
 				t.Fatalf("%d handlers have a connection of %d", n, smallPoolSize)
 			}
@@ -197,12 +197,12 @@ func TestTimeoutNamesTheFullPool(t *testing.T) {
 
 			consumer := rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error { return nil }, nil)
 			runUntilCleanup(t, consumer)
-			await.Until(t, "Health names the pool", func() bool { return strings.Contains(fmt.Sprint(consumer.Health().Err), want) })
-			await.Until(t, "the log names the pool", func() bool { return log.has("the pool has no free connection") && log.has(want) })
+			await.Within(t, time.Minute, "Health names the pool", func() bool { return strings.Contains(fmt.Sprint(consumer.Health().Err), want) })
+			await.Within(t, time.Minute, "the log names the pool", func() bool { return log.has("the pool has no free connection") && log.has(want) })
 			for _, giveBack := range borrowed {
 				giveBack()
 			}
-			await.Until(t, "the consumer is healthy", func() bool { return consumer.Health().Err == nil })
+			await.Within(t, time.Minute, "the consumer is healthy", func() bool { return consumer.Health().Err == nil })
 		})
 	}
 }

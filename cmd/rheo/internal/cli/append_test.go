@@ -146,7 +146,7 @@ func TestBatchWait(t *testing.T) {
 		if _, err := io.WriteString(writer, "1\n"); err != nil {
 			t.Fatal(err)
 		}
-		await.Until(t, "the event is in the stream", func() bool {
+		await.Within(t, patience, "the event is in the stream", func() bool {
 			info, err := stream.Info(t.Context())
 			return err == nil && info.Events == n+1
 		})

@@ -23,7 +23,7 @@ func TestSecondInterrupt(t *testing.T) {
 	if _, code := p.rest(); code != exitFailed {
 		t.Errorf("exit %d\n%s", code, &p.stderr)
 	}
-	await.Until(t, "the command has ended", func() bool { return gone(pid) })
+	await.Within(t, patience, "the command has ended", func() bool { return gone(pid) })
 	if found := events(t, s.ok("consume", "n", "g", "--limit", "1")); len(found) != 1 {
 		t.Errorf("%+v", found)
 	}
@@ -40,5 +40,5 @@ func TestKilledWithCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = p.Wait()
-	await.Until(t, "the command has ended", func() bool { return gone(pid) })
+	await.Within(t, patience, "the command has ended", func() bool { return gone(pid) })
 }

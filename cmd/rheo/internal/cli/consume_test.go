@@ -190,7 +190,7 @@ func TestExecLeavesNothing(t *testing.T) {
 	s := newShell(t)
 	s.createOne(t)
 	out := s.ok("consume", "n", "g", "--limit", "1", "--exec", "sleep 600 & echo $!")
-	await.Until(t, "the command's own child has ended", func() bool { return gone(strings.TrimSpace(out)) })
+	await.Within(t, patience, "the command's own child has ended", func() bool { return gone(strings.TrimSpace(out)) })
 }
 
 func gone(pid string) bool {

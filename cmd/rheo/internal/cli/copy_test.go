@@ -64,7 +64,7 @@ func TestCopyFollows(t *testing.T) {
 	s.refused(exitFailed, "the source itself", "copy", "n", "--to", s.store)
 	follower := s.start("copy", "n", "--as", "m", "--follow")
 	s.ok("append", "n")
-	await.Until(t, "both events are copied", func() bool { return strings.Count(s.run("query", "m", "--json").stdout, "\n") == 2 })
+	await.Within(t, patience, "both events are copied", func() bool { return strings.Count(s.run("query", "m", "--json").stdout, "\n") == 2 })
 	if err := follower.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}

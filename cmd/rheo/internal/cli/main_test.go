@@ -19,6 +19,9 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/demo"
 )
 
+// patience is how long a test waits for something that always happens.
+const patience = 20 * time.Second
+
 // asCommand makes the test program behave like the command. Processes that the tests and the command start inherit it.
 const asCommand = "RHEO_TEST_AS_COMMAND"
 

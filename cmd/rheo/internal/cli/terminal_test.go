@@ -151,7 +151,7 @@ func TestWatchShowsChanges(t *testing.T) {
 	p := s.start("lag", "--watch", "--interval", "20ms", "--json")
 	contains(t, p.line(), `"unfinished":1`)
 	s.ok("append", "n")
-	await.Until(t, "the new event is counted", func() bool { return strings.Contains(p.line(), `"unfinished":2`) })
+	await.Within(t, patience, "the new event is counted", func() bool { return strings.Contains(p.line(), `"unfinished":2`) })
 	if err := p.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}

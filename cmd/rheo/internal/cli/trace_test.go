@@ -89,7 +89,7 @@ func TestGroupInfoListsIdleProcesses(t *testing.T) {
 		exited <- Run(ctx, s.args([]string{"consume", "n", "g", "--exec", "true", "--concurrency", "17"}), strings.NewReader(""), io.Discard, io.Discard)
 	}()
 	row := regexp.MustCompile(`consumers:\nPROCESS .*\n(\S+ +){4}17 +\d+s ago\n`)
-	await.Until(t, "the process is listed", func() bool { return row.MatchString(s.ok("group", "info", "n", "g")) })
+	await.Within(t, patience, "the process is listed", func() bool { return row.MatchString(s.ok("group", "info", "n", "g")) })
 	stop()
 	<-exited
 }
