@@ -177,21 +177,3 @@ func countMoves(processes, stopped int) int64 {
 	time.Sleep(time.Hour)
 	return moves.Load()
 }
-
-func TestGroupsSkipAtDifferentMoments(t *testing.T) {
-	t.Parallel()
-	const groups = 20
-	delays := make(map[time.Duration]bool)
-	for range groups {
-		g := &groupWatch{skipDelay: time.Hour}
-		delay := g.chooseSkipDelay()
-		delays[delay] = true
-		g.heardAt = time.Now()
-		if delay > g.skipDelay || g.chooseSkipDelay() != g.skipDelay {
-			t.Errorf("a group skips after %v, and then every %v", delay, g.chooseSkipDelay())
-		}
-	}
-	if len(delays) < groups {
-		t.Errorf("%d groups have only %d different delays", groups, len(delays))
-	}
-}

@@ -2,7 +2,6 @@ package pgstore
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -23,15 +22,15 @@ type groupWatch struct {
 	watchers  int
 	consumers storekit.Hub
 	member    *rotation.Member
-	skipDelay time.Duration // how long to wait before skipping events of other types
 
-	mu      sync.Mutex
-	types   []string  // the stored filter's types as of the last fetch; nil means all
-	heardAt time.Time // when a notice last announced new events
+	mu    sync.Mutex
+	types []string // the stored filter's types as of the last fetch; nil means all
+	skips skipSchedule
 }
 
 func (p *pgStore) newGroupWatch(stream, name string) *groupWatch {
-	g := &groupWatch{name: name, skipDelay: min(cmp.Or(p.options.PollInterval, rotation.MaxDelay), rotation.MaxDelay)}
+	interval := min(cmp.Or(p.options.PollInterval, rotation.MaxDelay), rotation.MaxDelay)
+	g := &groupWatch{name: name, skips: newSkipSchedule(interval)}
 	g.member = p.joinRotation(stream, name, g.consumers.Wake)
 	return g
 }
@@ -46,10 +45,11 @@ func (g *groupWatch) hear(n *notice) {
 	if n.WakesAll {
 		g.consumers.Wake()
 	}
-	skipDelay := g.chooseSkipDelay()
+	var skipDelay time.Duration
 	if n.hasNewEvents() {
 		g.mu.Lock()
-		g.heardAt = time.Now()
+		g.skips.noteNewEvents(time.Now())
+		skipDelay = g.skips.chooseDelay()
 		g.mu.Unlock()
 	}
 	wanted := g.countWanted(n) + n.Due[g.name]
@@ -58,15 +58,6 @@ func (g *groupWatch) hear(n *notice) {
 	} else if n.hasNewEvents() {
 		g.member.CallLater(skipDelay)
 	}
-}
-
-// chooseSkipDelay returns a random, shorter delay when a stream becomes busy. Its groups would otherwise all skip at the
-// same moment for as long as it stays busy, and hold up the group that wants the events.
-func (g *groupWatch) chooseSkipDelay() time.Duration {
-	if g.isServed() {
-		return g.skipDelay
-	}
-	return rand.N(max(g.skipDelay, 1))
 }
 
 // skipOtherTypes makes the groups skip their unwanted events immediately, because a caller is waiting for them to catch
@@ -85,7 +76,7 @@ func (p *pgStore) skipOtherTypes(groups []rheo.GroupInfo) {
 func (g *groupWatch) isServed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Since(g.heardAt) < g.skipDelay
+	return g.skips.hasRecentNotice(time.Now())
 }
 
 // useTypes records the filter's types. If they have changed, it wakes the consumers, because a notice may have been
