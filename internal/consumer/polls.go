@@ -24,21 +24,20 @@ func (r *Run) subscribe() *selective.Subscription {
 	return r.Client.streams.Subscribe(r.Name.Stream, r.Group, r.wakeups.plans)
 }
 
+// TakeReadCounts returns how often the client has read each stream for its selective groups since the last call.
+func (c *Client) TakeReadCounts() map[string]int { return c.streams.TakeReadCounts() }
+
 // NeedsPoll reports whether the client's poll should include this run.
 func (r *Run) NeedsPoll() bool { return r.wakeups.isIdle.Load() }
 
 // Polled receives the result of the client's poll, and wakes the fetch loop if events are due.
 func (r *Run) Polled(ctx context.Context, isDue bool, err error) {
 	r.recordPoll(ctx, err)
-	if err != nil || isDue { // after an error, a fetch may still work, or reveal that the error is fatal
-		r.WakeForEvents()
-	}
-}
-
-// WakeForEvents wakes the fetch loop because of a poll, unless the run is leaving a retry to its peers.
-func (r *Run) WakeForEvents() {
 	now := time.Now()
-	if !r.failures.delayPoll(now).After(now) {
+	if r.failures.delayPoll(now).After(now) {
+		return
+	}
+	if err != nil || isDue { // after an error, a fetch may still work, or reveal that the error is fatal
 		timing.TrySend(r.wakeups.events)
 	}
 }

@@ -53,6 +53,8 @@ type Store interface {
 type Client interface {
 	// ListRuns returns the current runs, in a slice that the caller may modify.
 	ListRuns() []*consumer.Run
+	// TakeReadCounts returns how often package selective has read each stream since the last call.
+	TakeReadCounts() map[string]int
 	// HasOutage reports whether a run has logged a store outage that has not ended yet.
 	HasOutage() bool
 	// DescribeStreams describes the named streams, omitting any that were deleted. With no names, it describes all

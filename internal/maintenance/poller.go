@@ -1,7 +1,6 @@
 package maintenance
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -14,7 +13,7 @@ import (
 
 // poller polls for all of a client's idle groups with a single store call. Notifications normally make consumers fetch
 // immediately, and polling finds the remaining work: a retry that is due, another process's expired lease, or an event
-// whose notification was lost or ignored.
+// whose notification was lost or ignored. Only the groups of busy streams get separate calls (poller_schedule.go).
 //
 // With a stream per tenant, even that single call would read thousands of rows per second. As long as notifications are
 // working, the poller therefore skips quiet groups. A group is quiet if it has no unfinished events and its stream has
@@ -24,7 +23,7 @@ import (
 type poller struct {
 	config   *Config
 	callTime timing.CallTime
-	due      map[store.GroupName]dueGroup // at the last poll
+	schedule pollSchedule
 
 	hasNotifications bool // whether notifications were working at the last poll
 	streams          map[string]*polledStream
@@ -60,45 +59,40 @@ const (
 func pollIdleGroups(ctx context.Context, c *Config) {
 	p := &poller{config: c, streams: make(map[string]*polledStream)}
 	defer p.watchStreams(nil)
-	tick := time.NewTicker(consumer.PollInterval(c.Store))
-	defer tick.Stop()
+	p.schedule.sharedAt = time.Now().Add(consumer.PollInterval(c.Store))
 	for {
-		select {
-		case <-ctx.Done():
+		timing.WaitUnlessEnded(time.Until(p.schedule.findNext()), ctx.Done())
+		if ctx.Err() != nil {
 			return
-		case <-tick.C:
 		}
-		// The interval may depend on whether the store's notifications are currently working.
-		tick.Reset(consumer.PollInterval(c.Store))
 		p.poll(ctx)
 	}
 }
 
+// poll makes one call for the idle groups whose time has come, and wakes those that are due.
 func (p *poller) poll(ctx context.Context) {
-	waiting := slices.DeleteFunc(p.config.Client.ListRuns(), func(r *consumer.Run) bool {
-		return !r.NeedsPoll() && p.due[r.Name].delay == 0 // a delayed run may still be in its last fetch
-	})
+	// The interval may depend on whether the store's notifications are currently working.
+	interval := consumer.PollInterval(p.config.Store)
+	now := time.Now()
+	runs := p.config.Client.ListRuns()
+	groups := p.schedule.takeTurns(interval, now)
+	findDue := p.config.Store.FindDue
+	if !now.Before(p.schedule.sharedAt) {
+		shared := p.schedule.takeShared(GroupsOf(runs), p.config.Client.TakeReadCounts(), interval, now)
+		groups = append(groups, shared...)
+		findDue = p.findDue // only the shared poll has quiet groups to leave out
+	}
+	isPolled := setOf(groups)
+	waiting := slices.DeleteFunc(runs, func(r *consumer.Run) bool { return !isPolled[r.Name] || !r.NeedsPoll() })
 	if len(waiting) == 0 {
-		p.due = nil
 		return
 	}
-	began := time.Now()
 	limited, end := p.callTime.WithTimeout(ctx, timing.MaxCallTime)
-	due, err := p.findDue(limited, GroupsOf(waiting))
+	due, err := findDue(limited, GroupsOf(waiting))
 	end()
-	p.due = spreadWakeUps(due, p.due, consumer.PollInterval(p.config.Store))
-	var delayed []*consumer.Run
+	isDue := setOf(due)
 	for _, r := range waiting {
-		g, isDue := p.due[r.Name]
-		r.Polled(ctx, isDue && g.wakesAtOnce, err)
-		if g.delay > 0 {
-			delayed = append(delayed, r)
-		}
-	}
-	slices.SortFunc(delayed, func(a, b *consumer.Run) int { return cmp.Compare(p.due[a.Name].delay, p.due[b.Name].delay) })
-	for _, r := range delayed {
-		timing.WaitUnlessEnded(p.due[r.Name].delay-time.Since(began), ctx.Done())
-		r.WakeForEvents()
+		r.Polled(ctx, isDue[r.Name], err)
 	}
 }
 

@@ -36,6 +36,7 @@ type stream struct {
 	subscriptions int
 	filters       map[*Subscription][]store.Predicate // of the subscriptions that use the reader
 	stopReader    func()                              // nil while there are no filters
+	reads         int                                 // since the last TakeReadCounts
 }
 
 // Subscription tells one fetch loop whether a notification is worth a fetch. Only that loop may call its methods. A nil
@@ -64,6 +65,20 @@ func (all *Streams) Subscribe(name string, log Log, wake chan<- struct{}) *Subsc
 	}
 	all.byName[name].subscriptions++
 	return &Subscription{streams: all, stream: all.byName[name], name: name, log: log, wake: wake}
+}
+
+// TakeReadCounts returns how often each stream has been read since the last call.
+func (all *Streams) TakeReadCounts() map[string]int {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	counts := make(map[string]int)
+	for name, s := range all.byName {
+		if s.reads > 0 {
+			counts[name] = s.reads
+			s.reads = 0
+		}
+	}
+	return counts
 }
 
 // Close ends the subscription.
@@ -152,6 +167,7 @@ func (s *Subscription) leaveReader() {
 // wakeMatching is the reader's callback. It wakes every subscription of the stream whose filter matches.
 func (s *Subscription) wakeMatching(matches Matcher) {
 	s.streams.mu.Lock()
+	s.stream.reads++
 	filters := maps.Clone(s.stream.filters)
 	s.streams.mu.Unlock()
 	for other, filter := range filters {

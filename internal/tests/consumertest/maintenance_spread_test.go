@@ -4,15 +4,17 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store"
 )
 
-func TestIdleGroupsSkipOneAfterAnother(t *testing.T) {
+func TestIdleGroupsSkipInTurns(t *testing.T) {
 	t.Parallel()
 	const groups = 19
 	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
@@ -29,17 +31,85 @@ func TestIdleGroupsSkipOneAfterAnother(t *testing.T) {
 		if len(fetches) < groups || len(fetches) > 3*groups {
 			t.Errorf("%d fetches in two seconds, want one per group and second", len(fetches))
 		}
-		for i := 1; i < len(fetches); i++ {
-			gap := fetches[i].At.Sub(fetches[i-1].At)
-			if gap < 30*time.Millisecond {
-				t.Fatalf("two groups fetch only %v apart", gap)
+		for i := 2; i < len(fetches); i++ {
+			gap := fetches[i].At.Sub(fetches[i-2].At)
+			if gap < 100*time.Millisecond {
+				t.Fatalf("three groups fetch within %v", gap)
 			}
+		}
+
+		b.pass(3500 * time.Millisecond)
+		b.store.Forget()
+		b.pass(10 * time.Second)
+		polls := len(b.store.Calls(faultstore.FindDue))
+		if polls > 10 {
+			t.Errorf("%d polls in ten quiet seconds, want at most one per second", polls)
 		}
 	})
 }
 
-// Only polls find these events, as they do a peer's retry or expired lease. Busy periods come and go, so that the
-// groups keep gaining and losing their delays.
+// Three processes that poll a third of a second apart find an expired lease within that time, however busy the stream is.
+func TestSpreadDelaysNoExpiredLease(t *testing.T) {
+	t.Parallel()
+	for _, perSecond := range []int{3, 50} {
+		withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
+			random := rand.New(rand.NewPCG(tier.Seed(t), 0))
+			names := numbered("type", 6)
+			expiries := b.abandonLeases(names, random)
+			var handled atomic.Int64
+			checkWait := func(_ context.Context, d *rheo.Delivery) error {
+				handled.Add(1)
+				wait := time.Since(expiries[d.ID])
+				if wait > 350*time.Millisecond {
+					t.Errorf("at %d events per second, an expired lease is found after %v", perSecond, wait)
+				}
+				return nil
+			}
+			var runs []*running
+			for range 3 {
+				stream := b.newClient(nil).Stream("stream")
+				for _, name := range names {
+					runs = append(runs, b.run(rheo.NewConsumer(stream.Group(name), checkWait, nil)))
+				}
+				b.pass(time.Second / 3)
+			}
+			defer stopAll(runs)
+
+			gap := time.Second / time.Duration(perSecond)
+			for end := time.Now().Add(time.Minute); time.Now().Before(end); {
+				b.pass(gap/2 + time.Duration(random.Int64N(int64(gap))))
+				b.appendLive(1, "frequent")
+			}
+			if int(handled.Load()) != len(expiries) {
+				t.Errorf("%d of %d events were handled", handled.Load(), len(expiries))
+			}
+		})
+	}
+}
+
+// abandonLeases creates a group for each type, with leases that expire within a minute. It returns when each event's
+// lease expires.
+func (b *testbed) abandonLeases(types []string, random *rand.Rand) map[string]time.Time {
+	b.t.Helper()
+	expiries := make(map[string]time.Time)
+	for _, name := range types {
+		_, err := b.direct.Stream().EnsureGroup(b.t.Context(), name, &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{name}}})
+		b.must(err)
+		for i := range 9 {
+			event := b.appendLive(1, name)
+			duration := time.Duration(10+5*i)*time.Second + time.Duration(random.Int64N(int64(4*time.Second)))
+			request := store.FetchRequest{
+				Stream: "stream", Group: name, Consumer: event.ID, Max: 1, LeaseDuration: duration, StoredFilter: true,
+			}
+			_, _, err := b.inner.Fetch(b.t.Context(), request)
+			b.must(err)
+			expiries[event.ID] = time.Now().Add(duration)
+		}
+	}
+	return expiries
+}
+
+// Without notifications, only polls find new events. They must do so within an interval while busy periods come and go.
 func TestSpreadDelaysNoWork(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(tier.Seed(t), 0))
