@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/rheo-go/rheo v0.0.0-20270103132500-9e51d1a93c43
+	github.com/rheo-go/rheo v0.0.0-20270103161717-1119591947d7
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.62.0
 )
