@@ -13,7 +13,7 @@ import (
 
 // poller polls for all of a client's idle groups with a single store call. Notifications normally make consumers fetch
 // immediately, and polling finds the remaining work: a retry that is due, another process's expired lease, or an event
-// whose notification was lost or ignored. Only the groups of busy streams get separate calls (poller_schedule.go).
+// whose notification was lost or ignored. The groups of a busy stream are woken in turns instead (poller_schedule.go).
 //
 // With a stream per tenant, even that single call would read thousands of rows per second. As long as notifications are
 // working, the poller therefore skips quiet groups. A group is quiet if it has no unfinished events and its stream has
@@ -59,36 +59,37 @@ const (
 func pollIdleGroups(ctx context.Context, c *Config) {
 	p := &poller{config: c, streams: make(map[string]*polledStream)}
 	defer p.watchStreams(nil)
-	p.schedule.sharedAt = time.Now().Add(consumer.PollInterval(c.Store))
+	p.schedule.pollAt = time.Now().Add(consumer.PollInterval(c.Store))
 	for {
 		timing.WaitUnlessEnded(time.Until(p.schedule.findNext()), ctx.Done())
 		if ctx.Err() != nil {
 			return
 		}
-		p.poll(ctx)
+		// The interval may depend on whether the store's notifications are currently working.
+		interval := consumer.PollInterval(c.Store)
+		now := time.Now()
+		for _, r := range p.listWaiting(p.schedule.takeTurns(interval, now)) {
+			r.Polled(ctx, true, nil) // the fetch stands in for the poll, and reports its own errors
+		}
+		if !now.Before(p.schedule.pollAt) {
+			groups := p.schedule.takePoll(GroupsOf(c.Client.ListRuns()), c.Client.TakeReadCounts(), interval, now)
+			p.poll(ctx, p.listWaiting(groups))
+		}
 	}
 }
 
-// poll makes one call for the idle groups whose time has come, and wakes those that are due.
-func (p *poller) poll(ctx context.Context) {
-	// The interval may depend on whether the store's notifications are currently working.
-	interval := consumer.PollInterval(p.config.Store)
-	now := time.Now()
-	runs := p.config.Client.ListRuns()
-	groups := p.schedule.takeTurns(interval, now)
-	findDue := p.config.Store.FindDue
-	if !now.Before(p.schedule.sharedAt) {
-		shared := p.schedule.takeShared(GroupsOf(runs), p.config.Client.TakeReadCounts(), interval, now)
-		groups = append(groups, shared...)
-		findDue = p.findDue // only the shared poll has quiet groups to leave out
-	}
-	isPolled := setOf(groups)
-	waiting := slices.DeleteFunc(runs, func(r *consumer.Run) bool { return !isPolled[r.Name] || !r.NeedsPoll() })
+// listWaiting returns the idle runs of these groups.
+func (p *poller) listWaiting(groups []store.GroupName) []*consumer.Run {
+	isListed := setOf(groups)
+	return slices.DeleteFunc(p.config.Client.ListRuns(), func(r *consumer.Run) bool { return !isListed[r.Name] || !r.NeedsPoll() })
+}
+
+func (p *poller) poll(ctx context.Context, waiting []*consumer.Run) {
 	if len(waiting) == 0 {
 		return
 	}
 	limited, end := p.callTime.WithTimeout(ctx, timing.MaxCallTime)
-	due, err := findDue(limited, GroupsOf(waiting))
+	due, err := p.findDue(limited, GroupsOf(waiting))
 	end()
 	isDue := setOf(due)
 	for _, r := range waiting {

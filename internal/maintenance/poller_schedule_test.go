@@ -17,12 +17,12 @@ func TestEachGroupIsPolledInEveryInterval(t *testing.T) {
 	random := rand.New(rand.NewPCG(tier.Seed(t), 0))
 	now := time.Now()
 	interval := time.Second
-	s := pollSchedule{sharedAt: now.Add(interval)}
+	s := pollSchedule{pollAt: now.Add(interval)}
 	groups := make([]store.GroupName, 50)
 	deadlines := make(map[store.GroupName]time.Time)
 	for i := range groups {
 		groups[i] = store.GroupName{Stream: fmt.Sprint(i % 2), Group: fmt.Sprint(i)}
-		deadlines[groups[i]] = s.sharedAt
+		deadlines[groups[i]] = s.pollAt
 	}
 	for step := range 5000 {
 		next := s.findNext()
@@ -30,9 +30,9 @@ func TestEachGroupIsPolledInEveryInterval(t *testing.T) {
 			now = next
 		}
 		polled := s.takeTurns(interval, now)
-		if !now.Before(s.sharedAt) {
+		if !now.Before(s.pollAt) {
 			reads := map[string]int{"0": 5 * random.IntN(4), "1": 5 * random.IntN(4)}
-			polled = append(polled, s.takeShared(groups, reads, interval, now)...)
+			polled = append(polled, s.takePoll(groups, reads, interval, now)...)
 		}
 		isPolled := setOf(polled)
 		for g, deadline := range deadlines {
@@ -48,6 +48,18 @@ func TestEachGroupIsPolledInEveryInterval(t *testing.T) {
 			interval = time.Duration(1+random.IntN(3)) * time.Second
 		case 1:
 			now = now.Add(time.Duration(random.Int64N(int64(2 * interval))))
+		}
+	}
+}
+
+func TestShortBurstsGetNoTurns(t *testing.T) {
+	t.Parallel()
+	s := pollSchedule{pollAt: time.Now()}
+	groups := []store.GroupName{{Stream: "orders", Group: "billing"}}
+	for i, reads := range []int{50, 50, 0, 50, 50, 9, 50, 50} {
+		s.takePoll(groups, map[string]int{"orders": reads}, time.Second, s.pollAt)
+		if len(s.turns) > 0 {
+			t.Fatalf("the group has a turn after poll %d", i+1)
 		}
 	}
 }

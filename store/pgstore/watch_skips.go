@@ -12,8 +12,12 @@ import (
 // that wants the events. There, each group skips at its own point of the interval instead, such as 1.4, 2.4 and 3.4 s.
 // A random first delay isn't enough, because two groups that once wait for the same notice stay together afterwards.
 
-// busyNotices is how many notices in an interval make a stream busy.
-const busyNotices = 10
+// A stream is busy after busyIntervals in a row with at least busyNotices each. Short bursts don't count, because moving
+// to its own point of the interval can cost a group an extra fetch.
+const (
+	busyNotices   = 10
+	busyIntervals = 3
+)
 
 // skipSchedule decides when a group skips events of other types. It is not safe for concurrent use.
 type skipSchedule struct {
@@ -22,8 +26,8 @@ type skipSchedule struct {
 
 	heardAt    time.Time // when a notice last announced new events
 	countBegan time.Time
-	notices    int  // since countBegan
-	isBusy     bool // according to the previous count
+	notices    int // since countBegan
+	intervals  int // in a row with busyNotices, before countBegan
 }
 
 func newSkipSchedule(interval time.Duration) skipSchedule {
@@ -33,7 +37,11 @@ func newSkipSchedule(interval time.Duration) skipSchedule {
 // noteNewEvents counts a notice of new events.
 func (s *skipSchedule) noteNewEvents(now time.Time) {
 	if now.Sub(s.countBegan) >= s.interval {
-		s.isBusy = s.notices >= busyNotices && s.hasRecentNotice(now)
+		if s.notices >= busyNotices && s.hasRecentNotice(now) {
+			s.intervals++
+		} else {
+			s.intervals = 0
+		}
 		s.countBegan = now
 		s.notices = 0
 	}
@@ -45,7 +53,7 @@ func (s *skipSchedule) hasRecentNotice(now time.Time) bool { return now.Sub(s.he
 
 // chooseDelay returns how long the events of the last notice may wait to be skipped.
 func (s *skipSchedule) chooseDelay() time.Duration {
-	if !s.isBusy {
+	if s.intervals < busyIntervals {
 		return s.interval
 	}
 	return s.interval - s.heardAt.Sub(s.origin)%s.interval

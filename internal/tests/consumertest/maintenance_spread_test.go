@@ -14,7 +14,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-func TestIdleGroupsSkipInTurns(t *testing.T) {
+func TestIdleGroupsSkipOneAfterAnother(t *testing.T) {
 	t.Parallel()
 	const groups = 19
 	withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {
@@ -31,19 +31,23 @@ func TestIdleGroupsSkipInTurns(t *testing.T) {
 		if len(fetches) < groups || len(fetches) > 3*groups {
 			t.Errorf("%d fetches in two seconds, want one per group and second", len(fetches))
 		}
-		for i := 2; i < len(fetches); i++ {
-			gap := fetches[i].At.Sub(fetches[i-2].At)
-			if gap < 100*time.Millisecond {
-				t.Fatalf("three groups fetch within %v", gap)
+		for i := 1; i < len(fetches); i++ {
+			gap := fetches[i].At.Sub(fetches[i-1].At)
+			if gap < 30*time.Millisecond {
+				t.Fatalf("two groups fetch only %v apart", gap)
 			}
 		}
+		polls := len(b.store.Calls(faultstore.FindDue))
+		if polls > 0 {
+			t.Errorf("the turns cost %d polls", polls)
+		}
 
-		b.pass(3500 * time.Millisecond)
+		b.pass(3 * time.Second)
 		b.store.Forget()
 		b.pass(10 * time.Second)
-		polls := len(b.store.Calls(faultstore.FindDue))
-		if polls > 10 {
-			t.Errorf("%d polls in ten quiet seconds, want at most one per second", polls)
+		fetches = b.store.Calls(faultstore.Fetch)
+		if len(fetches) > 0 {
+			t.Errorf("%d fetches after the stream has become quiet", len(fetches))
 		}
 	})
 }
