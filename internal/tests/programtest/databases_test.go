@@ -82,7 +82,9 @@ func startServer(t *testing.T, kind databaseKind) func(*testing.T) *database {
 	case onMongo:
 		shared = openMongo(t)
 	default:
-		shared = openSQL(t, kind, "pgx", testservers.Postgres(t).Database(t))
+		// The shared server allows too few connections for two full pools and a listener in every case's five processes.
+		server := testservers.OwnPostgres(t, "max_connections=500")
+		shared = openSQL(t, kind, "pgx", server.Database(t))
 	}
 	return func(*testing.T) *database { return shared }
 }
