@@ -2,6 +2,7 @@ package costtest
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	_ "embed"
 	"fmt"
@@ -308,8 +309,7 @@ func openMongo(t *testing.T, c *clock) database {
 	proxy := testservers.NewProxy(t, server.Host)
 	client := connect(proxy.Address())
 	admin := connect(server.Host)
-	_, port, _ := strings.Cut(proxy.Address(), ":")
-	name := "costs" + port
+	name := "costs" + rand.Text()
 	open := func() *mongostore.Store {
 		s := mongostore.New(client.Database(name), &mongostore.Options{Clock: c})
 		closeAtEnd(t, s)
