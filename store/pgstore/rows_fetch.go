@@ -220,9 +220,10 @@ func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
 	return request
 }
 
-// leaveHidden handles a fetch that leased more events than it could read. This happens when an erasure or replay ends a
-// lease between the fetch's two transactions, which can make fetched_events miss the neighbouring leases too. The
-// consumer is told to fetch again immediately, and that fetch releases the unread events.
+// leaveHidden handles a fetch that leased more events than it could read. This happens when a lease ends between the
+// fetch's two transactions, which can make fetched_events miss the neighbouring leases too. An erasure or replay can end
+// it, and so can another fetch if this one has stalled for the whole lease duration. The consumer is told to fetch
+// again immediately, and that fetch releases the unread events.
 func (g *rowsGroup) leaveHidden(f *rowsFetch) {
 	if f.config.Ordering == rheo.OrderingKey || f.config.Ordering == rheo.OrderingPartition {
 		f.leased = leasedEvents{} // the events that were read could overtake the unread ones

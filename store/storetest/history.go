@@ -108,6 +108,12 @@ func compareDeliveries(a, b *recordedDelivery) int {
 	return cmp.Compare(a.fetch.to, b.fetch.to)
 }
 
+type recordedFetch struct {
+	span
+	request    store.FetchRequest
+	hasSkipped bool
+}
+
 type recordedReplay struct {
 	span
 	selects func(partition int, sequence int64) bool
@@ -131,7 +137,7 @@ type groupHistory struct {
 	mu         sync.Mutex
 	deliveries []*recordedDelivery
 	dead       []store.DeadRange // as reported by fetches
-	fetches    []span
+	fetches    []recordedFetch
 	replays    []recordedReplay
 	infos      []recordedInfo
 }
@@ -199,7 +205,7 @@ func (p process) fetchBatch(g *groupHistory, r store.FetchRequest) ([]*recordedD
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.fetches = append(g.fetches, s)
+	g.fetches = append(g.fetches, recordedFetch{span: s, request: r, hasSkipped: report.Skipped > 0})
 	g.deliveries = append(g.deliveries, recorded...)
 	g.dead = append(g.dead, report.Dead...)
 	return recorded, nil

@@ -182,9 +182,9 @@ func (c *historyCheck) checkLeaseUse(d *recordedDelivery, list []*recordedDelive
 // mayBeDeliveredAgain reports whether another fetch may have ended d's lease before the call returned, by redelivering
 // the event or by marking it as a suspected poison message (see strikes.go).
 func (c *historyCheck) mayBeDeliveredAgain(d *recordedDelivery, list []*recordedDelivery, call span) bool {
-	if maxStrikes(list) >= 2 {
-		return slices.ContainsFunc(c.fetches, func(f span) bool {
-			return f != d.fetch && f.from < call.to && f.to > d.fetch.from
+	if c.maxStrikes(list, call.to) >= 2 {
+		return slices.ContainsFunc(c.fetches, func(f recordedFetch) bool {
+			return f.span != d.fetch && f.from < call.to && f.to > d.fetch.from
 		})
 	}
 	return slices.ContainsFunc(list, func(x *recordedDelivery) bool { return x != d && x.fetch.from < call.to })

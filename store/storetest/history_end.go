@@ -3,6 +3,7 @@ package storetest
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -19,22 +20,64 @@ func (c *historyCheck) mayBeFinished(at place, until int64) bool {
 		if s := d.finalSettle(maxAttempts); s != nil {
 			return s.from < until
 		}
-		return d.successfulSettle() == nil && d.fetch.from < until && maxStrikes(c.byEvent[at]) >= 10
+		return d.successfulSettle() == nil && d.fetch.from < until && c.maxStrikes(c.byEvent[at], until) >= 10
 	})
 }
 
-// maxStrikes returns an upper bound on the event's strikes, the score that expired leases add to (see strikes.go).
-func maxStrikes(list []*recordedDelivery) (strikes int) {
+// maxStrikes returns an upper bound on an event's strikes, the score that expired leases add to (see strikes.go). It
+// counts the event's deliveries in list, and the fetches that may have withheld the event before the logical time until.
+func (c *historyCheck) maxStrikes(list []*recordedDelivery, until int64) (strikes int) {
 	for _, d := range list {
-		switch {
-		case d.successfulSettle() != nil:
-		case d.Lease.Alone:
-			strikes += 4
-		default:
-			strikes++
+		if d.successfulSettle() == nil {
+			strikes += countStrikes(d.Lease.Alone)
+		}
+	}
+	at := placeOf(list[0])
+	for _, f := range c.fetches {
+		if c.mayHaveWithheld(f, at.partition) && f.from < until && f.to > c.findStrikesStart(at, until) {
+			strikes += countStrikes(f.request.Alone)
 		}
 	}
 	return strikes
+}
+
+// mayHaveWithheld reports whether f may have leased events in the partition without returning them. PostgreSQL reads a
+// fetch's events after it has leased them. If one of the leases ends in between, because it expires or is replayed, the
+// fetch leaves events out and reports that it skipped some. No consumer sees their leases, but those can still expire.
+func (c *historyCheck) mayHaveWithheld(f recordedFetch, partition int) bool {
+	coversPartition := len(f.request.Partitions) == 0 || slices.Contains(f.request.Partitions, partition)
+	if !f.hasSkipped || !coversPartition {
+		return false
+	}
+	outlastsLeases := f.ended.Sub(f.began) >= cmp.Or(f.request.LeaseDuration, leaseDuration)
+	overlapsReplay := slices.ContainsFunc(c.replays, func(r recordedReplay) bool { return r.to > f.from && r.from < f.to })
+	return outlastsLeases || overlapsReplay
+}
+
+// findStrikesStart returns the logical time at which an event last had no strikes before until. That is when it was
+// appended or last retried, because a retry clears its strikes.
+func (c *historyCheck) findStrikesStart(at place, until int64) (start int64) {
+	isEvent := func(e rheo.Event) bool { return place{e.Partition, e.Sequence} == at }
+	for _, a := range c.appends {
+		if !a.repeated && slices.ContainsFunc(a.stored, isEvent) {
+			start = a.from
+		}
+	}
+	for _, d := range c.byEvent[at] {
+		s := d.successfulSettle()
+		if s != nil && s.Outcome == store.Retry && s.to < until {
+			start = max(start, s.from)
+		}
+	}
+	return start
+}
+
+// countStrikes returns the strikes for one expired lease.
+func countStrikes(isAlone bool) int {
+	if isAlone {
+		return 4
+	}
+	return 1
 }
 
 // checkOrder checks that, with OrderingPartition, every earlier event was finished before this one was delivered, or
@@ -100,7 +143,7 @@ func (c *historyCheck) checkLastAttempt(list []*recordedDelivery, letter rheo.De
 	if end == nil {
 		attempts--
 	}
-	strikes := maxStrikes(list[first:])
+	strikes := c.maxStrikes(list[first:], math.MaxInt64)
 	switch {
 	case end == nil && !isDead:
 		c.reportDelivery(last, "the event was not finished and never came again")
