@@ -169,7 +169,7 @@ func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.P
 		return true
 	}
 	firstListed := missing[0].From
-	hasOpenEvents := firstListed > l.Cursor()
-	hasNextNewEvent := firstListed <= k.newest.sequence
-	return hasOpenEvents && hasNextNewEvent
+	knowsOpenKeys := firstListed > l.Cursor()
+	knowsNextNewKey := firstListed <= k.newest.sequence
+	return knowsOpenKeys && knowsNextNewKey
 }
