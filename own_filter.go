@@ -150,9 +150,22 @@ func mayWantType(p *heartbeat.Process, eventType string) bool {
 	return len(types) == 0 || slices.Contains(types, eventType)
 }
 
-// removeIfUnclaimed is called for an event that the program's filter excludes. It reports whether the event's type is
-// on its way out of the stored filter, in which case the event should wait without using an attempt.
-func (g *Group) removeIfUnclaimed(ctx context.Context, eventType string) (isLeaving bool) {
+// hasLeftOut reports whether the program kept the type only for its peers, and hasn't removed it yet.
+func (g *Group) hasLeftOut(eventType string) bool {
+	leftOut := g.stream.client.ownFilters.find(g.storeName()).leftOut
+	if leftOut == nil {
+		return false
+	}
+	leftOut.mu.Lock()
+	defer leftOut.mu.Unlock()
+	_, ok := leftOut.unclaimedSince[eventType]
+	return ok
+}
+
+// removeIfUnclaimed is called for an event that the program's filter excludes, with the result of a recent read of the
+// peers. It reports whether the event's type is on its way out of the stored filter, in which case the event should wait
+// without using an attempt.
+func (g *Group) removeIfUnclaimed(ctx context.Context, eventType string, peers []heartbeat.Process, peersErr error) (isLeaving bool) {
 	client := g.stream.client
 	leftOut := client.ownFilters.find(g.storeName()).leftOut
 	if leftOut == nil {
@@ -164,7 +177,6 @@ func (g *Group) removeIfUnclaimed(ctx context.Context, eventType string) (isLeav
 	if !ok {
 		return false
 	}
-	peers, err := client.heartbeats.ListPeersSince(ctx, g.storeName(), time.Now().Add(-time.Second))
 	isClaimed := slices.ContainsFunc(peers, func(p heartbeat.Process) bool { return mayWantType(&p, eventType) })
 	// Handed-over events return within a minute, so an older check belongs to an event that another process has handled.
 	isStale := time.Since(since) > unclaimedTime+2*time.Minute
@@ -172,7 +184,7 @@ func (g *Group) removeIfUnclaimed(ctx context.Context, eventType string) (isLeav
 	case isClaimed:
 		leftOut.unclaimedSince[eventType] = time.Time{}
 		return false
-	case isStale, client.consumers.HasOutage(), err != nil && !lacksHeartbeats(err):
+	case isStale, client.consumers.HasOutage(), peersErr != nil && !lacksHeartbeats(peersErr):
 		leftOut.unclaimedSince[eventType] = time.Now()
 	case time.Since(since) >= unclaimedTime:
 		if err := g.removeType(ctx, eventType); err != nil {

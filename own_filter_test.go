@@ -476,6 +476,46 @@ func TestFilterWithoutRevision(t *testing.T) {
 	}
 }
 
+// lateHeartbeats answers the next reads with earlier heartbeats, as if those reads had begun before a process stopped.
+type lateHeartbeats struct {
+	*memstore.Store
+	earlier   []store.Heartbeat
+	lateReads atomic.Int64
+}
+
+func (s *lateHeartbeats) Heartbeats(ctx context.Context) ([]store.Heartbeat, time.Time, error) {
+	heartbeats, now, err := s.Store.Heartbeats(ctx)
+	if s.lateReads.Add(-1) >= 0 {
+		return s.earlier, now, err
+	}
+	return heartbeats, now, err
+}
+
+// The last process that asks for a type may stop while another one is deciding what to do with an event of that type.
+func TestRemovedTypeIsSkippedWhenItsLastProcessStops(t *testing.T) {
+	t.Parallel()
+	for lateReads := range int64(4) {
+		t.Run(fmt.Sprint("after ", lateReads, " reads"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &lateHeartbeats{Store: memstore.New(nil)}
+				r := &rollout{t: t, store: s}
+				stopOld := r.startVersion(rheo.GroupConfig{Filter: withTypes("a", "b"), MaxAttempts: 1})
+				r.startVersion(rheo.GroupConfig{Filter: withTypes("a"), MaxAttempts: 1})
+				earlier, _, err := s.Store.Heartbeats(t.Context())
+				r.must(earlier, err)
+				stopOld()
+				s.earlier = earlier
+				s.lateReads.Store(lateReads)
+
+				r.must(r.group().Stream().Append(t.Context(), rheo.Event{Type: "b"}))
+				time.Sleep(time.Minute)
+				r.expectCounts(r.group(), 0, 0)
+				r.expectTypes("a")
+			})
+		})
+	}
+}
+
 // hangingSchedule never answers a request for scheduled events.
 type hangingSchedule struct{ *memstore.Store }
 

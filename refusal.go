@@ -88,9 +88,7 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 		return result
 	}
 	isUnwanted := errors.Is(result, errUnwanted)
-	if isUnwanted && !run.IsDrain() && groupOf(run).removeIfUnclaimed(ctx, l.Event.Type) {
-		return run.HandOver(result, client.refusals.chooseDelay())
-	}
+	isLeftOut := isUnwanted && !run.IsDrain() && groupOf(run).hasLeftOut(l.Event.Type)
 	isBadPayload := refused.IsTypeKnown && !isUnwanted
 	mayHandle := func(p heartbeat.Process) bool {
 		if isBadPayload && p.BusyProgram != "" && p.BusyProgram == client.heartbeats.Program() {
@@ -99,14 +97,18 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 		return p.MayHandle(refused.Refusal, l.Event.Partition) && (!isUnwanted || mayWantType(&p, l.Event.Type))
 	}
 	peers, err := client.heartbeats.ListPeers(ctx, run.Name)
-	if isBadPayload && slices.ContainsFunc(peers, mayHandle) { // no deploy may be under way, so keep the key's wait short
+	// Removing a type needs a recent list. With a bad payload, no deploy may be under way, so keep the key's wait short.
+	if isLeftOut || isBadPayload && slices.ContainsFunc(peers, mayHandle) {
 		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-time.Second))
 	}
 	isLastAttempt := outcome != nil || run.MaxAttempts() > 0 && l.Event.Attempt >= run.MaxAttempts()
 	if isLastAttempt && !slices.ContainsFunc(peers, mayHandle) { // the cached list may miss a newly started process
 		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-l.TimeSinceFetch()))
 	}
-	if slices.ContainsFunc(peers, mayHandle) || isLastAttempt && err != nil && !lacksHeartbeats(err) {
+	// Both decisions must use the same list. Otherwise a peer that stops between two reads would keep its type in the
+	// filter without getting the event.
+	isLeaving := isLeftOut && groupOf(run).removeIfUnclaimed(ctx, l.Event.Type, peers, err)
+	if isLeaving || slices.ContainsFunc(peers, mayHandle) || isLastAttempt && err != nil && !lacksHeartbeats(err) {
 		return run.HandOver(result, client.refusals.chooseDelay())
 	}
 	return result
