@@ -496,6 +496,7 @@ func TestRemovedTypeIsSkippedWhenItsLastProcessStops(t *testing.T) {
 	t.Parallel()
 	for lateReads := range int64(4) {
 		t.Run(fmt.Sprint("after ", lateReads, " reads"), func(t *testing.T) {
+			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				s := &lateHeartbeats{Store: memstore.New(nil)}
 				r := &rollout{t: t, store: s}
