@@ -476,14 +476,17 @@ func TestFilterWithoutRevision(t *testing.T) {
 	}
 }
 
-// lateHeartbeats answers the next reads with earlier heartbeats, as if those reads had begun before a process stopped.
+// lateHeartbeats counts the reads of the heartbeats. It answers the next lateReads with earlier heartbeats, as if those
+// reads had begun before a process stopped.
 type lateHeartbeats struct {
 	*memstore.Store
 	earlier   []store.Heartbeat
 	lateReads atomic.Int64
+	reads     atomic.Int64
 }
 
 func (s *lateHeartbeats) Heartbeats(ctx context.Context) ([]store.Heartbeat, time.Time, error) {
+	s.reads.Add(1)
 	heartbeats, now, err := s.Store.Heartbeats(ctx)
 	if s.lateReads.Add(-1) >= 0 {
 		return s.earlier, now, err
@@ -515,6 +518,24 @@ func TestRemovedTypeIsSkippedWhenItsLastProcessStops(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each read of the heartbeats blocks the fetch loop, so a backlog must not cost a read per event.
+func TestBacklogOfRemovedTypeSharesReadsOfHeartbeats(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const backlog = 500
+		s := &lateHeartbeats{Store: memstore.New(nil)}
+		r := &rollout{t: t, store: s}
+		stopOld := r.startVersion(rheo.GroupConfig{Filter: withTypes("a", "b"), MaxAttempts: 1})
+		r.startVersion(rheo.GroupConfig{Filter: withTypes("a"), MaxAttempts: 1})
+		stopOld()
+		r.must(r.group().Stream().Append(t.Context(), slices.Repeat([]rheo.Event{{Type: "b"}}, backlog)...))
+		time.Sleep(10 * time.Second) // the type is still in the filter
+		if s.reads.Load() > backlog/10 {
+			t.Errorf("%d reads of the heartbeats for %d events", s.reads.Load(), backlog)
+		}
+	})
 }
 
 // hangingSchedule never answers a request for scheduled events.

@@ -101,14 +101,16 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 	if isLeftOut || isBadPayload && slices.ContainsFunc(peers, mayHandle) {
 		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-time.Second))
 	}
+	// If a peer on this list keeps the type in the filter, the checks below must find it on the same list. After another
+	// read, the peer may have stopped, and the event would use an attempt.
+	if isLeftOut && groupOf(run).removeIfUnclaimed(ctx, l.Event.Type, peers, err) {
+		return run.HandOver(result, client.refusals.chooseDelay())
+	}
 	isLastAttempt := outcome != nil || run.MaxAttempts() > 0 && l.Event.Attempt >= run.MaxAttempts()
 	if isLastAttempt && !slices.ContainsFunc(peers, mayHandle) { // the cached list may miss a newly started process
 		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-l.TimeSinceFetch()))
 	}
-	// Both decisions must use the same list. Otherwise a peer that stops between two reads would keep its type in the
-	// filter without getting the event.
-	isLeaving := isLeftOut && groupOf(run).removeIfUnclaimed(ctx, l.Event.Type, peers, err)
-	if isLeaving || slices.ContainsFunc(peers, mayHandle) || isLastAttempt && err != nil && !lacksHeartbeats(err) {
+	if slices.ContainsFunc(peers, mayHandle) || isLastAttempt && err != nil && !lacksHeartbeats(err) {
 		return run.HandOver(result, client.refusals.chooseDelay())
 	}
 	return result
