@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/mongostore
 go 1.26.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270104025927-1f6472f373b8
+	github.com/rheo-go/rheo v0.0.0-20270104031418-d248fa8c7a4b
 	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20270104025927-1f6472f373b8
+	github.com/rheo-go/rheo v0.0.0-20270104031418-d248fa8c7a4b
 	go.uber.org/goleak v1.3.0
 )
 
