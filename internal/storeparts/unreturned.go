@@ -15,7 +15,8 @@ import (
 // process. The store therefore remembers the failed fetch, and releases its leases before the group's next fetch.
 //
 // At that point the database may still be executing the failed fetch. If a release finds no leases, it is retried with
-// exponential backoff: before the 2nd, 4th and 8th following fetch, and so on.
+// exponential backoff: before the 2nd, 4th and 8th following fetch, and so on. A store that has a reason to believe
+// that the leases have appeared can retry sooner, with ReleaseNow.
 
 const lastReleaseFetch = 512
 
@@ -58,14 +59,25 @@ func (u *UnreturnedLeases) keep(failed ...failedFetch) {
 // Release releases the remembered leases, and must be called before every fetch. It returns an error only if the store
 // did not answer. Skip the fetch in that case, so that failed fetches do not pile up during an outage.
 func (u *UnreturnedLeases) Release(ctx context.Context, settle Settler) error {
+	return u.releaseDue(ctx, settle, func(f *failedFetch) bool {
+		f.laterFetches++
+		isPowerOfTwo := f.laterFetches&(f.laterFetches-1) == 0
+		return isPowerOfTwo
+	})
+}
+
+// ReleaseNow is like Release, but ignores the backoff and doesn't count as a fetch.
+func (u *UnreturnedLeases) ReleaseNow(ctx context.Context, settle Settler) error {
+	return u.releaseDue(ctx, settle, func(*failedFetch) bool { return true })
+}
+
+func (u *UnreturnedLeases) releaseDue(ctx context.Context, settle Settler, isDue func(*failedFetch) bool) error {
 	u.mu.Lock()
 	failed := u.failed
 	u.failed = nil
 	u.mu.Unlock()
 	for i, f := range failed {
-		f.laterFetches++
-		isPowerOfTwo := f.laterFetches&(f.laterFetches-1) == 0
-		if !isPowerOfTwo {
+		if !isDue(&f) {
 			u.keep(f)
 			continue
 		}

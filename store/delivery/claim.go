@@ -96,6 +96,7 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired
 		}
 		return found{}, nil, err
 	}
+	f.hadConflict = f.hadConflict || len(s.conflicts()) > 0
 	return f.keepWritten(s, a), a.expired, nil
 }
 

@@ -43,7 +43,7 @@ type fetchHistory struct {
 	onlySkips  atomic.Bool                 // the last fetch that made progress only skipped events
 	lastPoll   storekit.LastLook           // limits how long fetches rely on cached ledgers without a poll
 	sizes      storekit.EventSizes         // the mean event size, for converting MaxBytes to a count
-	unreturned storeparts.UnreturnedLeases // leases that reached no consumer; the next fetch ends them
+	unreturned storeparts.UnreturnedLeases // leases that reached no consumer; a later fetch ends them
 }
 
 type fetch struct {
@@ -59,7 +59,8 @@ type fetch struct {
 	withWork partitionsWithWork
 	plannedLeases
 
-	partitionCount int // how many partitions the request allows
+	partitionCount int  // how many partitions the request allows
+	hadConflict    bool // a compare-and-swap has failed
 }
 
 // found is the result of all or part of a pass over the partitions.
@@ -100,6 +101,11 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		report.LeavesNothing = err == nil && hasProgress && f.leavesNothing()
 		if errors.Is(err, rheo.ErrAmbiguous) {
 			g.unreturned.Add(f.listPlannedLeases)
+		}
+		if err == nil && !hasProgress && f.hadConflict {
+			// The conflict may have been with a failed fetch whose leases weren't visible yet. An idle consumer stops
+			// fetching, so their release can't wait for the next fetch.
+			return nil, g.unreturned.ReleaseNow(ctx, g.settleUnreturned)
 		}
 		return deliveries, err
 	})
