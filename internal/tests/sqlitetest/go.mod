@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/rheo-go/rheo v0.0.0-20270104031418-d248fa8c7a4b
+	github.com/rheo-go/rheo v0.0.0-20270104103756-8ccf6378116b
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.62.0
 )
