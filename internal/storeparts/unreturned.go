@@ -18,7 +18,12 @@ import (
 // exponential backoff: before the 2nd, 4th and 8th following fetch, and so on. A store that has a reason to believe
 // that the leases have appeared can retry sooner, with ReleaseNow.
 
-const lastReleaseFetch = 512
+const (
+	lastReleaseFetch = 512
+	// recentFetches is for how many fetches ReleaseNow applies to a failed one. A failed fetch may have stored
+	// nothing, and each try costs a read.
+	recentFetches = 8
+)
 
 // UnreturnedLeases tracks the leases that a group's fetches may have stored but did not return. The zero value is ready
 // to use, and it is safe for concurrent use.
@@ -66,9 +71,10 @@ func (u *UnreturnedLeases) Release(ctx context.Context, settle Settler) error {
 	})
 }
 
-// ReleaseNow is like Release, but ignores the backoff and doesn't count as a fetch.
+// ReleaseNow releases the leases of recently failed fetches without waiting for their backoff. It returns the same
+// errors as Release.
 func (u *UnreturnedLeases) ReleaseNow(ctx context.Context, settle Settler) error {
-	return u.releaseDue(ctx, settle, func(*failedFetch) bool { return true })
+	return u.releaseDue(ctx, settle, func(f *failedFetch) bool { return f.laterFetches <= recentFetches })
 }
 
 func (u *UnreturnedLeases) releaseDue(ctx context.Context, settle Settler, isDue func(*failedFetch) bool) error {

@@ -2,6 +2,7 @@ package storeparts_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 
@@ -41,5 +42,25 @@ func TestReleaseIsRepeated(t *testing.T) {
 		if !slices.Equal(tries, c.want) {
 			t.Errorf("%s: it has tried before the fetches %v, want %v", name, tries, c.want)
 		}
+	}
+}
+
+// Conflicts are common between processes, so a failed fetch that stored nothing must not cost a read after each one.
+func TestReleaseNowSkipsOldFailures(t *testing.T) {
+	t.Parallel()
+	var unreturned storeparts.UnreturnedLeases
+	reads := 0
+	unreturned.Add(func(context.Context) ([]store.Lease, error) {
+		reads++
+		return nil, nil
+	})
+	for range 1000 {
+		err := errors.Join(unreturned.Release(t.Context(), nil), unreturned.ReleaseNow(t.Context(), nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if reads != 10+8 {
+		t.Errorf("%d reads, want 10 with backoff and 8 without", reads)
 	}
 }
