@@ -20,8 +20,8 @@ import (
 
 const (
 	lastReleaseFetch = 512
-	// recentFetches is for how many fetches ReleaseNow applies to a failed one. A failed fetch may have stored
-	// nothing, and each try costs a read.
+	// After a fetch fails, ReleaseNow retries its release only during the next recentFetches fetches, because the
+	// failed fetch may have stored nothing, and each attempt costs a read.
 	recentFetches = 8
 )
 
