@@ -63,8 +63,8 @@ func (a *appendRun) checkPositions(ctx context.Context) error {
 }
 
 // addedEvents returns the events that this append wrote, in order and without duplicates.
-func (p *partitionAppend) addedEvents() []*stagedEvent {
-	var added []*stagedEvent
+func (p *partitionAppend) addedEvents() []*outgoingEvent {
+	var added []*outgoingEvent
 	for _, e := range p.events {
 		if e.sequence > 0 && !e.isDuplicate {
 			added = append(added, e)
