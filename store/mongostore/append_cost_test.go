@@ -33,6 +33,7 @@ func (s *process) countDocuments(call func()) (documents int) {
 func TestCostOfAppend(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
+	forgetStaging(t, s.collection("schema"))
 	s.create(t, "s", 1)
 	rare, session := s.newNeighbor(t), s.startSession(t)
 	rare.append(t, "s", eventsFor(0, "first")...)
@@ -67,6 +68,7 @@ func TestCostOfAppend(t *testing.T) {
 func TestBlockedPartition(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
+	forgetStaging(t, s.collection("schema"))
 	s.create(t, "s", 2)
 	key := "a"
 	blocked, err := s.client.Stream("s").PartitionOf(t.Context(), key)

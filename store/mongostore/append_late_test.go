@@ -80,6 +80,7 @@ func TestStalledTransactionDoesNotTakeAFreedPlace(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	slow := newProcess(t, mongostore.Options{WithoutChangeStream: true})
+	forgetStaging(t, slow.collection("schema"))
 	slow.create(t, "s", 1)
 	slow.append(t, "s", eventsFor(0, "old")...)
 	session := slow.startSession(t)

@@ -27,7 +27,7 @@ const allCommits = 0
 const fewRevisions = 100
 
 // walkCommits calls visit, in order, for each commit that overlaps the ranges, until visit returns false. Unless most
-// is allCommits, it reads a single reply of at most that many commits.
+// is allCommits, it moves staged events, and reads a single reply of at most that many commits.
 func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
 	return g.walkCommitsIn(ctx, commitSource{collection: g.collections.log, batchSize: 10 * store.MaxBatch}, log, ranges, most, visit)
 }
@@ -53,17 +53,22 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 	for _, r := range joinRanges(widened) {
 		filters = append(filters, r.selectCommits(log))
 	}
-	o := options.Find().SetSort(bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}).SetProjection(projectUnless(slices.Collect(maps.Keys(cached))))
-	if most != allCommits {
-		o.SetLimit(-min(count, most)) // a negative limit asks for a single reply
+	filter := append(anyOf(filters), from.content...)
+	order := bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}
+	projection := projectUnless(slices.Collect(maps.Keys(cached)))
+	cursor := new(peekedCursor)
+	var err error
+	if most == allCommits {
+		o := options.Find().SetSort(order).SetProjection(projection).SetBatchSize(int32(min(count, from.batchSize)) + 1)
+		cursor.Cursor, err = from.collection.Find(ctx, filter, o)
+		err = g.readError(ctx, err)
 	} else {
-		o.SetBatchSize(int32(min(count, from.batchSize)) + 1)
+		cursor, err = g.startRead(ctx, g.newSortedLogRead(filter, order, min(count, most), projection, s))
 	}
-	cursor, err := from.collection.Find(ctx, append(anyOf(filters), from.content...), o)
 	if err != nil {
-		return g.readError(ctx, err)
+		return err
 	}
-	defer func() { _ = cursor.Close(ctx) }() // on failure, the server times the cursor out
+	defer cursor.close(ctx)
 	for cursor.Next(ctx) {
 		c := new(commit)
 		if err := cursor.Decode(c); err != nil {
@@ -80,7 +85,7 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 			}
 			s.cacheCommits([]*commit{c}, erasedAt)
 		}
-		if !visit(c) {
+		if !visit(c) || most != allCommits && cursor.RemainingBatchLength() == 0 {
 			return nil
 		}
 		// The caller still wants more after a whole batch, so matches are sparse. Use larger batches.

@@ -20,14 +20,15 @@ import (
 // return only majority-committed data, so whatever a caller has seen survives the loss of a server. Commands that need
 // other concerns use Clone.
 type collections struct {
+	database    *mongo.Database // for the change stream, with the same options as the collections
 	named       func(suffix string) *mongo.Collection
-	schema      *mongo.Collection // a single document with the schema version
+	schema      *mongo.Collection // the schema version, and whether to stage events
 	streams     *mongo.Collection
 	groups      *mongo.Collection
 	ledgers     *mongo.Collection
 	deadLetters *mongo.Collection // dead letters that overflowed their ledger
 	log         *mongo.Collection // events, batched into commits
-	scheduled   *mongo.Collection
+	scheduled   *mongo.Collection // scheduled and staged events
 	waiting     *mongo.Collection // long-waiting events; see waiting.go
 	limits      *mongo.Collection // records of store.LimitKeeper
 	deletions   *mongo.Collection // deletions of streams and groups that are still in progress
@@ -41,7 +42,10 @@ func collectionsOf(database *mongo.Database, prefix string) collections {
 		SetBSONOptions(&options.BSONOptions{}).
 		SetRegistry(bson.NewRegistry())
 	named := func(suffix string) *mongo.Collection { return database.Collection(prefix+suffix, own) }
+	watched := options.Database().SetReadConcern(readconcern.Majority()).SetReadPreference(readpref.Primary()).
+		SetBSONOptions(&options.BSONOptions{}).SetRegistry(bson.NewRegistry())
 	return collections{
+		database:    database.Client().Database(database.Name(), watched),
 		named:       named,
 		schema:      named("schema"),
 		streams:     named("streams"),
@@ -113,10 +117,19 @@ func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
 	return reply.hasTransactions(), nil
 }
 
-// ownCollections lists the collections whose settings Advise checks, without their prefix.
+// ownCollections lists the store's collections, without their prefix.
 var ownCollections = []string{
 	"schema", "streams", "groups", "ledgers", "waiting", "limits", "dead_letters", "log", "scheduled", "deletions",
 	"time_marks",
+}
+
+// selectOwnCollections returns a filter for listCollections.
+func (m *mongoStore) selectOwnCollections() bson.D {
+	var names []string
+	for _, name := range ownCollections {
+		names = append(names, m.options.Prefix+name)
+	}
+	return bson.D{{Key: "name", Value: bson.D{{Key: "$in", Value: names}}}}
 }
 
 func (m *mongoStore) timeMarks() *mongo.Collection { return m.collections.named("time_marks") }

@@ -251,7 +251,7 @@ func (m *mongoStore) deleteEvents(ctx context.Context, s *stream) (done bool, er
 	var found []commit
 	filter := bson.D{
 		{Key: "stream", Value: bson.D{{Key: "$in", Value: bson.A{s.log, keptLog(s.log)}}}},
-		{Key: "last", Value: bson.D{{Key: "$lt", Value: int64(closedLast)}}},
+		{Key: "last", Value: bson.D{{Key: "$ne", Value: int64(closedLast)}}}, // also matches markers
 	}
 	cursor, err := m.collections.log.Find(ctx, filter,
 		options.Find().SetLimit(step).SetProjection(bson.D{{Key: "_id", Value: 1}}))

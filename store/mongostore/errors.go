@@ -29,6 +29,7 @@ const (
 	codeMaxTimeExpired       = 50
 	codeIndexOptionsConflict = 85
 	codeIndexKeysConflict    = 86
+	codeNotWritablePrimary   = 10107
 	codeDocumentTooLarge     = 10334
 	codeMessageTooLarge      = 17280
 	codeDuplicateKey         = 11000
@@ -36,7 +37,7 @@ const (
 
 var (
 	// codesNotDone mean that the server cannot run the command right now and has changed nothing.
-	codesNotDone = []int{6, 7, 24, 89, 112, 134, 244, 246, 251, 262, 371, 9001, 10058, 10107, 13435, 13436}
+	codesNotDone = []int{6, 7, 24, 89, 112, 134, 244, 246, 251, 262, 371, 9001, 10058, codeNotWritablePrimary, 13435, 13436}
 	// codesRefused mean that the command, its data or the account is at fault. Codes in neither list are left to
 	// [storekit.UnknownError].
 	codesRefused = []int{
@@ -105,6 +106,11 @@ func hasRefusedLogin(err error) bool {
 // has to retry that read itself.
 func isPoolCleared(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "was cleared because another operation failed")
+}
+
+func isUnauthorized(err error) bool {
+	server, isServer := errors.AsType[mongo.ServerError](err)
+	return isServer && server.HasErrorCode(codeUnauthorized)
 }
 
 func refusedLogin(err error) error {

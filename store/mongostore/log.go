@@ -100,42 +100,31 @@ func (m *mongoStore) findCommits(ctx context.Context, s *stream, ranges []eventR
 }
 
 func (m *mongoStore) findCommitsWhere(ctx context.Context, filter bson.D, o *options.FindOptionsBuilder) ([]*commit, error) {
-	return m.findProjectedCommits(ctx, filter, o.SetProjection(withoutHashes))
-}
-
-// findCommitsWithoutPayloads gives every event the payload "null", because an entry without one counts as missing.
-// The result must not get into the commit cache.
-func (m *mongoStore) findCommitsWithoutPayloads(ctx context.Context, filter bson.D, o *options.FindOptionsBuilder) ([]*commit, error) {
-	projection := bson.D{{Key: "terms", Value: 0}, {Key: "events.payload", Value: 0}}
-	found, err := m.findProjectedCommits(ctx, filter, o.SetProjection(projection))
-	for _, c := range found {
-		for i := range c.Events {
-			if c.Events[i].At != 0 { // a trim leaves empty entries behind
-				c.Events[i].Payload = "null"
-			}
-		}
-	}
-	return found, err
-}
-
-func (m *mongoStore) findProjectedCommits(ctx context.Context, filter bson.D, o *options.FindOptionsBuilder) ([]*commit, error) {
 	var found []*commit
-	cursor, err := m.collections.log.Find(ctx, filter, o)
+	cursor, err := m.collections.log.Find(ctx, filter, o.SetProjection(withoutHashes))
 	if err == nil {
 		err = cursor.All(ctx, &found)
 	}
 	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
-	for _, c := range found {
-		if c.Last == closedLast {
-			return nil, m.forgetStream(c.Stream)
-		}
-		if err := c.checkContent(); err != nil {
-			return nil, err
-		}
+	if err := m.checkCommits(found...); err != nil {
+		return nil, err
 	}
 	return found, nil
+}
+
+// checkCommits returns an error if a commit is damaged, or shows that its stream has been deleted.
+func (m *mongoStore) checkCommits(found ...*commit) error {
+	for _, c := range found {
+		if c.Last == closedLast {
+			return m.forgetStream(c.Stream)
+		}
+		if err := c.checkContent(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // loadedCommits groups commits by log and partition, each list sorted by sequence number.

@@ -2,14 +2,12 @@ package mongostore
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
 // This file reads where each partition ends, and caches the result in stream.lasts for all calls in the process.
@@ -23,7 +21,7 @@ type commitEnd struct {
 
 var commitEndFields = bson.D{{Key: "_id", Value: 0}, {Key: "stream", Value: 1}, {Key: "partition", Value: 1}, {Key: "last", Value: 1}}
 
-// updateLasts refreshes the cached end of every partition.
+// updateLasts refreshes the cached end of every partition, after moving the staged events.
 func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
 	// After this long, there may be so many new commits that reading only each partition's last commit is cheaper.
 	const maxAge = time.Minute
@@ -50,13 +48,9 @@ func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 			{Key: "stream", Value: s.log}, {Key: "partition", Value: p}, {Key: "last", Value: bson.D{{Key: "$gte", Value: unconfirmed[p]}}},
 		}
 	}
-	var ends []commitEnd
-	cursor, err := m.collections.log.Find(ctx, anyOf(filters), options.Find().SetProjection(commitEndFields))
-	if err == nil {
-		err = cursor.All(ctx, &ends)
-	}
+	ends, err := readAll[commitEnd](ctx, m, m.newLogRead(anyOf(filters), commitEndFields, s))
 	if err != nil {
-		return m.readError(ctx, err)
+		return err
 	}
 	for _, end := range ends {
 		if end.Last == closedLast {
@@ -89,14 +83,14 @@ func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 	for range min(parallel, len(s.lasts)) {
 		wg.Go(func() {
 			for p := int(next.Add(1)) - 1; p < len(s.lasts); p = int(next.Add(1)) - 1 {
-				errs[p] = m.readLast(ctx, s, p)
+				errs[p] = m.readLast(ctx, s, p, s)
 			}
 		})
 	}
 	wg.Wait()
 	for p, err := range errs {
 		if isPoolCleared(err) {
-			err = m.readLast(ctx, s, p)
+			err = m.readLast(ctx, s, p, s)
 		}
 		if err != nil {
 			return err
@@ -105,16 +99,18 @@ func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 	return nil
 }
 
-func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int) error {
-	var end commitEnd
+// readLast refreshes the cached end of one partition. Pass s in withStaged too if its staged events must be moved first.
+func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int, withStaged ...*stream) error {
 	known := s.last(partition)
-	err := m.collections.log.FindOne(ctx,
-		bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: partition}},
-		options.FindOne().SetSort(bson.D{{Key: "last", Value: -1}}).SetProjection(commitEndFields)).Decode(&end)
-	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
-		return m.readError(ctx, err)
+	filter := bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: partition}}
+	ends, err := readAll[commitEnd](ctx, m, m.newSortedLogRead(filter, bson.D{{Key: "last", Value: -1}}, 1, commitEndFields, withStaged...))
+	if err != nil {
+		return err
 	}
-	return m.applyLast(s, partition, known, end.Last)
+	if len(ends) == 0 {
+		return m.applyLast(s, partition, known, 0)
+	}
+	return m.applyLast(s, partition, known, ends[0].Last)
 }
 
 // readLastsOf refreshes the ends of all the streams' partitions with one command, and reports which streams still
@@ -126,7 +122,7 @@ func (m *mongoStore) readLastsOf(ctx context.Context, names []string, streams []
 		byLog[s.log] = s
 		known[s] = s.info().Last
 	}
-	ends, err := aggregateAll[commitEnd](ctx, m, m.collections.streams, mongo.Pipeline{
+	pipeline := mongo.Pipeline{
 		{{Key: "$match", Value: withNames(names)}},
 		{{Key: "$project", Value: bson.D{
 			{Key: "stream", Value: bson.D{{Key: "$ifNull", Value: bson.A{"$log", "$_id"}}}},
@@ -140,7 +136,8 @@ func (m *mongoStore) readLastsOf(ctx context.Context, names []string, streams []
 			{Key: "partition", Value: 1},
 			{Key: "last", Value: bson.D{{Key: "$sum", Value: "$commit.last"}}},
 		}}},
-	})
+	}
+	ends, err := readAll[commitEnd](ctx, m, logRead{from: m.collections.streams, pipeline: pipeline, streams: streams})
 	isRead := make(map[*stream]bool, len(streams))
 	for _, end := range ends {
 		s := byLog[end.Stream]

@@ -52,18 +52,15 @@ func (m *mongoStore) findBadSettings(ctx context.Context) ([]storekit.BadSetting
 // findBadCollections checks for harmful options, which can only have been set outside Rheo. It reports nothing if the
 // user may not list collections.
 func (m *mongoStore) findBadCollections(ctx context.Context) (found []storekit.BadSetting, err error) {
-	var names []string
-	for _, name := range ownCollections {
-		names = append(names, m.options.Prefix+name)
-	}
 	var all []collectionSettings
-	cursor, err := m.database.ListCollections(ctx, bson.D{{Key: "name", Value: bson.D{{Key: "$in", Value: names}}}})
+	cursor, err := m.database.ListCollections(ctx, m.selectOwnCollections())
 	if err == nil {
 		err = cursor.All(ctx, &all)
 	}
-	if server := mongo.ServerError(nil); errors.As(err, &server) && server.HasErrorCode(codeUnauthorized) {
+	if isUnauthorized(err) {
 		return nil, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
 	for i := range all {

@@ -1,0 +1,173 @@
+package mongostore
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/rheo-go/rheo"
+)
+
+// A read must include the events of committed transactions, but a separate command to look for them would slow down
+// every program. So a read is wrapped in an aggregation that lists the streams with staged events, and then runs the
+// read itself in a $unionWith stage. If there are staged events, we move them and read again.
+//
+// The order of the two parts matters. If the server read the log first, another process could move an event in between,
+// and neither part would find it.
+
+// stagedIn is the field by which the aggregation reports a stream with staged events.
+const stagedIn = "staged_in"
+
+// logRead is an aggregation that reads the log, directly or through another collection.
+type logRead struct {
+	from     *mongo.Collection
+	pipeline mongo.Pipeline
+	streams  []*stream // the streams whose staged events the result must include
+}
+
+// newLogRead returns a read of the commits that match filter, in no particular order.
+func (m *mongoStore) newLogRead(filter, projection bson.D, streams ...*stream) logRead {
+	pipeline := mongo.Pipeline{{{Key: "$match", Value: filter}}, {{Key: "$project", Value: projection}}}
+	return logRead{from: m.collections.log, pipeline: pipeline, streams: streams}
+}
+
+// newSortedLogRead returns a read of the first limit commits that match filter. It needs a limit, because an aggregation
+// reads up to 4 MB ahead of its caller.
+func (m *mongoStore) newSortedLogRead(filter, order bson.D, limit int64, projection bson.D, streams ...*stream) logRead {
+	pipeline := mongo.Pipeline{
+		{{Key: "$match", Value: filter}}, {{Key: "$sort", Value: order}}, {{Key: "$limit", Value: limit}}, {{Key: "$project", Value: projection}},
+	}
+	return logRead{from: m.collections.log, pipeline: pipeline, streams: streams}
+}
+
+// startRead runs the aggregation, after moving the staged events as far as [storekit.Mover.MoveForRead] does.
+func (m *mongoStore) startRead(ctx context.Context, r logRead) (*peekedCursor, error) {
+	if len(r.streams) == 0 {
+		return m.startAggregation(ctx, r.from, r.pipeline)
+	}
+	read := bson.D{{Key: "$unionWith", Value: bson.D{{Key: "coll", Value: r.from.Name()}, {Key: "pipeline", Value: r.pipeline}}}}
+	cursor, err := m.startAggregation(ctx, m.collections.scheduled, append(listStagedLogs(r.streams), read))
+	if err != nil {
+		return nil, err
+	}
+	hasMoved, err := m.moveForRead(ctx, r.streams, cursor.takeStagedLogs(ctx))
+	if err == nil && !hasMoved {
+		return cursor, nil
+	}
+	cursor.close(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return m.startAggregation(ctx, r.from, r.pipeline)
+}
+
+// readAll is like startRead, but returns the whole result.
+func readAll[T any](ctx context.Context, m *mongoStore, r logRead) (all []T, err error) {
+	cursor, err := m.startRead(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	defer cursor.close(ctx)
+	for cursor.Next(ctx) {
+		var one T
+		if err := cursor.Decode(&one); err != nil {
+			return nil, m.readError(ctx, err)
+		}
+		all = append(all, one)
+	}
+	return all, m.readError(ctx, cursor.Err())
+}
+
+func (m *mongoStore) startAggregation(ctx context.Context, from *mongo.Collection, pipeline mongo.Pipeline) (*peekedCursor, error) {
+	cursor, err := from.Aggregate(ctx, pipeline, options.Aggregate().SetBatchSize(largeBatch))
+	if err != nil {
+		return nil, m.readError(ctx, err)
+	}
+	return &peekedCursor{Cursor: cursor}, nil
+}
+
+// listStagedLogs returns a pipeline that yields one document for each stream with staged events. MongoDB reads at most
+// one index entry per stream.
+func listStagedLogs(streams []*stream) mongo.Pipeline {
+	if len(streams) == 1 { // much cheaper to plan than a $group
+		return mongo.Pipeline{
+			{{Key: "$match", Value: bson.D{{Key: "stream", Value: streams[0].log}, isStaged}}},
+			{{Key: "$limit", Value: 1}},
+			{{Key: "$project", Value: bson.D{{Key: "_id", Value: 0}, {Key: stagedIn, Value: "$stream"}}}},
+		}
+	}
+	return mongo.Pipeline{
+		{{Key: "$match", Value: append(withLogs(streams), isStaged)}},
+		{{Key: "$sort", Value: bson.D{{Key: "stream", Value: 1}, {Key: "place", Value: 1}}}},
+		{{Key: "$group", Value: bson.D{{Key: "_id", Value: "$stream"}}}},
+		{{Key: "$project", Value: bson.D{{Key: "_id", Value: 0}, {Key: stagedIn, Value: "$_id"}}}},
+	}
+}
+
+// moveForRead moves the staged events of those streams whose logs are listed, and reports whether to read again.
+func (m *mongoStore) moveForRead(ctx context.Context, streams []*stream, logs []string) (hasMoved bool, err error) {
+	for _, s := range streams {
+		if !slices.Contains(logs, s.log) {
+			continue
+		}
+		again, err := s.mover.MoveForRead(ctx)
+		switch {
+		case errors.Is(err, rheo.ErrNotFound): // the stream has been deleted, which the read handles in its own way
+		case m.isReadOnly(ctx, err): // a reader such as a dashboard sees the events once another process has moved them
+			return hasMoved, nil
+		case err != nil:
+			return false, err
+		}
+		hasMoved = hasMoved || again
+	}
+	return hasMoved, nil
+}
+
+// isReadOnly reports whether a write failed because our user may only read, or our client is tied to a secondary.
+func (m *mongoStore) isReadOnly(ctx context.Context, err error) bool {
+	server, isServer := errors.AsType[mongo.ServerError](err)
+	if !isServer {
+		return false
+	}
+	if server.HasErrorCode(codeNotWritablePrimary) {
+		reply, err := m.runHello(ctx)
+		return err == nil && !reply.IsPrimary
+	}
+	return server.HasErrorCode(codeUnauthorized)
+}
+
+// peekedCursor is a cursor that can put back its current document. Iterate it with Next, because All ignores that.
+type peekedCursor struct {
+	*mongo.Cursor
+	isPutBack bool
+}
+
+// Next advances to the next document.
+func (c *peekedCursor) Next(ctx context.Context) bool {
+	if c.isPutBack {
+		c.isPutBack = false
+		return true
+	}
+	return c.Cursor.Next(ctx)
+}
+
+// takeStagedLogs consumes the documents that come from listStagedLogs.
+func (c *peekedCursor) takeStagedLogs(ctx context.Context) (logs []string) {
+	for c.Next(ctx) {
+		log, ok := c.Current.Lookup(stagedIn).StringValueOK()
+		if !ok {
+			c.isPutBack = true
+			break
+		}
+		logs = append(logs, log)
+	}
+	return logs
+}
+
+func (c *peekedCursor) close(ctx context.Context) {
+	_ = c.Close(ctx) // on failure, the server times the cursor out
+}
