@@ -7,9 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
+
+const switchOverview = `Changes how a database stores its data. You need this command only for a
+database that an older release of Rheo created, or before you roll back to such
+a release. PostgreSQL and MySQL switch between rows and ledgers, and MongoDB
+between staged and direct. Running processes need no restart.`
 
 const switchHelp = `Changes how groups store their progress in PostgreSQL or MySQL. You need this
 command only for a database that an older release of Rheo created, or before you
@@ -35,10 +41,12 @@ If the command fails or is killed, the groups resume automatically. Run it again
 to switch the remaining groups.`
 
 func (a *app) newSwitchCommand() *cobra.Command {
-	cmd := newParentCommand("switch", "Change how an upgraded database stores groups' progress",
+	cmd := newParentCommand("switch", "Change how an upgraded database stores its data",
 		a.newSwitchToCommand(pgstore.Rows, "Use the faster row layout, after an upgrade"),
-		a.newSwitchToCommand(pgstore.Ledgers, "Return to the older ledger layout, before a rollback"))
-	cmd.Long = switchHelp
+		a.newSwitchToCommand(pgstore.Ledgers, "Return to the older ledger layout, before a rollback"),
+		a.newSwitchStagingCommand(staged, "On MongoDB, stop transactions from conflicting, after an upgrade"),
+		a.newSwitchStagingCommand(direct, "On MongoDB, stop staging events, before a rollback"))
+	cmd.Long = switchOverview
 	return cmd
 }
 
@@ -72,6 +80,8 @@ func (a *app) switchGroups(ctx context.Context, c *connection, to pgstore.Layout
 		switched, failure = s.Switch(ctx, to, groups...)
 	case *mysqlstore.Store:
 		switched, failure = s.Switch(ctx, mysqlstore.Layout(to), groups...)
+	case *mongostore.Store:
+		return usagef("only PostgreSQL and MySQL have rows and ledgers; on MongoDB, use rheo switch staged or rheo switch direct")
 	default:
 		return usagef("only PostgreSQL and MySQL have rows and ledgers; this store needs no switch")
 	}

@@ -55,6 +55,7 @@ func (m *mongo) Checks() []Check {
 	return []Check{
 		storeCheck(m.checkServer), clockCheck(readTime), durabilityCheck(m.checkDurability),
 		settingsCheck(func() adviser { return mongostore.New(m.db, &m.options) }), indexCheck(m.checkIndexes),
+		{Name: "staging", Promise: "the setting for transactions can be read", Examine: m.checkStaging},
 	}
 }
 
@@ -111,8 +112,53 @@ func (m *mongo) checkDurability(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-func (m *mongo) checkIndexes(ctx context.Context, found *Findings) error {
+// checkStaging gives only a note, because it can't know whether any program publishes in transactions.
+func (m *mongo) checkStaging(ctx context.Context, found *Findings) error {
+	hello, err := m.runHello(ctx)
+	if err != nil {
+		return err
+	}
+	if hello.isSingleServer() {
+		found.Addf(Skipped, "A single server has no transactions.")
+		return nil
+	}
+	isInstalled, err := hasSchema(ctx, found, mongostore.New(m.db, &m.options))
+	if err != nil || !isInstalled {
+		return err
+	}
+	isStaging, err := m.isStaging(ctx)
+	if err != nil {
+		return err
+	}
+	if !isStaging {
+		found.Addf(Note, "Staging is off, so a transaction that calls AppendTx has to start over after any other append to its partition.").
+			Advise("When no process of a release without staging is left, call Store.SetStaging, or run:", "rheo switch staged")
+	}
+	found.Otherwisef("Transactions stage their events.")
+	return nil
+}
+
+func (m *mongo) isStaging(ctx context.Context) (bool, error) {
+	s := mongostore.New(m.db, &m.options)
+	isStaging, err := s.IsStaging(ctx)
+	return isStaging, errors.Join(err, s.Close())
+}
+
+// listIndexesInUse leaves out the indexes of staged events unless staging is on, because the switch creates them.
+func (m *mongo) listIndexesInUse(ctx context.Context) ([]mongostore.Index, error) {
 	indexes, err := mongostore.Indexes(&m.options)
+	if err != nil {
+		return nil, err
+	}
+	isStaging, err := m.isStaging(ctx)
+	if err != nil || isStaging {
+		return indexes, err
+	}
+	return slices.DeleteFunc(indexes, func(i mongostore.Index) bool { return strings.HasPrefix(i.Name, "staged_") }), nil
+}
+
+func (m *mongo) checkIndexes(ctx context.Context, found *Findings) error {
+	indexes, err := m.listIndexesInUse(ctx)
 	if err != nil {
 		return err
 	}
@@ -180,7 +226,7 @@ func (m *mongo) Sandbox(name SandboxName) Sandbox {
 		return err
 	}
 	return Sandbox{
-		Place: "the collections " + prefix + "*", HasServer: true, BeginTx: m.beginTx, OneWriter: true, Remove: remove,
+		Place: "the collections " + prefix + "*", HasServer: true, BeginTx: m.beginTx, Remove: remove,
 		Create: func(ctx context.Context) error { // nothing exists yet, so this only tests our permissions
 			if err := errors.Join(remove(ctx), m.db.Collection(prefix+"log").Drop(ctx)); err != nil {
 				return fmt.Errorf("%w; the user needs the role readWrite", err)
