@@ -227,7 +227,9 @@ func allGroups() []group {
 		{"due", dueCases()},
 		{"durability", append(durabilityCases(), durableScheduleCase(), durableWaitingCase())},
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
-		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases(), giveUpTxCases(), groupWaitTxCases(), strictTxCases())},
+		{"transactions", slices.Concat(
+			transactionCases(), committedEventCases(), scheduleTxCases(), lateCommitCases(), giveUpTxCases(), groupWaitTxCases(), strictTxCases(),
+		)},
 	}
 	return append(groups, group{"crowded", crowdedCases(groups)})
 }
