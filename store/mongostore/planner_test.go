@@ -14,11 +14,40 @@ import (
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
+// asFind converts an aggregation that wraps a read (staged_read.go) to the find command for that read. It returns other
+// commands unchanged.
+func asFind(body bson.Raw) bson.Raw {
+	var aggregation struct {
+		Pipeline []struct {
+			Read *struct {
+				Coll     string
+				Pipeline []map[string]bson.RawValue
+			} `bson:"$unionWith"`
+		}
+	}
+	err := bson.Unmarshal(body, &aggregation)
+	if err != nil || len(aggregation.Pipeline) == 0 || aggregation.Pipeline[len(aggregation.Pipeline)-1].Read == nil {
+		return body
+	}
+	read := aggregation.Pipeline[len(aggregation.Pipeline)-1].Read
+	find := bson.D{{Key: "find", Value: read.Coll}}
+	for _, stage := range read.Pipeline {
+		for name, field := range map[string]string{"$match": "filter", "$sort": "sort", "$limit": "limit"} {
+			if value, ok := stage[name]; ok {
+				find = append(find, bson.E{Key: field, Value: value})
+			}
+		}
+	}
+	converted, _ := bson.Marshal(find) // all values come from a valid document
+	return converted
+}
+
 // countExamined repeats the commands "find" of a call with "explain", and returns how many documents of the log the server has looked at.
 func (s *process) countExamined(t *testing.T, call func()) (examined int64) {
 	t.Helper()
 	var finds []bson.D
 	s.proxy.watchRequests(func(command string, body bson.Raw) {
+		body = asFind(body)
 		if name, _ := body.Lookup("find").StringValueOK(); name != s.collection("log").Name() {
 			return
 		}
@@ -35,6 +64,9 @@ func (s *process) countExamined(t *testing.T, call func()) (examined int64) {
 	})
 	call()
 	s.proxy.watchRequests(nil)
+	if len(finds) == 0 {
+		t.Error("the call has not read the log")
+	}
 	for _, find := range finds {
 		reply, err := s.database.RunCommand(t.Context(), bson.D{{Key: "explain", Value: find}, {Key: "verbosity", Value: "executionStats"}}).Raw()
 		if err != nil {
@@ -102,7 +134,7 @@ func TestScatteredRetriesOfOneCommitShareABranch(t *testing.T) {
 
 	var most atomic.Int64
 	s.proxy.watchRequests(func(_ string, body bson.Raw) {
-		if array, ok := body.Lookup("filter", "$or").ArrayOK(); ok {
+		if array, ok := asFind(body).Lookup("filter", "$or").ArrayOK(); ok {
 			branches, _ := array.Values()
 			most.Store(max(most.Load(), int64(len(branches))))
 		}

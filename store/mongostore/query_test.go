@@ -63,7 +63,7 @@ func TestQueriesUseIndexes(t *testing.T) {
 		s.proxy.watchRequests(func(_ string, body bson.Raw) {
 			mu.Lock()
 			defer mu.Unlock()
-			filters = append(filters, body.Lookup("filter").String())
+			filters = append(filters, asFind(body).Lookup("filter").String())
 		})
 		predicates, _ := tt.filter.Predicates()
 		events, _, err := s.Query(t.Context(), store.QueryRequest{Stream: "s", Where: predicates, Limit: 10})
