@@ -68,7 +68,7 @@ var disturbances = []struct {
 	{"tenants import under MaxPerKey", importTenants, twoPerKey, durableStores, nil},
 	{"tenants import in order", importTenants, byKey, durableStores, nil},
 	{"transactions work through a backlog", importInTransactions, byKey, txStores, nil},
-	{"a transaction hangs after AppendTx", hangAfterAppend, byKey, txServers, waits{mongoStore: {otherKey, otherGroup}}},
+	{"a transaction hangs after AppendTx", hangAfterAppend, byKey, txServers, nil},
 	{"a transaction hangs after AckTx", hangAfterAck, byKey, txServers, nil},
 	{"a commit is lost after AckTx", loseCommit, byKey, txServers, nil},
 	{"a repair is slow", delayRepair, byKey, txServers, waits{mysqlStore: {otherKey, otherPartition}}},

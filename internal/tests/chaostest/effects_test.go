@@ -34,9 +34,6 @@ var effectGroups = map[string]rheo.Ordering{billing: rheo.OrderingKey, search: r
 
 const receipts = "receipts" // the name of a stream
 
-// publishesReceipts is false on MongoDB, where the AppendTx of a killed process blocks its partition for a minute.
-func (c *connection) publishesReceipts() bool { return c.hasTransactions() && c.kind != mongoStore }
-
 func playEffects(t *testing.T, name string) {
 	t.Helper()
 	ctx := t.Context()
@@ -62,7 +59,7 @@ func playEffects(t *testing.T, name string) {
 	if err := checkEffects(effects, events); err != nil {
 		t.Error(shorten(err))
 	}
-	if db.publishesReceipts() {
+	if db.hasTransactions() {
 		info, err := rheo.New(db.store, nil).Stream(receipts).Info(ctx)
 		if err != nil || info.Events != int64(len(effects)) {
 			t.Errorf("%d effects have %d receipts: %v", len(effects), info.Events, err)
@@ -110,7 +107,7 @@ func (a *assignment) runWithEffects(ctx context.Context, db *connection) (isFini
 		if err == nil {
 			err = tx.write(ctx, row)
 		}
-		if err == nil && db.publishesReceipts() {
+		if err == nil && db.hasTransactions() {
 			err = client.Stream(receipts).AppendTx(ctx, tx.joined, rheo.Event{})
 		}
 		return err
