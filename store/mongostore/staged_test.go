@@ -68,6 +68,29 @@ func TestPublishersDoNotConflict(t *testing.T) {
 	s.expectLog(t, "s", 0, "a", "b", "plain", "moved", "tx 0", "tx 1")
 }
 
+func TestStagedEventKeepsItsID(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	seat := eventsFor(0, "seat 12")[0]
+	seat.Key = "alice"
+	first := beginTransaction(t, s.database.Client())
+	noError(t, s.appendIn(t.Context(), first, seat))
+	err := s.appendIn(t.Context(), beginTransaction(t, s.database.Client()), seat)
+	if !isTransient(err) {
+		t.Errorf("a concurrent transaction with the same event got %v, want to start over", err)
+	}
+	noError(t, first.Commit())
+
+	later := beginTransaction(t, s.database.Client())
+	forBob := seat
+	forBob.Key = "bob"
+	expectError(t, s.appendIn(t.Context(), later, forBob), rheo.ErrConflict, "key differs")
+	noError(t, s.appendIn(t.Context(), later, seat, eventsFor(0, "next")[0]))
+	noError(t, later.Commit())
+	s.expectLog(t, "s", 0, "seat 12", "next")
+}
+
 // Neither the log's length nor a backlog of staged events makes a transaction more expensive.
 func TestCostOfStaging(t *testing.T) {
 	t.Parallel()

@@ -49,7 +49,6 @@ var neverCrowded = []string{
 	"transactions - retention counts a committed event at once",
 	"transactions - a committed event makes its groups due",
 	"transactions - a committed event is not scheduled, and precedes those that are",
-	"transactions - a later transaction cannot reuse a committed ID",
 	"transactions - a query finds committed events behind many that don't match",
 	"transactions - a backlog of transactions comes in order",
 	"transactions - a refused append does not spoil the transaction",

@@ -15,7 +15,6 @@ func committedEventCases() []testCase {
 		{name: "retention counts a committed event at once", run: trimAfterCommit},
 		{name: "a committed event makes its groups due", needs: []ability{dueFinder}, run: dueAfterCommit},
 		{name: "a committed event is not scheduled, and precedes those that are", needs: []ability{scheduler}, run: scheduledAfterCommit},
-		{name: "a later transaction cannot reuse a committed ID", run: idInLaterTransaction},
 		{name: "a query finds committed events behind many that don't match", run: sparseQueryAfterCommit},
 	})
 }
@@ -64,18 +63,6 @@ func scheduledAfterCommit(s *subject) {
 	s.commitEvents(newEvent("taken"))
 	_, err := s.stream.Schedule(s.Context(), rheo.ScheduledEvent{At: s.timeAfter(0), Event: rheo.Event{ID: "taken", Type: "other"}})
 	s.checkError("a scheduled event with the ID of a committed one", err, rheo.ErrConflict)
-}
-
-func idInLaterTransaction(s *subject) {
-	s.createStream(1)
-	seat := rheo.Event{ID: "seat 12", Key: "alice", Type: "reserved"}
-	s.commitEvents(seat)
-	tx := s.beginTx()
-	err := s.stream.AppendTx(s.Context(), tx.Tx, rheo.Event{ID: seat.ID, Key: "bob", Type: seat.Type})
-	s.checkError("the ID with another key", err, rheo.ErrConflict)
-	s.noError(s.stream.AppendTx(s.Context(), tx.Tx, seat, newEvent("next")))
-	s.noError(tx.Commit())
-	equalList(s, "log", s.allIDs(), []string{seat.ID, "next"})
 }
 
 func sparseQueryAfterCommit(s *subject) {
