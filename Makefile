@@ -22,7 +22,7 @@ FUZZTIME  ?= 10s
 BENCH     ?= .
 BENCHTIME ?= 1s
 STORE     ?= postgres
-STORES    ?= postgres,mysql,redis
+STORES    ?= postgres,mysql,mongo,redis
 EVENTS    ?= 100000
 SEED      ?= 0
 RATE      ?= 500
@@ -98,7 +98,7 @@ chaos: servers ## kill consumers while they handle EVENTS (100000) that end badl
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -processes=$(PROCESSES) -delay=$(DELAY) -failover
 
 .PHONY: rolling-deploy
-rolling-deploy: servers ## replace processes of earlier releases under load, and check events and waits; STORES=postgres,mysql,redis
+rolling-deploy: servers ## replace processes of earlier releases under load, and check events and waits; STORES=postgres,mysql,sqlite,mongo,redis
 	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 60m -run '^TestRollingDeploy$$' ./rolling \
 		-args -stores=$(STORES)
 

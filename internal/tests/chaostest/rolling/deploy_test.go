@@ -1,10 +1,10 @@
 package rolling
 
 import (
-	"database/sql"
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	storesFlag = flag.String("stores", "", "run the deploy on these stores: postgres,mysql,redis")
+	storesFlag = flag.String("stores", "", "run the deploy on these stores: postgres,mysql,sqlite,mongo,redis")
 	showLogs   = flag.Bool("logs", false, "show the logs of the processes also if the test passes")
 )
 
@@ -43,7 +43,7 @@ func TestRollingDeploy(t *testing.T) {
 	for store := range strings.SplitSeq(*storesFlag, ",") {
 		t.Run(store, func(t *testing.T) {
 			d := &deploy{T: t, programs: programs, place: startServers(t, store)}
-			d.createTables()
+			d.database = openDatabase(t, d.place)
 			d.run()
 		})
 	}
@@ -52,20 +52,47 @@ func TestRollingDeploy(t *testing.T) {
 func startServers(t *testing.T, store string) place {
 	t.Helper()
 	switch store {
-	case "postgres":
-		return place{Driver: "pgx", DSN: testservers.OwnPostgres(t).URL("postgres")}
-	case "mysql":
+	case postgresStore:
+		return place{Store: store, Driver: "pgx", DSN: testservers.OwnPostgres(t).URL("postgres")}
+	case mysqlStore:
 		server := testservers.OwnMySQL(t)
 		_, err := server.RunSQL(t.Context(), "CREATE DATABASE shop")
 		noError(t, err)
-		return place{Driver: "mysql", DSN: "root@tcp(" + server.Address() + ")/shop?wait_timeout=30&timeout=5s&readTimeout=10s"}
-	case "redis":
-		at := startServers(t, "postgres")
+		return place{Store: store, Driver: "mysql", DSN: "root@tcp(" + server.Address() + ")/shop?wait_timeout=30&timeout=5s&readTimeout=10s"}
+	case sqliteStore:
+		const settings = "?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
+		return place{Store: store, Driver: "sqlite", DSN: "file:" + filepath.Join(t.TempDir(), "shop.db") + settings}
+	case mongoStore:
+		return place{Store: store, DSN: testservers.OwnMongoSet(t, 1).URL()}
+	case redisStore:
+		at := startServers(t, postgresStore)
+		at.Store = store
 		at.Redis = testservers.OwnRedis(t).Address()
 		return at
 	}
-	t.Fatalf("there is no store %q, only postgres, mysql and redis", store)
+	t.Fatalf("there is no store %q, only postgres, mysql, sqlite, mongo and redis", store)
 	return place{}
+}
+
+// database is the test's own connection to the shop's database.
+type database interface {
+	// beginBackup holds the locks that a backup would. A migration that changes a table must wait for them.
+	beginBackup() (end func())
+	// abortTransactions ends the transactions that a killed process has left open.
+	abortTransactions(p *process)
+	// readOrders returns the number of orders of each customer.
+	readOrders() map[int]int64
+	// readEffects returns the effects in the order in which they were written.
+	readEffects() []effect
+}
+
+// openDatabase also creates the shop's tables.
+func openDatabase(t *testing.T, at place) database {
+	t.Helper()
+	if at.Store == mongoStore {
+		return openMongoDatabase(t, at)
+	}
+	return openSQLDatabase(t, at)
 }
 
 // deploy is one run of the test.
@@ -73,7 +100,7 @@ type deploy struct {
 	*testing.T
 	programs map[string]string // by version
 	place    place
-	db       *sql.DB
+	database database
 	replicas [3]*process
 	started  []*process
 }
@@ -85,7 +112,7 @@ func (d *deploy) run() {
 	d.waitForLoad()
 
 	d.replicas[0].stop(d.T)
-	endBackup := d.beginBackup()
+	endBackup := d.database.beginBackup()
 	d.start(0, "new") // it migrates
 	pause(d.Context(), backupTime)
 	endBackup()
@@ -104,14 +131,17 @@ func (d *deploy) run() {
 		{0, false, "new"},
 	} {
 		if step.isKilled {
-			d.replicas[step.replica].kill()
+			d.kill(step.replica)
 		} else {
 			d.replicas[step.replica].stop(d.T)
 		}
 		d.start(step.replica, step.version)
 		d.waitForLoad()
 	}
-	isSwitched := d.place.Redis == ""
+	if d.place.Store == mongoStore {
+		d.stageAndRollBack()
+	}
+	isSwitched := d.place.Store == postgresStore || d.place.Store == mysqlStore
 	if isSwitched {
 		d.checkTransactions()
 		d.switchForthAndBack()
@@ -123,9 +153,10 @@ func (d *deploy) run() {
 		d.checkTransactions()
 	}
 	d.checkWaits()
-	result := d.readOutcome()
-	result.firstTick = firstTick.Unix()
-	result.lastTick = lastTick.Unix()
+	result := outcome{
+		orders: d.database.readOrders(), effects: d.database.readEffects(),
+		firstTick: firstTick.Unix(), lastTick: lastTick.Unix(), hasOnlyPlainOrders: d.place.Store == redisStore,
+	}
 	d.Logf("%d effects", len(result.effects))
 	if faults := result.findFaults(); len(faults) > 0 {
 		d.Errorf("%d faults:\n%s", len(faults), strings.Join(faults[:min(len(faults), 20)], "\n"))
@@ -147,9 +178,33 @@ func (d *deploy) switchForthAndBack() {
 	}
 }
 
+// stageAndRollBack turns on staging once the old processes are gone, and turns it off before they return. The first old
+// process starts as soon as that call has returned, and old processes finish all events.
+func (d *deploy) stageAndRollBack() {
+	steps := []func(){
+		func() { d.setStaging(true) },
+		func() { d.restart(1, "new") },
+		func() {
+			d.setStaging(false)
+			d.restart(0, "old")
+		},
+		func() { d.restart(1, "old") },
+		func() { d.restart(2, "old") },
+	}
+	for _, step := range steps {
+		step()
+		d.waitForLoad()
+	}
+}
+
 func (d *deploy) restart(replica int, version string) {
-	d.replicas[replica].kill()
+	d.kill(replica)
 	d.start(replica, version)
+}
+
+func (d *deploy) kill(replica int) {
+	d.replicas[replica].kill()
+	d.database.abortTransactions(d.replicas[replica])
 }
 
 func (d *deploy) start(replica int, version string) {
@@ -221,72 +276,6 @@ func (d *deploy) checkWaits() {
 			d.Errorf("%s: that is more than %v", p.name, longestTx)
 		}
 	}
-}
-
-func (d *deploy) createTables() {
-	var err error
-	d.db, err = sql.Open(d.place.Driver, d.place.DSN)
-	noError(d.T, err)
-	d.Cleanup(func() { _ = d.db.Close() })
-	d.db.SetMaxIdleConns(0) // MariaDB closes idle connections
-	rows := make([]string, customers)
-	for id := range rows {
-		rows[id] = fmt.Sprintf("(%d, 0)", id)
-	}
-	for _, statement := range []string{
-		"CREATE TABLE customers (id integer PRIMARY KEY, orders bigint)",
-		"CREATE TABLE effects (id serial PRIMARY KEY, consumer_group text, type text, customer integer, number bigint)",
-		"INSERT INTO customers VALUES " + strings.Join(rows, ", "),
-	} {
-		_, err := d.db.ExecContext(d.Context(), statement)
-		noError(d.T, err)
-	}
-}
-
-// beginBackup holds the locks that pg_dump or mariadb-dump would: a migration that changes a table must wait for them.
-func (d *deploy) beginBackup() (end func()) {
-	var tables []string
-	d.query("SELECT table_name FROM information_schema.tables WHERE table_name LIKE 'rheo%' AND table_type = 'BASE TABLE'", func(rows *sql.Rows) error {
-		var table string
-		err := rows.Scan(&table)
-		tables = append(tables, table)
-		return err
-	})
-	tx, err := d.db.BeginTx(d.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
-	noError(d.T, err)
-	for _, table := range tables {
-		_, err := tx.ExecContext(d.Context(), "SELECT count(*) FROM "+table)
-		noError(d.T, err)
-	}
-	return func() { noError(d.T, tx.Rollback()) }
-}
-
-func (d *deploy) readOutcome() outcome {
-	o := outcome{orders: make(map[int]int64), allowsUncommitted: d.place.Redis != ""}
-	d.query("SELECT id, orders FROM customers", func(rows *sql.Rows) error {
-		var customer int
-		var orders int64
-		err := rows.Scan(&customer, &orders)
-		o.orders[customer] = orders
-		return err
-	})
-	d.query("SELECT consumer_group, type, customer, number FROM effects ORDER BY id", func(rows *sql.Rows) error {
-		var e effect
-		err := rows.Scan(&e.group, &e.Type, &e.Customer, &e.Number)
-		o.effects = append(o.effects, e)
-		return err
-	})
-	return o
-}
-
-func (d *deploy) query(statement string, scan func(*sql.Rows) error) {
-	rows, err := d.db.QueryContext(d.Context(), statement)
-	noError(d.T, err)
-	defer rows.Close()
-	for rows.Next() {
-		noError(d.T, scan(rows))
-	}
-	noError(d.T, rows.Err())
 }
 
 func noError(t *testing.T, err error) {

@@ -19,8 +19,8 @@ type outcome struct {
 	effects []effect      // in the order in which they were written
 	// Each second from firstTick to lastTick must have a tick.
 	firstTick, lastTick int64
-	// allowsUncommitted is true if a process that was killed may have published one more order of a customer.
-	allowsUncommitted bool
+	// hasOnlyPlainOrders is true if the store has no transactions.
+	hasOnlyPlainOrders bool
 }
 
 func (o *outcome) findFaults() []string {
@@ -33,8 +33,8 @@ func (o *outcome) findFaults() []string {
 			faults = append(faults, fmt.Sprint("twice: ", e))
 		}
 		most := o.orders[e.Customer]
-		if o.allowsUncommitted {
-			most++
+		if o.hasOnlyPlainOrders || isPlainOrder(most+1) {
+			most++ // a process may have been killed between Append and the commit
 		}
 		if e.Type != tickType && e.Number > most {
 			faults = append(faults, fmt.Sprint("never committed: ", e))

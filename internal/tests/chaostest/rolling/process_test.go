@@ -38,7 +38,8 @@ func buildLastRelease(t *testing.T) string {
 	noError(t, os.RemoveAll(dir))
 	noError(t, os.CopyFS(dir, os.DirFS(".")))
 	program := filepath.Join(release, "shop")
-	run(dir, "go", "test", "-c", "-vet=off", "-tags", "released", "-o", program, "shop_test.go", "settings_released_test.go")
+	run(dir, "go", "test", "-c", "-vet=off", "-tags", "released", "-o", program,
+		"shop_test.go", "shop_sql_test.go", "shop_mongo_test.go", "settings_released_test.go")
 	return program
 }
 

@@ -3,11 +3,14 @@
 package rolling
 
 import (
+	"context"
+	"database/sql"
 	"errors"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -16,6 +19,27 @@ import (
 func applyVersion(config *rheo.GroupConfig) {
 	config.MaxAttempts = 300
 	config.Revision = 1
+}
+
+// newSQLiteTransactor returns the transactor that this version recommends for SQLite.
+func newSQLiteTransactor(db *sql.DB) rheo.Transactor[*sql.Tx] {
+	return rheo.NewTransactor(db, db.BeginTx, nil)
+}
+
+// setStaging does what an operator does on MongoDB after an upgrade, or before a rollback.
+func (d *deploy) setStaging(isOn bool) {
+	s := mongostore.New(d.database.(*mongoDatabase).db, nil)
+	defer func() { noError(d.T, s.Close()) }()
+	stager, ok := rheo.Store(s).(interface {
+		SetStaging(ctx context.Context, isOn bool) error
+	})
+	if !ok {
+		d.Error("mongostore.Store has no method SetStaging")
+		return
+	}
+	began := time.Now()
+	noError(d.T, stager.SetStaging(d.Context(), isOn))
+	d.Logf("%s: SetStaging(%t) took %v", began.Format(time.TimeOnly), isOn, time.Since(began).Round(time.Millisecond))
 }
 
 // switchGroups does what "rheo switch" does.
@@ -30,12 +54,13 @@ func (d *deploy) switchGroups(layout string) {
 }
 
 func (d *deploy) callSwitch(layout string) ([]store.GroupName, error) {
-	if d.place.Driver == "mysql" {
-		s := mysqlstore.New(d.db, nil)
+	db := d.database.(*sqlDatabase).db
+	if d.place.Store == mysqlStore {
+		s := mysqlstore.New(db, nil)
 		switched, err := s.Switch(d.Context(), mysqlstore.Layout(layout))
 		return switched, errors.Join(err, s.Close())
 	}
-	s := pgstore.NewSQL(d.db, nil)
+	s := pgstore.NewSQL(db, nil)
 	switched, err := s.Switch(d.Context(), pgstore.Layout(layout))
 	return switched, errors.Join(err, s.Close())
 }

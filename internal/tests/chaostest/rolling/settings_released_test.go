@@ -3,6 +3,7 @@
 package rolling
 
 import (
+	"database/sql"
 	"os"
 	"testing"
 
@@ -14,5 +15,10 @@ func applyVersion(config *rheo.GroupConfig) {
 	config.MaxAttempts = 200
 }
 
-// In a release, this file is compiled with shop_test.go alone.
+// newSQLiteTransactor returns the transactor that this version recommends for SQLite.
+func newSQLiteTransactor(db *sql.DB) rheo.Transactor[*sql.Tx] {
+	return rheo.NewTransactor(db, db.BeginTx, nil)
+}
+
+// In a release, this file is compiled with only the files shop*_test.go.
 func TestMain(*testing.M) { os.Exit(shopMain()) }

@@ -3,7 +3,6 @@ package rolling
 import (
 	"bufio"
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,15 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	_ "github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v5/stdlib"
-	"github.com/redis/go-redis/v9"
-
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/inbox"
-	"github.com/rheo-go/rheo/store/mysqlstore"
-	"github.com/rheo-go/rheo/store/pgstore"
-	"github.com/rheo-go/rheo/store/redisstore"
 )
 
 const (
@@ -47,11 +38,25 @@ const (
 
 var errUnpaid = errors.New("the payment has not arrived")
 
+// The stores that the shop can use.
+const (
+	postgresStore = "postgres"
+	mysqlStore    = "mysql"
+	sqliteStore   = "sqlite"
+	mongoStore    = "mongo"
+	redisStore    = "redis"
+)
+
 // place says where the shop has its tables and its events.
 type place struct {
-	Driver, DSN string
+	Store       string
+	Driver, DSN string // MongoDB has no Driver
 	Redis       string // the address of the store; empty if the events are beside the tables
 }
+
+// isPlainOrder reports whether a customer's order is published with Append although the store has transactions. The
+// pattern has Append after AppendTx, AppendTx after Append, and AppendTx after AppendTx.
+func isPlainOrder(number int64) bool { return number%3 == 2 }
 
 // fact is the payload of an event. Handlers write it into the table effects.
 type fact struct {
@@ -77,13 +82,30 @@ type status struct {
 	Backlog map[string]int64 // unfinished events that do not wait, by group
 }
 
+// customerTable counts each customer's orders. Its reads see only what has been committed.
+type customerTable interface {
+	readCustomer(ctx context.Context, id int) (customer, error)
+	// readLatestCustomer returns the customer of the most recent order in any process.
+	readLatestCustomer(ctx context.Context) (customer, error)
+	// saveOrder counts the order and calls publish, in one transaction. It does nothing if another process has already
+	// saved an order with that number.
+	saveOrder(ctx context.Context, order fact, publish publishFunc) error
+}
+
+type publishFunc func(ctx context.Context, tx rheo.Tx) error
+
+type customer struct {
+	ID     int `bson:"_id"`
+	Orders int64
+}
+
 // shop is one process of the service.
 type shop struct {
-	db      *sql.DB
-	store   rheo.Store
-	joinTx  func(*sql.Tx) rheo.Tx // nil if the events are in Redis
-	handler rheo.Handler
-	orders  *rheo.Stream
+	customers       customerTable
+	store           rheo.Store
+	hasTransactions bool // false if the events are in Redis
+	handler         rheo.Handler
+	orders          *rheo.Stream
 
 	handled      atomic.Int64
 	failedTx     atomic.Int64
@@ -167,31 +189,12 @@ func (s *shop) open(ctx context.Context, p place) error {
 	return nil
 }
 
-func (s *shop) openStore(ctx context.Context, p place) (err error) {
-	s.db, err = sql.Open(p.Driver, p.DSN)
-	if err != nil {
-		return err
+func (s *shop) openStore(ctx context.Context, p place) error {
+	s.hasTransactions = p.Store != redisStore
+	if p.Store == mongoStore {
+		return s.openMongo(ctx, p)
 	}
-	s.db.SetMaxIdleConns(20)
-	s.db.SetConnMaxIdleTime(20 * time.Second) // less than wait_timeout
-	switch {
-	case p.Redis != "":
-		s.store = redisstore.New(redis.NewClient(&redis.Options{Addr: p.Redis}), nil)
-		s.handler = inbox.HandleSQLTx(s.db, writeEffect)
-		return inbox.EnsureTable(ctx, s.db)
-	case p.Driver == "mysql":
-		store := mysqlstore.New(s.db, nil)
-		s.store = store
-		s.joinTx = func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }
-		s.handler = mysqlstore.HandleSQLTx(s.db, writeEffect)
-		return store.EnsureSchema(ctx)
-	default:
-		store := pgstore.NewSQL(s.db, nil)
-		s.store = store
-		s.joinTx = func(tx *sql.Tx) rheo.Tx { return pgstore.SQLTx(tx) }
-		s.handler = pgstore.HandleSQLTx(s.db, writeEffect)
-		return store.EnsureSchema(ctx)
-	}
+	return s.openSQL(ctx, p)
 }
 
 func (s *shop) takeOrders(ctx context.Context) error {
@@ -200,48 +203,64 @@ func (s *shop) takeOrders(ctx context.Context) error {
 		if s.hasBacklog.Load() {
 			continue
 		}
-		if err := s.takeOrder(context.WithoutCancel(ctx), rand.IntN(customers)); err != nil {
+		if err := s.takeOrder(context.WithoutCancel(ctx)); err != nil {
 			return fmt.Errorf("an order has failed: %w", err)
 		}
 	}
 	return nil
 }
 
-// takeOrder locks the row of the customer, so the numbers of the orders are the order of the events.
-func (s *shop) takeOrder(ctx context.Context, customer int) error {
+// takeOrder publishes a customer's next order only after it has read that the previous one is committed, so the groups
+// must receive the orders in the sequence of their numbers.
+func (s *shop) takeOrder(ctx context.Context) error {
 	defer s.transactions.start()()
-	tx, err := s.db.BeginTx(ctx, nil)
+	c, err := s.chooseCustomer(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }() // does nothing after the commit
-	if _, err := tx.ExecContext(ctx, fmt.Sprint("UPDATE customers SET orders = orders + 1 WHERE id = ", customer)); err != nil {
-		return err
+	order := fact{orderType, c.ID, c.Orders + 1}
+	if s.hasTransactions && !isPlainOrder(order.Number) {
+		return s.placeInTx(ctx, order)
 	}
-	var number int64
-	if err := tx.QueryRowContext(ctx, fmt.Sprint("SELECT orders FROM customers WHERE id = ", customer)).Scan(&number); err != nil {
-		return err
-	}
-	order := fact{orderType, customer, number}.event()
-	var reminders []rheo.ScheduledEvent
-	if number%reminderEvery == 0 {
-		reminders = append(reminders, rheo.ScheduledEvent{At: time.Now().Add(3 * time.Second), Event: fact{reminderType, customer, number}.event()})
-	}
-	if err := s.publish(ctx, tx, order, reminders); err != nil {
-		return err
-	}
-	return tx.Commit()
+	return s.placeWithoutTx(ctx, order)
 }
 
-// publish cannot use the transaction on Redis. If the process is killed before the commit, the next order of the customer has the same
-// number, and so repeats the same events.
-func (s *shop) publish(ctx context.Context, tx *sql.Tx, order rheo.Event, reminders []rheo.ScheduledEvent) error {
-	if s.joinTx != nil {
-		return errors.Join(s.orders.AppendTx(ctx, s.joinTx(tx), order), s.orders.ScheduleTx(ctx, s.joinTx(tx), reminders...))
+// chooseCustomer often returns the latest customer, because an event is most easily overtaken right after its commit,
+// by another process.
+func (s *shop) chooseCustomer(ctx context.Context) (customer, error) {
+	if rand.IntN(2) == 0 {
+		return s.customers.readLatestCustomer(ctx)
 	}
-	_, appendErr := s.orders.Append(ctx, order)
-	_, scheduleErr := s.orders.Schedule(ctx, reminders...)
-	return errors.Join(appendErr, scheduleErr)
+	return s.customers.readCustomer(ctx, rand.IntN(customers))
+}
+
+func (s *shop) placeInTx(ctx context.Context, order fact) error {
+	return s.customers.saveOrder(ctx, order, func(ctx context.Context, tx rheo.Tx) error {
+		if err := s.orders.AppendTx(ctx, tx, order.event()); err != nil {
+			return err
+		}
+		return s.orders.ScheduleTx(ctx, tx, listReminders(order)...)
+	})
+}
+
+// placeWithoutTx publishes the order before saving it. If another process is placing the same order, or this one is
+// killed in between, the same events are published again, and the store must drop them as duplicates.
+func (s *shop) placeWithoutTx(ctx context.Context, order fact) error {
+	if _, err := s.orders.Append(ctx, order.event()); err != nil {
+		return err
+	}
+	if _, err := s.orders.Schedule(ctx, listReminders(order)...); err != nil {
+		return err
+	}
+	return s.customers.saveOrder(ctx, order, func(context.Context, rheo.Tx) error { return nil })
+}
+
+func listReminders(order fact) []rheo.ScheduledEvent {
+	if order.Number%reminderEvery != 0 {
+		return nil
+	}
+	reminder := fact{reminderType, order.Customer, order.Number}
+	return []rheo.ScheduledEvent{{At: time.Now().Add(3 * time.Second), Event: reminder.event()}}
 }
 
 func (s *shop) repeatTicks(ctx context.Context) error {
@@ -258,7 +277,7 @@ func (s *shop) handle(ctx context.Context, d *rheo.Delivery) error {
 	}
 	defer s.transactions.start()()
 	if err := s.handler(ctx, d); err != nil {
-		if s.joinTx != nil { // an inbox rolls back on purpose, if a process was killed between the commit and the acknowledgement
+		if s.hasTransactions { // an inbox rolls back on purpose, if a process was killed between the commit and the acknowledgement
 			s.failedTx.Add(1)
 		}
 		return err
@@ -282,14 +301,12 @@ func (s *shop) findDelay(d *rheo.Delivery) time.Duration {
 	return 0
 }
 
-// writeEffect adds a row each time that it is called. The table has no constraint that would hide a second effect.
-func writeEffect(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, f fact) error {
+// withTickTime gives a tick its number, which the payload of a repeated event can't carry.
+func (f fact) withTickTime(d *rheo.Delivery) fact {
 	if f.Type == tickType {
 		f.Number = d.Timestamp.Unix()
 	}
-	const insert = "INSERT INTO effects (consumer_group, type, customer, number) VALUES ('%s', '%s', %d, %d)"
-	_, err := tx.ExecContext(ctx, fmt.Sprintf(insert, d.Group, f.Type, f.Customer, f.Number))
-	return err
+	return f
 }
 
 func (s *shop) printStatus(ctx context.Context) error {
