@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	_ "github.com/go-sql-driver/mysql" // the driver mysql
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redis/go-redis/v9"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -28,10 +27,10 @@ import (
 // poolSize leaves connections for the consumer while every writer and handler is using one.
 const poolSize = writers + 16
 
-// database is an open store. inTransactions is nil if the store can't share the application's transactions.
+// database is an open store. shop is nil if the store can't share the application's transactions.
 type database struct {
-	store          rheo.Store
-	inTransactions *workload
+	store rheo.Store
+	shop  shop
 }
 
 // Each measurement starts its own server, so that one store's background work doesn't slow down the next store.
@@ -57,21 +56,23 @@ func openPostgres(b *testing.B) database {
 	pool, err := pgxpool.NewWithConfig(b.Context(), config)
 	must(b, err)
 	b.Cleanup(pool.Close)
-	return database{prepareStore(b, pgstore.New(pool, nil)), inPgxTransactions(b, pool)}
+	return database{prepareStore(b, pgstore.New(pool, nil)), newPgxShop(b, pool)}
 }
 
 func openMySQL(b *testing.B) database {
 	b.Helper()
 	server := testservers.OwnMySQL(b)
 	db := openPool(b, "mysql", server.DSN(server.CreateDatabase(b)))
-	return database{prepareStore(b, mysqlstore.New(db, nil)), inSQLTransactions(b, db)}
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	return database{prepareStore(b, mysqlstore.New(db, nil)), newSQLShop(b, db, txs, mysqlDialect)}
 }
 
 func openSQLite(b *testing.B) database {
 	b.Helper()
 	const settings = "?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
 	db := openPool(b, "sqlite", filepath.Join(b.TempDir(), "bench.db")+settings)
-	return database{prepareStore(b, sqlitestore.New(db, nil)), inSQLTransactions(b, db)}
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	return database{prepareStore(b, sqlitestore.New(db, nil)), newSQLShop(b, db, txs, sqliteDialect)}
 }
 
 func openMongo(b *testing.B) database {
@@ -80,7 +81,7 @@ func openMongo(b *testing.B) database {
 	must(b, err)
 	b.Cleanup(func() { must(b, client.Disconnect(context.WithoutCancel(b.Context()))) })
 	db := client.Database("bench")
-	return database{prepareStore(b, mongostore.New(db, nil)), inMongoTransactions(b, db)}
+	return database{prepareStore(b, mongostore.New(db, nil)), newMongoShop(b, db)}
 }
 
 func openRedis(b *testing.B) database {

@@ -1,0 +1,1 @@
+SELECT id, customer, payload FROM outbox ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED
