@@ -3,7 +3,6 @@
 package rolling
 
 import (
-	"context"
 	"database/sql"
 	"errors"
 	"time"
@@ -30,15 +29,8 @@ func newSQLiteTransactor(db *sql.DB) rheo.Transactor[*sql.Tx] {
 func (d *deploy) setStaging(isOn bool) {
 	s := mongostore.New(d.database.(*mongoDatabase).db, nil)
 	defer func() { noError(d.T, s.Close()) }()
-	stager, ok := rheo.Store(s).(interface {
-		SetStaging(ctx context.Context, isOn bool) error
-	})
-	if !ok {
-		d.Error("mongostore.Store has no method SetStaging")
-		return
-	}
 	began := time.Now()
-	noError(d.T, stager.SetStaging(d.Context(), isOn))
+	noError(d.T, s.SetStaging(d.Context(), isOn))
 	d.Logf("%s: SetStaging(%t) took %v", began.Format(time.TimeOnly), isOn, time.Since(began).Round(time.Millisecond))
 }
 
