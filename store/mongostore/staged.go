@@ -58,12 +58,6 @@ func newStagedDocuments(s *stream, events []*outgoingEvent, now time.Time) []sta
 	return documents
 }
 
-// serial converts Arrival to a number with the same order.
-func (d *stagedDocument) serial() int64 {
-	const incrementBits = 31 // the server limits the increment to an int32
-	return int64(d.Arrival.T)<<incrementBits | int64(d.Arrival.I)
-}
-
 // hasStaged reports whether the stream has staged events. It reads with the local read concern, because a new primary's
 // majority reads can miss the last commits that the old primary confirmed. If ctx has a transaction, it reads that
 // transaction's snapshot instead. The error comes straight from the driver.

@@ -28,77 +28,111 @@ func (m *mongoStore) moveStaged(ctx context.Context, s *stream) error {
 	return s.mover.MoveAll(ctx)
 }
 
-func (m *mongoStore) newMover(s *stream) *storekit.Mover {
-	return storekit.NewMover(&m.life, m.hubs.Stream(s.name).Hub(), func(ctx context.Context, wait bool) (storekit.Moved, error) {
-		return m.moveOldest(ctx, s, wait)
-	})
+// stagedMove moves one stream's staged events into the log. Its storekit.Mover runs only one step at a time.
+type stagedMove struct {
+	store  *mongoStore
+	stream *stream
+	lease  moverLease
 }
 
-// moveOldest is a [storekit.MoveStep]. It is idempotent, so an interrupted step is reported like an interrupted read.
-func (m *mongoStore) moveOldest(ctx context.Context, s *stream, wait bool) (storekit.Moved, error) {
-	documents, newest, err := m.readOldestStaged(ctx, s)
-	if err != nil || len(documents) == 0 {
+func (m *mongoStore) newMover(s *stream) *storekit.Mover {
+	move := &stagedMove{store: m, stream: s, lease: moverLease{token: newToken()}}
+	return storekit.NewMover(&m.life, m.hubs.Stream(s.name).Hub(), move.step)
+}
+
+// step is a [storekit.MoveStep].
+func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
+	m := p.store
+	needsLease := !wait && !store.AllowsPending(ctx) // the step runs in the background, not for a call
+	if needsLease && p.lease.isTaken() {
+		return storekit.Moved{IsBusy: true}, nil
+	}
+	session, err := m.database.Client().StartSession(options.Session().SetCausalConsistency(true))
+	if err != nil {
 		return storekit.Moved{}, m.readError(ctx, err)
 	}
-	err = m.appendStaged(ctx, s, documents)
+	defer session.EndSession(ctx)
+	inSession := mongo.NewSessionContext(ctx, session)
+
+	newest, err := m.readNewestStaged(inSession, p.stream)
+	if err != nil || newest.IsZero() {
+		return storekit.Moved{}, err
+	}
+	if needsLease {
+		err := m.acquireMoverLease(ctx, p.stream, &p.lease)
+		if err != nil || !p.lease.isOurs {
+			return storekit.Moved{IsBusy: true}, err
+		}
+	}
+	documents, err := m.readOldestStaged(inSession, p.stream, newest)
+	if err != nil || len(documents) == 0 {
+		return storekit.Moved{}, err
+	}
+	return p.moveDocuments(ctx, documents, serialOf(newest), wait)
+}
+
+// moveDocuments is idempotent, so an interrupted move is reported like an interrupted read.
+func (p *stagedMove) moveDocuments(ctx context.Context, documents []stagedDocument, newest int64, wait bool) (storekit.Moved, error) {
+	m := p.store
+	err := m.appendStaged(ctx, p.stream, documents)
 	switch {
 	case errors.Is(err, errMovedMeanwhile) && !wait:
 		return storekit.Moved{IsBusy: true}, nil
 	case errors.Is(err, errMovedMeanwhile): // all we know is that the events before ours are in the log
-		return storekit.Moved{Last: documents[0].serial() - 1, Newest: newest.serial()}, nil
+		return storekit.Moved{Last: serialOf(documents[0].Arrival) - 1, Newest: newest}, nil
 	case errors.Is(err, rheo.ErrAmbiguous):
 		// Keep only the text, because a wrapped cause would still match ErrAmbiguous.
 		return storekit.Moved{}, m.readError(ctx, fmt.Errorf("cannot move the events of committed transactions to the log: %s", err.Error()))
 	case err != nil:
 		return storekit.Moved{}, err
 	}
-	return storekit.Moved{Last: documents[len(documents)-1].serial(), Newest: newest.serial()}, nil
+	return storekit.Moved{Last: serialOf(documents[len(documents)-1].Arrival), Newest: newest}, nil
 }
 
-// readOldestStaged returns the events for one step, and the newest staged event. The error comes straight from the
-// driver.
+// serialOf converts an arrival time to a number with the same order.
+func serialOf(arrival bson.Timestamp) int64 {
+	const incrementBits = 31 // the server limits the increment to an int32
+	return int64(arrival.T)<<incrementBits | int64(arrival.I)
+}
+
+// readNewestStaged returns when the newest staged event arrived, or zero if there is none. Like hasStaged, it sees the
+// latest commits.
+func (m *mongoStore) readNewestStaged(ctx context.Context, s *stream) (bson.Timestamp, error) {
+	latest := m.collections.scheduled.Clone(options.Collection().SetReadConcern(readconcern.Local()))
+	onlyArrival := bson.D{{Key: "_id", Value: 0}, {Key: "arrival", Value: 1}}
+	last := options.FindOne().SetSort(bson.D{{Key: "arrival", Value: -1}}).SetProjection(onlyArrival)
+	var newest stagedDocument
+	err := latest.FindOne(ctx, bson.D{{Key: "staged", Value: s.log}}, last).Decode(&newest)
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return bson.Timestamp{}, nil
+	}
+	return newest.Arrival, m.readError(ctx, err)
+}
+
+// readOldestStaged returns the events for one step.
 //
 // A scan doesn't read a single snapshot. It could pass the event of an open transaction, which then commits, and go on
 // to find the event of a transaction that came afterwards. The scan therefore stops at the event that was the newest
 // before it began.
 //
-// The scan must return only what a majority has confirmed, because a failover could roll back any other transaction.
-// Sharing a causally consistent session with the first read makes it wait until the newest event is confirmed.
-func (m *mongoStore) readOldestStaged(ctx context.Context, s *stream) (oldest []stagedDocument, newest stagedDocument, err error) {
-	session, err := m.database.Client().StartSession(options.Session().SetCausalConsistency(true))
-	if err != nil {
-		return nil, newest, err
-	}
-	defer session.EndSession(ctx)
-	ctx = mongo.NewSessionContext(ctx, session)
-
-	inStream := bson.E{Key: "staged", Value: s.log}
-	latest := m.collections.scheduled.Clone(options.Collection().SetReadConcern(readconcern.Local()))
-	onlyArrival := bson.D{{Key: "_id", Value: 0}, {Key: "arrival", Value: 1}}
-	last := options.FindOne().SetSort(bson.D{{Key: "arrival", Value: -1}}).SetProjection(onlyArrival)
-	err = latest.FindOne(ctx, bson.D{inStream}, last).Decode(&newest)
-	if errors.Is(err, mongo.ErrNoDocuments) {
-		return nil, newest, nil
-	}
-	if err != nil {
-		return nil, newest, err
-	}
-
-	upToNewest := bson.E{Key: "arrival", Value: bson.D{{Key: "$lte", Value: newest.Arrival}}}
+// It returns only what a majority has confirmed, because a failover could roll back any other transaction. The context
+// must have the causally consistent session that read newest, which makes the scan wait until that event is confirmed.
+func (m *mongoStore) readOldestStaged(ctx context.Context, s *stream, newest bson.Timestamp) (oldest []stagedDocument, err error) {
+	filter := bson.D{{Key: "staged", Value: s.log}, {Key: "arrival", Value: bson.D{{Key: "$lte", Value: newest}}}}
 	inOrder := options.Find().SetSort(bson.D{{Key: "arrival", Value: 1}}).SetLimit(-storekit.MaxMovedEvents) // negative for a single reply
-	cursor, err := m.collections.scheduled.Find(ctx, bson.D{inStream, upToNewest}, inOrder.SetBatchSize(storekit.MaxMovedEvents))
+	cursor, err := m.collections.scheduled.Find(ctx, filter, inOrder.SetBatchSize(storekit.MaxMovedEvents))
 	if err != nil {
-		return nil, newest, err
+		return nil, m.readError(ctx, err)
 	}
 	defer func() { _ = cursor.Close(ctx) }() // a single reply leaves no cursor on the server
 	for bytes := 0; bytes < storekit.MaxMovedBytes && cursor.Next(ctx); bytes += len(cursor.Current) {
 		var d stagedDocument
 		if err := cursor.Decode(&d); err != nil {
-			return nil, newest, err
+			return nil, m.readError(ctx, err)
 		}
 		oldest = append(oldest, d)
 	}
-	return oldest, newest, cursor.Err()
+	return oldest, m.readError(ctx, cursor.Err())
 }
 
 // appendStaged appends the events and deletes their documents. If another event has taken an event's ID, it is too late

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -274,6 +275,60 @@ func TestStalledMoverDoesNotAppendAgain(t *testing.T) {
 			other.expectDocuments(t, "scheduled", bson.M{}, 0)
 		})
 	}
+}
+
+// A mover has appended the event, but died before deleting its document. The trim's first read comes too early to notice.
+func TestTrimFinishesTheMove(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	s.commit(t, eventsFor(0, "a")...)
+	undoDeletion := sync.OnceFunc(backUp(t, s.collection("scheduled")))
+	noError(t, s.tryMove(t.Context()))
+	trimmer := s.newNeighbor(t)
+	trimmer.proxy.watchRequests(func(_ string, body bson.Raw) {
+		if name, _ := body.Lookup("find").StringValueOK(); name == s.collection("groups").Name() {
+			undoDeletion()
+		}
+	})
+	_, err := trimmer.Trim(t.Context(), store.TrimRequest{Stream: "s", Through: []int64{1}, Limit: 10})
+	noError(t, err)
+	s.expectEnds(t, 1)
+}
+
+// The holder of the lease has stopped responding. A watcher leaves the move to it, until the lease has expired.
+func TestMoverWaitsForTheLease(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	watching := s.newNeighbor(t)
+	noError(t, watching.tryMove(t.Context()))
+	var refusals atomic.Int64
+	var isHeld atomic.Bool
+	isHeld.Store(true)
+	watching.proxy.watchRequests(func(command string, _ bson.Raw) {
+		if command != "update" || !isHeld.Load() {
+			return
+		}
+		refusals.Add(1)
+		until := bson.M{"$add": bson.A{"$$NOW", 1000}}
+		_, err := s.collection("streams").UpdateOne(t.Context(), bson.M{}, bson.A{bson.M{"$set": bson.M{"mover": 1, "mover_until": until}}})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	defer watching.proxy.watchRequests(nil)
+	hints, stop := watching.Notify("s")
+	defer stop()
+	<-hints // the change stream is open
+	s.commit(t, eventsFor(0, "a")...)
+	isMoved := func() bool { return s.collection("log").FindOne(t.Context(), bson.M{"ids": "a"}).Err() == nil }
+	await.Until(t, "the watcher asks for the lease a second time", func() bool { return refusals.Load() >= 2 || isMoved() })
+	if isMoved() {
+		t.Error("the watcher has moved the event without the lease")
+	}
+	isHeld.Store(false)
+	await.Until(t, "the event is in the log", isMoved)
 }
 
 // The watcher never reads, so only the change stream can have made its process move the event.
