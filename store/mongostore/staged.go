@@ -15,7 +15,7 @@ import (
 )
 
 // Two transactions that claim the same position in the log conflict, and MongoDB aborts one of them. AppendTx therefore
-// only stages its events (tx_append.go), and a mover gives them their positions after the commit (staged_move.go).
+// only stages its events (tx_append_staged.go), and a mover gives them their positions after the commit (staged_move.go).
 // Whatever starts after the commit must find them in the log, so reads (staged_read.go) and appends (staged_marker.go)
 // move them first.
 //

@@ -92,6 +92,70 @@ func TestStagedEventKeepsItsID(t *testing.T) {
 	s.expectLog(t, "s", 0, "seat 12", "next")
 }
 
+// The event is moved between the two reads in which a transaction looks for its ID.
+func TestIDIsFoundDuringItsMove(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	s.commit(t, eventsFor(0, "a")...)
+	mover := s.newNeighbor(t)
+	reads := 0
+	s.proxy.watchRequests(func(_ string, body bson.Raw) {
+		name, _ := body.Lookup("find").StringValueOK()
+		if name != s.collection("log").Name() && name != s.collection("scheduled").Name() {
+			return
+		}
+		reads++
+		if reads == 2 {
+			noError(t, mover.tryMove(t.Context()))
+		}
+	})
+	defer s.proxy.watchRequests(nil)
+	other := eventsFor(0, "a")[0]
+	other.Type = "other"
+	expectError(t, s.appendIn(t.Context(), beginTransaction(t, s.database.Client()), other), rheo.ErrConflict, "type differs")
+}
+
+// Concurrent transactions share their read of the log. Each must still stage its own event, although the others have the
+// same ID, because any of them may be the one that commits.
+func TestSharedCheckKeepsTransactionsApart(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	const publishers = 8
+	var want []string
+	for round := range 2 * publishers {
+		id := fmt.Sprint(round)
+		want = append(want, id)
+		hasSameContent := round%2 == 0
+		errs := make([]error, publishers)
+		txs := make([]storetest.Transaction, publishers)
+		var appending sync.WaitGroup
+		for i := range txs {
+			txs[i] = beginTransaction(t, s.database.Client())
+			events := eventsFor(0, id)
+			if !hasSameContent {
+				events[0].Key = fmt.Sprint(i)
+			}
+			appending.Go(func() { errs[i] = s.appendIn(t.Context(), txs[i], events[0], events[0]) })
+		}
+		appending.Wait()
+		var succeeded []storetest.Transaction
+		for i, err := range errs {
+			if err == nil {
+				succeeded = append(succeeded, txs[i])
+			} else if !hasSameContent || !isTransient(err) {
+				t.Fatal(err)
+			}
+		}
+		if hasSameContent && len(succeeded) != 1 {
+			t.Fatalf("%d transactions with the same event can commit, want 1", len(succeeded))
+		}
+		noError(t, succeeded[round%len(succeeded)].Commit())
+	}
+	s.expectLog(t, "s", 0, want...)
+}
+
 // Neither the log's length nor a backlog of staged events makes a transaction more expensive.
 func TestCostOfStaging(t *testing.T) {
 	t.Parallel()

@@ -1,8 +1,10 @@
 package mongostore
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -81,7 +83,7 @@ func (m *mongoStore) stopStaging(ctx context.Context) error {
 	return nil
 }
 
-// readStaging reads the state, and remembers it as the guess for the next AppendTx.
+// readStaging reads the state, and remembers it for the next AppendTx to assume.
 func (m *mongoStore) readStaging(ctx context.Context) (stagingState, error) {
 	var found struct {
 		IsOn bool `bson:"on"`
@@ -98,6 +100,29 @@ func (m *mongoStore) readStaging(ctx context.Context) (stagingState, error) {
 	}
 	m.schema.staging.Store(int32(state))
 	return state, nil
+}
+
+var errSwitched = errors.New("staging has been switched")
+
+// readAssuming calls read, whose result is useful only in the assumed state, and returns errSwitched if the database is
+// in another. It reads the state at the same time, to save a round trip.
+func (m *mongoStore) readAssuming(ctx context.Context, assumed stagingState, read func() error) error {
+	var state stagingState
+	var stateErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { state, stateErr = m.readStaging(ctx) })
+	err := read()
+	reading.Wait()
+	if isPoolCleared(stateErr) {
+		state, stateErr = m.readStaging(ctx)
+	}
+	if stateErr == nil && state != assumed {
+		return errSwitched
+	}
+	if isPoolCleared(err) {
+		err = read()
+	}
+	return cmp.Or(err, stateErr)
 }
 
 // isNewDatabase reports whether the database has none of Rheo's collections. If our user may not list them, it assumes

@@ -1,24 +1,17 @@
 package mongostore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"sync"
 	"time"
-
-	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 )
 
-// An append in the user's transaction stages its events (staged.go), or writes them directly to the log if staging is
-// off (switch.go). Either way, it reads first and writes afterwards. To save a round trip, it guesses that staging is
-// as it was last time, and checks that guess during its reads.
+// An append in the user's transaction stages its events (tx_append_staged.go), or writes them directly to the log if
+// staging is off (switch.go).
 
 // Append implements [rheo.Store]. It doesn't retry a write, because a conflict aborts the whole transaction.
 func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
@@ -26,79 +19,50 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	if err != nil {
 		return nil, 0, err
 	}
-	guess := stagingState(t.mongo.schema.staging.Load())
-	var state stagingState
-	var stateErr error
-	var reading sync.WaitGroup
-	reading.Go(func() { state, stateErr = t.mongo.readStaging(outside) })
-	a, err := t.planAppend(outside, inTx, guess, r, events)
-	reading.Wait()
-	if isPoolCleared(stateErr) {
-		state, stateErr = t.mongo.readStaging(outside)
+	for {
+		state := stagingState(t.mongo.schema.staging.Load())
+		if state == stagingOn && len(r.Expected) == 0 { // a staged event cannot be given a particular position
+			stored, duplicates, err = t.stageEvents(outside, inTx, r, events)
+		} else {
+			stored, duplicates, err = t.appendDirectly(outside, inTx, state, r, events)
+		}
+		if !errors.Is(err, errSwitched) {
+			return stored, duplicates, err
+		}
 	}
-	if stateErr != nil {
-		return nil, 0, cmp.Or(err, stateErr)
+}
+
+func (t *txStore) appendDirectly(
+	outside, inTx context.Context, state stagingState, r store.AppendRequest, events []rheo.Event,
+) (stored []rheo.Event, duplicates int, err error) {
+	s, call, err := t.mongo.prepareAppend(outside, r, events)
+	if err != nil {
+		return nil, 0, err
 	}
-	if state != guess || isPoolCleared(err) {
-		a, err = t.planAppend(outside, inTx, state, r, events)
+	run, err := t.mongo.newAppendRun(s.copyForTx(), []*appendCall{call}, r)
+	if err != nil {
+		return nil, 0, err
+	}
+	var missing []*partitionAppend
+	err = t.mongo.readAssuming(outside, state, func() (err error) {
+		if state != stagingUnused {
+			if err := t.checkNothingStaged(outside, inTx, s); err != nil {
+				return err
+			}
+		}
+		missing, err = run.findMissing(inTx)
+		return err
+	})
+	for _, p := range run.partitions {
+		s.txLasts[p.partition].Store(p.last)
+	}
+	if err == nil && len(missing) > 0 {
+		err = t.convertError(inTx, run.insertCommits(inTx, missing))
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	if a.isStaged {
-		return t.stageEvents(outside, inTx, a, events)
-	}
-	if len(a.missing) > 0 {
-		if err := a.run.insertCommits(inTx, a.missing); err != nil {
-			return nil, 0, t.convertError(inTx, err)
-		}
-	}
-	return a.call.buildResult(events, nil)
-}
-
-// txAppend is an append that has looked for duplicates and is ready to write.
-type txAppend struct {
-	call     *appendCall
-	run      *appendRun
-	missing  []*partitionAppend // the partitions whose logs lack some of the events
-	isStaged bool
-}
-
-// planAppend reads the log, but changes nothing.
-func (t *txStore) planAppend(outside, inTx context.Context, state stagingState, r store.AppendRequest, events []rheo.Event) (a txAppend, err error) {
-	s, call, err := t.mongo.prepareAppend(outside, r, events)
-	if err != nil {
-		return a, err
-	}
-	a.call = call
-	a.isStaged = state == stagingOn && len(r.Expected) == 0 // a staged event cannot be given a particular position
-	view := s
-	if !a.isStaged {
-		view = s.copyForTx()
-	}
-	a.run, err = t.mongo.newAppendRun(view, []*appendCall{call}, r)
-	if err != nil {
-		return a, err
-	}
-	if a.isStaged {
-		a.missing, err = a.run.findMissing(outside)
-		for _, p := range a.run.partitions {
-			if p.lastFound {
-				s.raiseLast(p.partition, p.last)
-			}
-		}
-		return a, err
-	}
-	if state != stagingUnused {
-		if err := t.checkNothingStaged(outside, inTx, s); err != nil {
-			return a, err
-		}
-	}
-	a.missing, err = a.run.findMissing(inTx)
-	for _, p := range a.run.partitions {
-		s.txLasts[p.partition].Store(p.last)
-	}
-	return a, err
+	return call.buildResult(events, nil)
 }
 
 // checkNothingStaged keeps a direct write from overtaking events that were staged just before staging was turned off,
@@ -120,61 +84,3 @@ func (t *txStore) checkNothingStaged(outside, inTx context.Context, s *stream) e
 }
 
 var errStagedFirst = errors.New("events that were staged earlier must come first; retry the transaction")
-
-// stageEvents inserts the events that are neither in the log nor staged already. It conflicts only with a transaction
-// that stages an event with the same ID and key.
-func (t *txStore) stageEvents(outside, inTx context.Context, a txAppend, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
-	m := t.mongo
-	s := a.run.stream
-	var added []*outgoingEvent
-	for _, p := range a.missing {
-		added = append(added, p.missingEvents()...)
-	}
-	if len(added) > 0 && !a.run.request.NewIDs {
-		added, err = t.dropStaged(inTx, s, added)
-		if err != nil {
-			return nil, 0, err
-		}
-	}
-	stored = slices.Clone(events)
-	for i := range stored {
-		stored[i].Sequence = 0
-	}
-	if len(added) == 0 {
-		return stored, len(events), nil
-	}
-	if err := m.insertMarkers(outside, s, a.missing); err != nil {
-		return nil, 0, err
-	}
-	now, err := m.now(outside)
-	if err != nil {
-		return nil, 0, err
-	}
-	if _, err := m.collections.scheduled.InsertMany(inTx, newStagedDocuments(s, added, now)); err != nil {
-		return nil, 0, t.convertError(inTx, err)
-	}
-	return stored, len(events) - len(added), nil
-}
-
-// dropStaged removes the events whose IDs are staged already, by this transaction or an earlier one. It returns
-// ErrConflict if such an event has different content.
-func (t *txStore) dropStaged(inTx context.Context, s *stream, events []*outgoingEvent) ([]*outgoingEvent, error) {
-	byName := make(map[string]*outgoingEvent, len(events))
-	for _, e := range events {
-		byName[stagedName(s, e)] = e
-	}
-	filter := bson.D{{Key: "name", Value: bson.D{{Key: "$in", Value: slices.Collect(maps.Keys(byName))}}}}
-	found, err := findAll[scheduledDocument](inTx, t.mongo, t.mongo.collections.scheduled, filter)
-	if err != nil {
-		return nil, err
-	}
-	isStaged := make(map[*outgoingEvent]bool, len(found))
-	for i := range found {
-		e := byName[found[i].Name]
-		if err := e.checkDuplicate(&found[i].Event); err != nil {
-			return nil, err
-		}
-		isStaged[e] = true
-	}
-	return slices.DeleteFunc(events, func(e *outgoingEvent) bool { return isStaged[e] }), nil
-}

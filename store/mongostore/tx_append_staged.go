@@ -1,0 +1,123 @@
+package mongostore
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// Staging an event takes two parts. Outside the transaction, we check the log, in one read that concurrent transactions
+// share. Inside it, we insert the events that are neither in the log nor staged already. That insert conflicts only with
+// a transaction that stages an event with the same ID and key.
+
+func (t *txStore) stageEvents(
+	outside, inTx context.Context, r store.AppendRequest, events []rheo.Event,
+) (stored []rheo.Event, duplicates int, err error) {
+	m := t.mongo
+	s, call, err := m.prepareAppend(outside, r, events)
+	if err != nil {
+		return nil, 0, err
+	}
+	// Look among the staged events before the log, because a mover may be carrying an event from one to the other.
+	var isStaged map[*outgoingEvent]bool
+	if !r.NewIDs {
+		isStaged, err = t.findStaged(inTx, s, call.events)
+		if err != nil {
+			return nil, 0, err
+		}
+	}
+	finished, err := s.stagingChecks.Do(outside, call, call.size)
+	if !finished { // nothing was written, although the combiner's error assumes so
+		return nil, 0, cmp.Or(outside.Err(), err)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	added := slices.DeleteFunc(call.listNotInLog(), func(e *outgoingEvent) bool { return isStaged[e] })
+	if len(added) > 0 {
+		now, err := m.now(outside)
+		if err != nil {
+			return nil, 0, err
+		}
+		if _, err := m.collections.scheduled.InsertMany(inTx, newStagedDocuments(s, added, now)); err != nil {
+			return nil, 0, t.convertError(inTx, err)
+		}
+	}
+	stored = slices.Clone(events)
+	for i := range stored {
+		stored[i].Sequence = 0
+	}
+	return stored, len(events) - len(added), nil
+}
+
+// checkForStaging makes sure that staging is still on, that the stream exists and that the partitions have their
+// markers. It gives a sequence number to each event that is already in the log.
+func (m *mongoStore) checkForStaging(ctx context.Context, s *stream, calls []*appendCall) error {
+	a, err := m.newAppendRun(s, calls, store.AppendRequest{})
+	if err != nil {
+		return err
+	}
+	var missing []*partitionAppend
+	err = m.readAssuming(ctx, stagingOn, func() (err error) {
+		missing, err = a.findMissing(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, p := range missing {
+		if p.lastFound { // keeps the next read short
+			s.raiseLast(p.partition, p.last)
+		}
+	}
+	return m.insertMarkers(ctx, s, missing)
+}
+
+// listNotInLog returns the call's events that the log lacks, once for each ID. It includes an event that another call
+// has too, because that call's transaction may roll back.
+func (c *appendCall) listNotInLog() (missing []*outgoingEvent) {
+	isListed := make(map[*outgoingEvent]bool, len(c.events))
+	for _, e := range c.events {
+		checked := cmp.Or(e.sameAs, e)
+		if checked.sequence == 0 && !isListed[checked] {
+			isListed[checked] = true
+			missing = append(missing, e)
+		}
+	}
+	return missing
+}
+
+// findStaged returns the events whose IDs are staged already, by this transaction or an earlier one. It returns
+// ErrConflict if such an event has different content.
+func (t *txStore) findStaged(inTx context.Context, s *stream, events []*outgoingEvent) (map[*outgoingEvent]bool, error) {
+	names := make([]string, len(events))
+	for i, e := range events {
+		names[i] = stagedName(s, e)
+	}
+	filter := bson.D{{Key: "name", Value: bson.D{{Key: "$in", Value: names}}}}
+	found, err := findAll[scheduledDocument](inTx, t.mongo, t.mongo.collections.scheduled, filter)
+	if err != nil {
+		return nil, err
+	}
+	byName := make(map[string]*entry, len(found))
+	for i := range found {
+		byName[found[i].Name] = &found[i].Event
+	}
+	isStaged := make(map[*outgoingEvent]bool, len(found))
+	for i, e := range events {
+		earlier := byName[names[i]]
+		if earlier == nil {
+			continue
+		}
+		if err := e.checkDuplicate(earlier); err != nil {
+			return nil, err
+		}
+		isStaged[e] = true
+	}
+	return isStaged, nil
+}
