@@ -247,7 +247,7 @@ func (t *sqlTransactor[X]) explainLock(ctx context.Context, err error) error {
 func (t *sqlTransactor[X]) beginTx(ctx context.Context) (_ dbpool.OwnedTx[X], err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
-		if err != nil { // begin may have failed after BEGIN, and its connection must be free before we try again
+		if err != nil { // begin may have failed after BEGIN, and must not keep its connection
 			cancel()
 		}
 	}()

@@ -118,11 +118,7 @@ func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, err
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	known := new(knownDialect)
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
-		var kind dialect
-		err := dbpool.LimiterOf(db).Connect(ctx, rheohook.Funcs.HandlerOf(d), func() (err error) {
-			kind, err = known.find(ctx, db)
-			return err
-		})
+		kind, err := known.findForHandler(ctx, db, d)
 		if err != nil {
 			return fmt.Errorf("rheo: record the event in the table rheo_inbox: %w", err)
 		}
@@ -136,6 +132,21 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 			return handle(ctx, tx, d, payload)
 		})
 	})
+}
+
+// findForHandler is like find, but treats a refused connection as the handler's transaction would.
+func (k *knownDialect) findForHandler(ctx context.Context, db *sql.DB, d *rheo.Delivery) (dialect, error) {
+	known := k.found.Load()
+	if known != nil { // Connect would take this for a sign that the server is back
+		return *known, nil
+	}
+	var found dialect
+	describe := func() dbpool.Pool { return dbpool.DescribeSQL(db) }
+	err := dbpool.LimiterOf(db).Connect(ctx, rheohook.Funcs.HandlerOf(d), describe, func() (err error) {
+		found, err = k.find(ctx, db)
+		return err
+	})
+	return found, err
 }
 
 // SQLTx adapts your transaction for use with [rheo.AckTx]. It accepts transactions from database/sql and the

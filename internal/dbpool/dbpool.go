@@ -26,6 +26,7 @@ var ErrFull = errors.New("the context ended while waiting for a connection of th
 type Pool struct {
 	Size  int // 0 if there is no limit
 	InUse int
+	Idle  int
 	// Setting names the option with which the user changes the size.
 	Setting string
 }
@@ -33,7 +34,7 @@ type Pool struct {
 // DescribeSQL describes a database/sql pool.
 func DescribeSQL(db *sql.DB) Pool {
 	stats := db.Stats()
-	return Pool{Size: stats.MaxOpenConnections, InUse: stats.InUse, Setting: "SetMaxOpenConns"}
+	return Pool{Size: stats.MaxOpenConnections, InUse: stats.InUse, Idle: stats.Idle, Setting: "SetMaxOpenConns"}
 }
 
 func (p Pool) isFull() bool { return p.Size > 0 && p.InUse >= p.Size }

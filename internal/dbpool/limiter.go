@@ -66,7 +66,8 @@ type Limiter struct {
 
 	refusalLoggedAt time.Time
 
-	turns atomic.Pointer[turns] // nil unless the database is SQLite
+	refusals refusals
+	turns    atomic.Pointer[turns] // nil unless the database is SQLite
 }
 
 // Begin waits for a slot and then calls beginTx, which takes a connection. If Begin succeeds, call release after the
@@ -93,7 +94,7 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 		defer h.beginQueueing()()
 	}
 	askedAt := time.Now()
-	err = l.Connect(ctx, h, func() error {
+	err = l.Connect(ctx, h, describePool, func() error {
 		err := beginTx()
 		if err != nil {
 			return cmp.Or(describePool().ExplainTimeout(ctx), err)

@@ -82,6 +82,85 @@ func TestRefusedConnectionCostsNoAttempt(t *testing.T) {
 	}
 }
 
+// Each order has its own key and all have one type, so the circuit breaker can't tell the tenants apart.
+func TestRefusingDatabaseDelaysNoOtherEvents(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
+		const (
+			outage   = 3 * time.Minute
+			interval = 250 * time.Millisecond
+		)
+		healthy := sql.OpenDB(emptyDatabase{})
+		defer healthy.Close()
+		refusing := sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(outage)})
+		defer refusing.Close()
+		var late, tries atomic.Int64
+		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
+			if d.Sequence%4 == 0 {
+				tries.Add(1)
+				return inEmptyTx(refusing, succeed)(ctx, d)
+			}
+			if time.Since(d.Timestamp) > time.Second {
+				late.Add(1)
+			}
+			return inEmptyTx(healthy, succeed)(ctx, d)
+		}, nil).stop()
+		for _, key := range numbered("order", int(outage/interval)) {
+			b.appendWithKey(key, key)
+			b.pass(interval)
+		}
+		b.pass(outage / 4)
+		b.expectLag(0)
+		expectEqual(b.t, "dead letters", b.deadLetters(), nil)
+		if late.Load() > 0 {
+			b.t.Errorf("%d events of the healthy database were late", late.Load())
+		}
+		const mostPerSecond = 20 // however many events are waiting
+		if tries.Load() > int64(outage.Seconds())*mostPerSecond {
+			b.t.Errorf("the refused events were tried %d times in %v", tries.Load(), outage)
+		}
+	})
+}
+
+// limitedDatabase is an emptyDatabase that accepts a fixed number of connections, and refuses all later ones.
+type limitedDatabase struct {
+	emptyDatabase
+	connectionsLeft atomic.Int64
+	roundTrip       func()
+}
+
+func (d *limitedDatabase) Connect(ctx context.Context) (driver.Conn, error) {
+	if d.connectionsLeft.Add(-1) < 0 {
+		d.roundTrip()
+		return nil, errConnectionRefused
+	}
+	return d.emptyDatabase.Connect(ctx)
+}
+
+func TestConnectionLimitLeavesNoConnectionIdle(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
+		const (
+			connections = 5
+			events      = 1000
+			work        = 50 * time.Millisecond
+		)
+		server := &limitedDatabase{roundTrip: func() { b.pass(3 * time.Millisecond) }}
+		server.connectionsLeft.Store(connections)
+		db := sql.OpenDB(server)
+		defer db.Close()
+		db.SetMaxIdleConns(connections)
+		b.appendKeys(events, events)
+		defer b.start(inEmptyTx(db, func(context.Context, *rheo.Delivery) error {
+			b.pass(work)
+			return nil
+		}), nil).stop()
+		b.pass(events * work / connections * 3 / 2)
+		b.expectLag(0)
+		expectEqual(b.t, "dead letters", b.deadLetters(), nil)
+	})
+}
+
 func TestOtherErrorsOfBeginCostAnAttempt(t *testing.T) {
 	t.Parallel()
 	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {

@@ -53,6 +53,7 @@ const poolSize = 140
 type database struct {
 	kind   databaseKind
 	driver string
+	dsn    string
 	db     *sql.DB         // nil on MongoDB
 	pool   *pgxpool.Pool   // only for onPgx
 	mongo  *mongo.Database // only for onMongo
@@ -96,7 +97,7 @@ func openSQL(t *testing.T, kind databaseKind, driver, dsn string) *database {
 	t.Cleanup(func() { must(t, db.Close()) })
 	db.SetMaxOpenConns(poolSize)
 	db.SetMaxIdleConns(poolSize)
-	d := &database{kind: kind, driver: driver, db: db}
+	d := &database{kind: kind, driver: driver, dsn: dsn, db: db}
 	if kind == onPgx {
 		config, err := pgxpool.ParseConfig(dsn)
 		must(t, err)

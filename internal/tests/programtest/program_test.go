@@ -21,6 +21,8 @@ type program struct {
 	on []databaseKind
 	// group has the group's settings, apart from its filter. If you set Revision, each deploy raises it.
 	group rheo.GroupConfig
+	// setUp prepares what the program's processes share. Optional.
+	setUp func(s *shop)
 	// place publishes an order. Default: Append.
 	place func(ctx context.Context, p *process, o order) error
 	// handler returns the handler for placed orders. It may change p.options.

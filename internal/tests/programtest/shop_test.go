@@ -22,6 +22,7 @@ type shop struct {
 	t       *testing.T
 	id      string // starts the names of the case's streams, orders and items
 	program program
+	tenant  *database // a second database with invoices, or nil
 
 	// A trouble sets these fields before it starts a process.
 	timeout        time.Duration // for each deadline that a program sets
@@ -54,6 +55,9 @@ func newShop(t *testing.T, d *database, p program) *shop {
 			t.Logf("Rheo's log:\n%s", s.log.String())
 		}
 	})
+	if p.setUp != nil {
+		p.setUp(s)
+	}
 	return s
 }
 
@@ -129,6 +133,11 @@ func (s *shop) countInvoices() map[string]int {
 	s.t.Helper()
 	invoices, err := s.readInvoices(s.t.Context(), s.id)
 	must(s.t, err)
+	if s.tenant != nil {
+		more, err := s.tenant.readInvoices(s.t.Context(), s.id)
+		must(s.t, err)
+		invoices = append(invoices, more...)
+	}
 	counts := make(map[string]int)
 	for _, invoice := range invoices {
 		counts[invoice.ID]++
