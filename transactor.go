@@ -150,6 +150,8 @@ type SQLExecutor interface {
 //	}
 //	txs := rheo.NewTransactor(pool, begin, func(tx *gorm.DB) rheo.SQLExecutor { return tx.Statement.ConnPool })
 //
+// On SQLite, prefer sqlitestore.NewTransactor or sqlitestore.NewTransactorFor, whose transactions queue for the lock.
+//
 // Rheo calls begin with nil options. To choose an isolation level, write a begin function that passes its own options.
 //
 // The pool must connect to the store's own PostgreSQL, MySQL or SQLite database. With any other store, publishing and

@@ -5,8 +5,8 @@
 // The handlers on a pool are therefore limited to one connection fewer than its size.
 //
 // limiter.go implements that semaphore, advice.go the warning, and meter.go the figures for the heartbeat. tx.go runs a
-// handler's transaction, and turns.go shares SQLite's write lock with the application. docs/reference/errors.md quotes
-// the error for a full pool.
+// handler's transaction, connect.go deals with refused connections, and turns.go shares SQLite's write lock.
+// docs/reference/errors.md quotes the error for a full pool.
 package dbpool
 
 import (

@@ -14,7 +14,10 @@ import (
 )
 
 // writeLock models SQLite's write lock with a busy timeout of five seconds, so that the tests can use simulated time.
-type writeLock struct{ isTaken atomic.Bool }
+type writeLock struct {
+	isTaken atomic.Bool
+	sleeps  atomic.Int64
+}
 
 type busyError struct{}
 
@@ -27,6 +30,7 @@ func (l *writeLock) begin() (*writeLock, error) {
 		if time.Since(start) > 5*time.Second {
 			return nil, busyError{}
 		}
+		l.sleeps.Add(1)
 		time.Sleep(delay)
 	}
 	return l, nil

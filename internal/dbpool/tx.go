@@ -62,7 +62,7 @@ func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func()
 	}
 	var endTurn func()
 	err := waitToBegin(ctx, func() (err error) {
-		endTurn, err = turns.begin(ctx, h, beginTx)
+		endTurn, err = turns.beginHandler(ctx, h, beginTx)
 		return err
 	})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/sqliteerr"
 )
 
@@ -133,7 +134,9 @@ func (w *writer) waitForCalls(ctx context.Context) bool {
 // stays that way.
 func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 	w.yieldLock(ctx)
-	begun, err := w.beginTransaction(ctx, s)
+	place := dbpool.LimiterOf(w.db).JoinQueue()
+	defer place.Leave()
+	begun, err := w.beginTransaction(ctx, s, place.Ready())
 	ctx = context.WithoutCancel(ctx) // finish the transaction even if the store is being closed
 	if err != nil {
 		w.refuseWaiting(ctx, err)
@@ -198,8 +201,11 @@ func (w *writer) noteWork(tx *transaction, start time.Time) {
 
 // beginTransaction waits for the write lock and begins a transaction. It gives up, with begun false, once no call is
 // waiting any more.
-func (w *writer) beginTransaction(ctx context.Context, s *session) (begun bool, err error) {
-	var wait lockWait
+//
+// The writer's turn in the pool's queue only cuts the wait short. It keeps trying before that, because the transaction
+// ahead may not be holding the lock, or may even be waiting for the writer's connection.
+func (w *writer) beginTransaction(ctx context.Context, s *session, turn <-chan struct{}) (begun bool, err error) {
+	wait := lockWait{wake: turn}
 	for w.hasWaiting() {
 		// Don't let ctx cancel BEGIN, because it would be unclear whether the transaction had started.
 		_, err := s.tryExec(context.WithoutCancel(ctx), "begin")

@@ -1,0 +1,287 @@
+package dbpool
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/sqliteerr"
+	"github.com/rheo-go/rheo/internal/tests/tier"
+)
+
+// request runs a queued transaction of the application.
+func (l *writeLock) request(ctx context.Context, pool *sql.DB, work func()) error {
+	return RunRequest(ctx, pool, func(noteBegun func()) error {
+		if _, err := l.begin(); err != nil {
+			return err
+		}
+		noteBegun()
+		return RunAndCommit(l, func(*writeLock) error { work(); return nil })
+	})
+}
+
+// A place is ready exactly if all earlier places have left, or if a turn has expired during its wait.
+func TestQueueAgainstModel(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		random := rand.New(rand.NewPCG(tier.Seed(t), 0))
+		var q queue
+		var open, line []*Place // the places that haven't left, and those that an expiry hasn't released either
+		var turnBegan time.Time
+		for step := range 5000 {
+			wasFirst := slices.Clone(line[:min(len(line), 1)])
+			switch action := random.IntN(10); {
+			case action < 4 || len(open) == 0:
+				place := q.join()
+				open = append(open, place)
+				if len(line) == 0 || time.Since(turnBegan) < longestWait {
+					line = append(line, place)
+				}
+			case action < 8:
+				place := open[random.IntN(len(open))]
+				place.Leave()
+				place.Leave()
+				isLeaving := func(p *Place) bool { return p == place }
+				open = slices.DeleteFunc(open, isLeaving)
+				line = slices.DeleteFunc(line, isLeaving)
+			default:
+				time.Sleep(time.Duration(random.IntN(5)) * longestWait / 8)
+				synctest.Wait()
+				if time.Since(turnBegan) >= longestWait {
+					line = line[:min(len(line), 1)]
+				}
+			}
+			if len(line) > 0 && !slices.Contains(wasFirst, line[0]) {
+				turnBegan = time.Now()
+			}
+			for _, place := range open {
+				position := slices.Index(line, place)
+				if isReady(place) != (position <= 0) {
+					t.Fatalf("in step %d, the place at position %d is ready: %t", step, position, isReady(place))
+				}
+			}
+		}
+	})
+}
+
+func isReady(p *Place) bool {
+	select {
+	case <-p.Ready():
+		return true
+	default:
+		return false
+	}
+}
+
+// Handlers and requests commit, panic and give up at random. Nobody may find the lock taken, which would mean sleeping,
+// and a request may wait for at most one handler.
+func TestQueuedTransactionsNeverSleepForTheLock(t *testing.T) {
+	t.Parallel()
+	seed := tier.Seed(t)
+	synctest.Test(t, func(t *testing.T) {
+		var lock writeLock
+		var handled atomic.Int64
+		pool := new(sql.DB)
+		runOne := func(random *rand.Rand, isHandler bool) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(random.IntN(400))*time.Millisecond)
+			defer cancel()
+			work := time.Duration(1+random.IntN(20)) * time.Millisecond
+			var err error
+			if isHandler {
+				err = lock.handle(ctx, pool, work)
+				if err == nil {
+					handled.Add(1)
+				}
+			} else {
+				defer func() { _ = recover() }()
+				handledBefore := handled.Load()
+				err = lock.request(ctx, pool, func() {
+					time.Sleep(work)
+					// The handler that was finishing as the request arrived may not have been counted yet.
+					if handled.Load()-handledBefore > 2 {
+						t.Errorf("a request has waited for %d handlers", handled.Load()-handledBefore)
+					}
+					if random.IntN(10) == 0 {
+						panic("a bug")
+					}
+				})
+			}
+			if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("a transaction returned %v", err)
+			}
+		}
+		var running sync.WaitGroup
+		for i := range uint64(16) {
+			running.Go(func() {
+				random := rand.New(rand.NewPCG(seed, i))
+				for range 200 {
+					runOne(random, i%2 == 0)
+				}
+			})
+		}
+		running.Wait()
+		turns := LimiterOf(pool).turns.Load()
+		if lock.sleeps.Load() > 0 || handled.Load() == 0 || len(turns.queue.places) > 0 || len(turns.handler) > 0 {
+			t.Errorf("%d sleeps, %d handlers; %d places and %d handlers are left",
+				lock.sleeps.Load(), handled.Load(), len(turns.queue.places), len(turns.handler))
+		}
+	})
+}
+
+func TestBusyRequestsLeaveTheLockToOthers(t *testing.T) {
+	t.Parallel()
+	for _, processes := range []int{1, 3} {
+		for _, work := range []time.Duration{3 * time.Millisecond, 10 * time.Millisecond, 80 * time.Millisecond} {
+			t.Run(fmt.Sprint(processes, " processes, ", work), func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					queued := writeBesideRequests(t, processes, work, true)
+					plain := writeBesideRequests(t, processes, work, false)
+					t.Logf("with the queue: %+v; without: %+v", queued, plain)
+					tolerance := plain.requests / 100 // SQLite has no queue, so chance decides between processes
+					if queued.failedStatements+queued.failedRequests > plain.failedStatements+plain.failedRequests+tolerance {
+						t.Error("more writes have failed with the queue")
+					}
+					if processes == 1 && queued.failedStatements+queued.failedRequests > 0 {
+						t.Error("writes have failed although the queue leaves gaps")
+					}
+					if queued.requests < plain.requests*3/4 {
+						t.Error("the gaps cost more than a quarter of the time")
+					}
+				})
+			})
+		}
+	}
+}
+
+type writeCounts struct{ requests, failedRequests, failedStatements int64 }
+
+// writeBesideRequests runs regular statements for a minute, while each process has eight clients sending requests.
+func writeBesideRequests(t *testing.T, processes int, work time.Duration, isQueued bool) writeCounts {
+	t.Helper()
+	var lock writeLock
+	var running sync.WaitGroup
+	var requests, failedRequests, failedStatements atomic.Int64
+	write := func(duration time.Duration) error {
+		if _, err := lock.begin(); err != nil {
+			return err
+		}
+		time.Sleep(duration)
+		return lock.Commit()
+	}
+	end := time.Now().Add(time.Minute)
+	for range processes {
+		pool := new(sql.DB)
+		request := func() error { return write(work) }
+		if isQueued {
+			request = func() error { return lock.request(t.Context(), pool, func() { time.Sleep(work) }) }
+		}
+		for range 8 {
+			running.Go(func() {
+				for time.Now().Before(end) {
+					if request() == nil {
+						requests.Add(1)
+					} else {
+						failedRequests.Add(1)
+					}
+					time.Sleep(rand.N(2 * work))
+				}
+			})
+		}
+	}
+	for time.Now().Before(end) {
+		time.Sleep(writeEvery)
+		running.Go(func() {
+			if write(time.Millisecond) != nil {
+				failedStatements.Add(1)
+			}
+		})
+	}
+	running.Wait()
+	return writeCounts{requests.Load(), failedRequests.Load(), failedStatements.Load()}
+}
+
+// However many requests are waiting for a transaction that hangs, each fails soon after its own busy timeout.
+func TestHangingTransactionEndsItsTurn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 5*time.Second + 2*longestSleep + longestHold
+		var lock writeLock
+		pool := new(sql.DB)
+		expectBusy := func() {
+			start := time.Now()
+			err := lock.request(t.Context(), pool, func() {})
+			if !sqliteerr.IsLocked(err) || time.Since(start) > limit {
+				t.Errorf("a request returned %v after %v, want SQLITE_BUSY within %v", err, time.Since(start), limit)
+			}
+		}
+		err := lock.request(t.Context(), pool, func() {
+			var running sync.WaitGroup
+			for range 200 {
+				running.Go(expectBusy)
+				time.Sleep(10 * time.Millisecond)
+			}
+			running.Wait()
+		})
+		if err = errors.Join(err, lock.request(t.Context(), pool, func() {})); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Requests that a long transaction has sent to SQLite must not lose against the queue, which resumes afterwards.
+func TestRequestsSurviveLongTransactions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var lock writeLock
+		var running sync.WaitGroup
+		pool := new(sql.DB)
+		for client := range 40 {
+			running.Go(func() {
+				for round := range 200 {
+					work := time.Millisecond
+					if client == 0 && round == 20 {
+						work = longestHold * 3 / 2
+					}
+					if err := lock.request(t.Context(), pool, func() { time.Sleep(work) }); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		running.Wait()
+	})
+}
+
+func TestLightRequestsAreNotDelayed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const work = 4 * time.Millisecond
+		var lock writeLock
+		pool := new(sql.DB)
+		for range 100 {
+			start := time.Now()
+			var burst sync.WaitGroup
+			for range 5 {
+				burst.Go(func() {
+					if err := lock.request(t.Context(), pool, func() { time.Sleep(work) }); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			burst.Wait()
+			if time.Since(start) != 5*work {
+				t.Fatalf("five requests took %v, want %v", time.Since(start), 5*work)
+			}
+			time.Sleep(30 * time.Millisecond)
+		}
+	})
+}
