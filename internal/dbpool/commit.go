@@ -52,8 +52,16 @@ func commitOrRollBack(ctx context.Context, db *sql.DB, tx Tx) error {
 }
 
 func isKnownToSkipRollback(db *sql.DB) bool {
+	return FindDriverPackage(db) == "github.com/glebarez/go-sqlite"
+}
+
+// FindDriverPackage returns the import path of the pool's driver, or "" if it is unknown.
+func FindDriverPackage(db *sql.DB) string {
 	driver := reflect.TypeOf(db.Driver())
-	return driver != nil && driver.Kind() == reflect.Pointer && driver.Elem().PkgPath() == "github.com/glebarez/go-sqlite"
+	if driver == nil || driver.Kind() != reflect.Pointer {
+		return ""
+	}
+	return driver.Elem().PkgPath()
 }
 
 // releaseWriteLock rolls back the transaction that a failed commit may have left in the pool. It has to keep trying,
