@@ -150,6 +150,8 @@ type SQLExecutor interface {
 //	}
 //	txs := rheo.NewTransactor(pool, begin, func(tx *gorm.DB) rheo.SQLExecutor { return tx.Statement.ConnPool })
 //
+// On SQLite, prefer sqlitestore.NewTransactor or sqlitestore.NewTransactorFor, whose transactions queue for the lock.
+//
 // Rheo calls begin with nil options. To choose an isolation level, write a begin function that passes its own options.
 //
 // The pool must connect to the store's own PostgreSQL, MySQL or SQLite database. With any other store, publishing and
@@ -247,7 +249,7 @@ func (t *sqlTransactor[X]) explainLock(ctx context.Context, err error) error {
 func (t *sqlTransactor[X]) beginTx(ctx context.Context) (_ dbpool.OwnedTx[X], err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
-		if err != nil { // begin may have failed after BEGIN, and its connection must be free before we try again
+		if err != nil { // begin may have failed after BEGIN, and must not keep its connection
 			cancel()
 		}
 	}()
