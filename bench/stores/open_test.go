@@ -71,7 +71,7 @@ func openSQLite(b *testing.B) database {
 	b.Helper()
 	const settings = "?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"
 	db := openPool(b, "sqlite", filepath.Join(b.TempDir(), "bench.db")+settings)
-	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	txs := sqlitestore.NewTransactor(db)
 	return database{prepareStore(b, sqlitestore.New(db, nil)), newSQLShop(b, db, txs, sqliteDialect)}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 // applyVersion makes the changes of the settings that this version of the shop brings.
@@ -22,7 +23,7 @@ func applyVersion(config *rheo.GroupConfig) {
 
 // newSQLiteTransactor returns the transactor that this version recommends for SQLite.
 func newSQLiteTransactor(db *sql.DB) rheo.Transactor[*sql.Tx] {
-	return rheo.NewTransactor(db, db.BeginTx, nil)
+	return sqlitestore.NewTransactor(db)
 }
 
 // setStaging does what an operator does on MongoDB after an upgrade, or before a rollback.
