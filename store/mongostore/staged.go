@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
@@ -62,11 +63,14 @@ func newStagedDocuments(s *stream, events []*outgoingEvent, now time.Time) []sta
 // majority reads can miss the last commits that the old primary confirmed. If ctx has a transaction, it reads that
 // transaction's snapshot instead. The error comes straight from the driver.
 func (m *mongoStore) hasStaged(ctx context.Context, s *stream) (bool, error) {
-	latest := m.collections.scheduled.Clone(options.Collection().SetReadConcern(readconcern.Local()))
-	cursor, err := latest.Find(ctx, bson.D{{Key: "stream", Value: s.log}, isStaged},
+	cursor, err := m.latestScheduled().Find(ctx, bson.D{{Key: "stream", Value: s.log}, isStaged},
 		options.Find().SetLimit(1).SetProjection(bson.D{{Key: "_id", Value: 0}, {Key: "place", Value: 1}}))
 	if err != nil {
 		return false, err
 	}
 	return cursor.RemainingBatchLength() > 0, cursor.Close(ctx)
+}
+
+func (m *mongoStore) latestScheduled() *mongo.Collection {
+	return m.collections.scheduled.Clone(options.Collection().SetReadConcern(readconcern.Local()))
 }

@@ -8,7 +8,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
-	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -47,14 +46,20 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 	if needsLease && p.lease.isTaken() {
 		return storekit.Moved{IsBusy: true}, nil
 	}
-	session, err := m.database.Client().StartSession(options.Session().SetCausalConsistency(true))
-	if err != nil {
-		return storekit.Moved{}, m.readError(ctx, err)
+	// A step that must move every committed event cannot trust a majority read to know the newest (see hasStaged). It
+	// asks for the latest data, in a causally consistent session that makes its next read wait until a majority has that.
+	scheduled := m.collections.scheduled
+	reading := ctx
+	if wait {
+		session, err := m.database.Client().StartSession(options.Session().SetCausalConsistency(true))
+		if err != nil {
+			return storekit.Moved{}, m.readError(ctx, err)
+		}
+		defer session.EndSession(ctx)
+		reading = mongo.NewSessionContext(ctx, session)
+		scheduled = m.latestScheduled()
 	}
-	defer session.EndSession(ctx)
-	inSession := mongo.NewSessionContext(ctx, session)
-
-	newest, err := m.readNewestStaged(inSession, p.stream)
+	newest, err := m.readNewestStaged(reading, scheduled, p.stream)
 	if err != nil || newest.IsZero() {
 		return storekit.Moved{}, err
 	}
@@ -64,7 +69,7 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 			return storekit.Moved{IsBusy: true}, err
 		}
 	}
-	documents, err := m.readOldestStaged(inSession, p.stream, newest)
+	documents, err := m.readOldestStaged(reading, p.stream, newest)
 	if err != nil || len(documents) == 0 {
 		return storekit.Moved{}, err
 	}
@@ -95,28 +100,25 @@ func serialOf(arrival bson.Timestamp) int64 {
 	return int64(arrival.T)<<incrementBits | int64(arrival.I)
 }
 
-// readNewestStaged returns when the newest staged event arrived, or zero if there is none. Like hasStaged, it sees the
-// latest commits.
-func (m *mongoStore) readNewestStaged(ctx context.Context, s *stream) (bson.Timestamp, error) {
-	latest := m.collections.scheduled.Clone(options.Collection().SetReadConcern(readconcern.Local()))
+// readNewestStaged returns when the newest staged event arrived, or zero if there is none. It takes the collection so
+// that the caller can choose the read concern.
+func (m *mongoStore) readNewestStaged(ctx context.Context, scheduled *mongo.Collection, s *stream) (bson.Timestamp, error) {
 	onlyArrival := bson.D{{Key: "_id", Value: 0}, {Key: "arrival", Value: 1}}
 	last := options.FindOne().SetSort(bson.D{{Key: "arrival", Value: -1}}).SetProjection(onlyArrival)
 	var newest stagedDocument
-	err := latest.FindOne(ctx, bson.D{{Key: "staged", Value: s.log}}, last).Decode(&newest)
+	err := scheduled.FindOne(ctx, bson.D{{Key: "staged", Value: s.log}}, last).Decode(&newest)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return bson.Timestamp{}, nil
 	}
 	return newest.Arrival, m.readError(ctx, err)
 }
 
-// readOldestStaged returns the events for one step.
+// readOldestStaged returns the events for one step. It reads only what a majority has confirmed, because a failover
+// could roll back any other transaction.
 //
 // A scan doesn't read a single snapshot. It could pass the event of an open transaction, which then commits, and go on
 // to find the event of a transaction that came afterwards. The scan therefore stops at the event that was the newest
 // before it began.
-//
-// It returns only what a majority has confirmed, because a failover could roll back any other transaction. The context
-// must have the causally consistent session that read newest, which makes the scan wait until that event is confirmed.
 func (m *mongoStore) readOldestStaged(ctx context.Context, s *stream, newest bson.Timestamp) (oldest []stagedDocument, err error) {
 	filter := bson.D{{Key: "staged", Value: s.log}, {Key: "arrival", Value: bson.D{{Key: "$lte", Value: newest}}}}
 	inOrder := options.Find().SetSort(bson.D{{Key: "arrival", Value: 1}}).SetLimit(-storekit.MaxMovedEvents) // negative for a single reply

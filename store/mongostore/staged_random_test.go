@@ -26,6 +26,7 @@ func TestStagingInRandomSteps(t *testing.T) {
 	seed := tier.Seed(t)
 	for round := range uint64(tier.Size(3, 40)) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
+			t.Parallel()
 			r := newStagingRun(t, rand.New(rand.NewPCG(seed, round)))
 			steps := []func(){r.begin, r.begin, r.appendInTx, r.appendInTx, r.end, r.end, r.appendPlain, r.moveTogether, r.killMover, r.consume, r.trim}
 			for range 120 {

@@ -132,13 +132,14 @@ func (p *publishers) publish(n int, e rheo.Event) {
 			_, err := stream.Append(ctx, e)
 			return err == nil
 		}
-		return nil == p.clients[n%len(p.clients)].UseSession(ctx, func(ctx context.Context) error {
+		err := p.clients[n%len(p.clients)].UseSession(ctx, func(ctx context.Context) error {
 			session := mongo.SessionFromContext(ctx)
 			_, err := session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
 				return nil, stream.AppendTx(ctx, mongostore.SessionTx(session), e)
 			}, options.Transaction().SetWriteConcern(writeconcern.Majority()))
 			return err
 		})
+		return err == nil
 	})
 	if !isConfirmed {
 		p.t.Errorf("cannot publish %s", e.ID)
@@ -178,7 +179,12 @@ func TestStagingKeepsOrderThroughElections(t *testing.T) {
 	for election := range tier.Size(2, 12) {
 		p.awaitMore()
 		isKilled := election%2 == 1
-		old := set[slices.IndexFunc(set, func(m *testservers.MongoServer) bool { return isPrimary(t, m) })]
+		primary := -1
+		await.Until(t, "a member is the primary", func() bool {
+			primary = slices.IndexFunc(set, func(m *testservers.MongoServer) bool { return isPrimary(t, m) })
+			return primary >= 0
+		})
+		old := set[primary]
 		if isKilled {
 			old.Kill()
 		}

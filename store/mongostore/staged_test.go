@@ -250,6 +250,8 @@ func TestLargeStagedEventsTakeSeveralSteps(t *testing.T) {
 }
 
 // The mover loses its connection at each of its commands in turn. Retention then runs before anybody else has moved.
+//
+//nolint:tparallel // each subtest finds out whether another is needed
 func TestMoverIsKilledAtEachStep(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
@@ -301,6 +303,8 @@ func (s *process) expectEnds(t *testing.T, want ...int64) {
 
 // One mover stalls after each of its commands in turn. Meanwhile, another moves the events, and retention forgets their
 // IDs.
+//
+//nolint:tparallel // each subtest finds out whether another is needed
 func TestStalledMoverDoesNotAppendAgain(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
@@ -362,37 +366,33 @@ func TestTrimFinishesTheMove(t *testing.T) {
 
 // The holder of the lease has stopped responding. A watcher leaves the move to it, until the lease has expired.
 func TestMoverWaitsForTheLease(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 1)
 	watching := s.newNeighbor(t)
 	noError(t, watching.tryMove(t.Context()))
-	var refusals atomic.Int64
-	var isHeld atomic.Bool
-	isHeld.Store(true)
-	watching.proxy.watchRequests(func(command string, _ bson.Raw) {
-		if command != "update" || !isHeld.Load() {
-			return
-		}
-		refusals.Add(1)
-		until := bson.M{"$add": bson.A{"$$NOW", 1000}}
-		_, err := s.collection("streams").UpdateOne(t.Context(), bson.M{}, bson.A{bson.M{"$set": bson.M{"mover": 1, "mover_until": until}}})
-		if err != nil {
-			t.Error(err)
-		}
-	})
-	defer watching.proxy.watchRequests(nil)
 	hints, stop := watching.Notify("s")
 	defer stop()
 	<-hints // the change stream is open
-	s.commit(t, eventsFor(0, "a")...)
-	isMoved := func() bool { return s.collection("log").FindOne(t.Context(), bson.M{"ids": "a"}).Err() == nil }
-	await.Until(t, "the watcher asks for the lease a second time", func() bool { return refusals.Load() >= 2 || isMoved() })
-	if isMoved() {
-		t.Error("the watcher has moved the event without the lease")
+
+	const milliseconds = 1000
+	var dead, next struct {
+		Holder int64     `bson:"mover"`
+		Until  time.Time `bson:"mover_until"`
 	}
-	isHeld.Store(false)
-	await.Until(t, "the event is in the log", isMoved)
+	takeLease := bson.A{bson.M{"$set": bson.M{"mover": 1, "mover_until": bson.M{"$add": bson.A{"$$NOW", milliseconds}}}}}
+	after := options.FindOneAndUpdate().SetReturnDocument(options.After)
+	noError(t, s.collection("streams").FindOneAndUpdate(t.Context(), bson.M{}, takeLease, after).Decode(&dead))
+	s.commit(t, eventsFor(0, "a")...)
+	await.Until(t, "the event is in the log", func() bool {
+		return s.collection("log").FindOne(t.Context(), bson.M{"ids": "a"}).Err() == nil
+	})
+	noError(t, s.collection("streams").FindOne(t.Context(), bson.M{}).Decode(&next))
+	takenAt := next.Until.Add(-milliseconds * time.Millisecond)
+	if next.Holder == dead.Holder || takenAt.Before(dead.Until) {
+		t.Errorf("the event was moved under the lease %+v, which follows %+v", next, dead)
+	}
 }
 
 // The watcher never reads, so only the change stream can have made its process move the event.
