@@ -77,7 +77,9 @@ type helloReply struct {
 
 // hasTransactions reports whether the server is part of a replica set or sharded cluster, which transactions and change
 // streams require.
-func (h *helloReply) hasTransactions() bool { return h.SetName != "" || h.Message == "isdbgrid" }
+func (h *helloReply) hasTransactions() bool { return h.SetName != "" || h.isSharded() }
+
+func (h *helloReply) isSharded() bool { return h.Message == "isdbgrid" }
 
 // runHello asks the primary for its topology and time, and caches both.
 func (m *mongoStore) runHello(ctx context.Context) (*helloReply, error) {
@@ -104,15 +106,20 @@ func (m *mongoStore) checkPrimary(ctx context.Context) error {
 	return fmt.Errorf("%w: the server is not the primary; connect to the replica set, without directConnection", rheo.ErrUnavailable)
 }
 
-// hasTransactions reports whether the server supports transactions and change streams, using the cached hello reply if
-// there is one.
-func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
+// describeServer returns the cached hello reply, if there is one.
+func (m *mongoStore) describeServer(ctx context.Context) (*helloReply, error) {
 	reply := m.server.last.Load()
-	if reply == nil {
-		var err error
-		if reply, err = m.runHello(ctx); err != nil {
-			return false, err
-		}
+	if reply != nil {
+		return reply, nil
+	}
+	return m.runHello(ctx)
+}
+
+// hasTransactions reports whether the server supports transactions and change streams.
+func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
+	reply, err := m.describeServer(ctx)
+	if err != nil {
+		return false, err
 	}
 	return reply.hasTransactions(), nil
 }

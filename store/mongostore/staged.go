@@ -59,18 +59,49 @@ func newStagedDocuments(s *stream, events []*outgoingEvent, now time.Time) []sta
 	return documents
 }
 
-// hasStaged reports whether the stream has staged events. It reads with the local read concern, because a new primary's
-// majority reads can miss the last commits that the old primary confirmed. If ctx has a transaction, it reads that
-// transaction's snapshot instead. The error comes straight from the driver.
+// hasCommittedStaged reports whether any committed event is still staged.
+func (m *mongoStore) hasCommittedStaged(ctx context.Context, s *stream) (bool, error) {
+	ctx, end, err := m.beginCausalReads(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer end()
+	return m.hasStaged(ctx, s)
+}
+
+// hasStaged reports whether the session or transaction in ctx sees any staged event.
 func (m *mongoStore) hasStaged(ctx context.Context, s *stream) (bool, error) {
 	cursor, err := m.latestScheduled().Find(ctx, bson.D{{Key: "stream", Value: s.log}, isStaged},
 		options.Find().SetLimit(1).SetProjection(bson.D{{Key: "_id", Value: 0}, {Key: "place", Value: 1}}))
 	if err != nil {
-		return false, err
+		return false, m.readError(ctx, err)
 	}
-	return cursor.RemainingBatchLength() > 0, cursor.Close(ctx)
+	found := cursor.RemainingBatchLength() > 0
+	return found, m.readError(ctx, cursor.Close(ctx))
 }
 
+// latestScheduled has the local read concern, because a new primary's majority reads can miss the last commits that the
+// old primary confirmed.
 func (m *mongoStore) latestScheduled() *mongo.Collection {
 	return m.collections.scheduled.Clone(options.Collection().SetReadConcern(readconcern.Local()))
+}
+
+// beginCausalReads returns a context with a causally consistent session, in which each read sees at least what the one
+// before it saw. Call end after the last read.
+//
+// A sharded cluster may confirm a commit before every shard has applied it, as early 5.0 releases always do. Only a
+// read with a cluster time waits for such a commit, so there the session starts with the earliest possible time.
+func (m *mongoStore) beginCausalReads(ctx context.Context) (_ context.Context, end func(), err error) {
+	server, err := m.describeServer(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	session, err := m.database.Client().StartSession(options.Session().SetCausalConsistency(true))
+	if err != nil {
+		return nil, nil, m.readError(ctx, err)
+	}
+	if server.isSharded() {
+		_ = session.AdvanceOperationTime(&bson.Timestamp{T: 1}) // fails only for a session that has ended
+	}
+	return mongo.NewSessionContext(ctx, session), func() { session.EndSession(ctx) }, nil
 }

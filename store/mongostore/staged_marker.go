@@ -8,7 +8,7 @@ import (
 )
 
 // An append has to come after the staged events, but programs without transactions should not pay a command to look for
-// them. Nor can the append's own read look for them, because it needs the majority read concern (see hasStaged).
+// them. Nor can the append's own read look for them, because it needs the majority read concern (see latestScheduled).
 //
 // Before the first event is staged for a partition, we therefore add a permanent marker to that partition's log. The
 // marker has a reserved event ID, so an append finds it for free when it looks for duplicates. Since it has no sequence

@@ -20,9 +20,9 @@ import (
 
 // moveStaged blocks until the events of all transactions that committed before the call are in the log.
 func (m *mongoStore) moveStaged(ctx context.Context, s *stream) error {
-	found, err := m.hasStaged(ctx, s)
+	found, err := m.hasCommittedStaged(ctx, s)
 	if err != nil || !found {
-		return m.readError(ctx, err)
+		return err
 	}
 	return s.mover.MoveAll(ctx)
 }
@@ -46,17 +46,13 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 	if needsLease && p.lease.isTaken() {
 		return storekit.Moved{IsBusy: true}, nil
 	}
-	// A step that must move every committed event cannot trust a majority read to know the newest (see hasStaged). It
-	// asks for the latest data, in a causally consistent session that makes its next read wait until a majority has that.
+	reading, end, err := m.beginCausalReads(ctx)
+	if err != nil {
+		return storekit.Moved{}, err
+	}
+	defer end()
 	scheduled := m.collections.scheduled
-	reading := ctx
-	if wait {
-		session, err := m.database.Client().StartSession(options.Session().SetCausalConsistency(true))
-		if err != nil {
-			return storekit.Moved{}, m.readError(ctx, err)
-		}
-		defer session.EndSession(ctx)
-		reading = mongo.NewSessionContext(ctx, session)
+	if wait { // find even the latest commit, so that the scan below waits until a majority has it
 		scheduled = m.latestScheduled()
 	}
 	newest, err := m.readNewestStaged(reading, scheduled, p.stream)
@@ -71,7 +67,7 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 	}
 	documents, err := m.readOldestStaged(reading, p.stream, newest)
 	if err != nil || len(documents) == 0 {
-		return storekit.Moved{}, err
+		return storekit.Moved{Newest: serialOf(newest)}, err
 	}
 	return p.moveDocuments(ctx, documents, serialOf(newest), wait)
 }
@@ -120,9 +116,8 @@ func (m *mongoStore) readNewestStaged(ctx context.Context, scheduled *mongo.Coll
 // to find the event of a transaction that came afterwards. The scan therefore stops at the event that was the newest
 // before it began.
 func (m *mongoStore) readOldestStaged(ctx context.Context, s *stream, newest bson.Timestamp) (oldest []stagedDocument, err error) {
-	filter := bson.D{{Key: "staged", Value: s.log}, {Key: "arrival", Value: bson.D{{Key: "$lte", Value: newest}}}}
 	inOrder := options.Find().SetSort(bson.D{{Key: "arrival", Value: 1}}).SetLimit(-storekit.MaxMovedEvents) // negative for a single reply
-	cursor, err := m.collections.scheduled.Find(ctx, filter, inOrder.SetBatchSize(storekit.MaxMovedEvents))
+	cursor, err := m.collections.scheduled.Find(ctx, selectStagedUntil(s, newest), inOrder.SetBatchSize(storekit.MaxMovedEvents))
 	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
@@ -137,6 +132,10 @@ func (m *mongoStore) readOldestStaged(ctx context.Context, s *stream, newest bso
 	return oldest, m.readError(ctx, cursor.Err())
 }
 
+func selectStagedUntil(s *stream, newest bson.Timestamp) bson.D {
+	return bson.D{{Key: "staged", Value: s.log}, {Key: "arrival", Value: bson.D{{Key: "$lte", Value: newest}}}}
+}
+
 // appendStaged appends the events and deletes their documents. If another event has taken an event's ID, it is too late
 // to refuse it, because its transaction has committed. Such an event is reported and dropped.
 func (m *mongoStore) appendStaged(ctx context.Context, s *stream, documents []stagedDocument) error {
@@ -147,7 +146,8 @@ func (m *mongoStore) appendStaged(ctx context.Context, s *stream, documents []st
 		events[i] = d.Event.toEvent(s.name, d.Partition, 0, d.ID)
 		marked[i] = rheo.ScheduledEvent{Name: d.Name, Version: d.Version, Event: events[i]}
 	}
-	a, err := m.newMove(ctx, s, events, marked)
+	filter := selectVersions(s, marked) // ignores the mark, which an older release removes after a conflict
+	a, err := m.newMove(ctx, s, events, filter)
 	if err == nil {
 		a.followsStaged = true
 		err = a.runMove(ctx)
@@ -165,7 +165,7 @@ func (m *mongoStore) appendStaged(ctx context.Context, s *stream, documents []st
 	case err != nil:
 		return err
 	}
-	_, err = m.collections.scheduled.DeleteMany(ctx, selectVersions(s, marked))
+	_, err = m.collections.scheduled.DeleteMany(ctx, filter)
 	return m.readError(ctx, err)
 }
 

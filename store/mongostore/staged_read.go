@@ -51,6 +51,9 @@ func (m *mongoStore) startRead(ctx context.Context, r logRead) (*peekedCursor, e
 	}
 	read := bson.D{{Key: "$unionWith", Value: bson.D{{Key: "coll", Value: r.from.Name()}, {Key: "pipeline", Value: r.pipeline}}}}
 	cursor, err := m.startAggregation(ctx, m.collections.scheduled, append(listStagedLogs(r.streams), read))
+	if isUnauthorized(err) && m.hasNeverStaged(ctx) { // a user who only appends may have no rights on scheduled events
+		return m.startAggregation(ctx, r.from, r.pipeline)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -115,29 +118,15 @@ func (m *mongoStore) moveForRead(ctx context.Context, streams []*stream, logs []
 			continue
 		}
 		again, err := s.mover.MoveForRead(ctx)
-		switch {
-		case errors.Is(err, rheo.ErrNotFound): // the stream has been deleted, which the read handles in its own way
-		case m.isReadOnly(ctx, err): // a reader such as a dashboard sees the events once another process has moved them
-			return hasMoved, nil
-		case err != nil:
+		if m.isReadOnly(ctx, err) {
+			err = m.awaitOtherMover(ctx, s)
+		}
+		if err != nil && !errors.Is(err, rheo.ErrNotFound) { // each read has its own way to handle a deleted stream
 			return false, err
 		}
 		hasMoved = hasMoved || again
 	}
 	return hasMoved, nil
-}
-
-// isReadOnly reports whether a write failed because our user may only read, or our client is tied to a secondary.
-func (m *mongoStore) isReadOnly(ctx context.Context, err error) bool {
-	server, isServer := errors.AsType[mongo.ServerError](err)
-	if !isServer {
-		return false
-	}
-	if server.HasErrorCode(codeNotWritablePrimary) {
-		reply, err := m.runHello(ctx)
-		return err == nil && !reply.IsPrimary
-	}
-	return server.HasErrorCode(codeUnauthorized)
 }
 
 // peekedCursor is a cursor that can put back its current document. Iterate it with Next, because All ignores that.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
@@ -19,6 +20,7 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
@@ -106,6 +108,7 @@ func startPublishers(t *testing.T, urls ...string) *publishers {
 		p.streams = append(p.streams, stream)
 		p.clients = append(p.clients, client)
 	}
+	noError(t, p.clients[0].Database("sales").CreateCollection(t.Context(), "orders"))
 	var isStopped atomic.Bool
 	var running sync.WaitGroup
 	for key := range publisherCount {
@@ -132,9 +135,13 @@ func (p *publishers) publish(n int, e rheo.Event) {
 			_, err := stream.Append(ctx, e)
 			return err == nil
 		}
-		err := p.clients[n%len(p.clients)].UseSession(ctx, func(ctx context.Context) error {
+		client := p.clients[n%len(p.clients)]
+		err := client.UseSession(ctx, func(ctx context.Context) error {
 			session := mongo.SessionFromContext(ctx)
 			_, err := session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
+				if _, err := client.Database("sales").Collection("orders").InsertOne(ctx, bson.M{"event": e.ID}); err != nil {
+					return nil, err
+				}
 				return nil, stream.AppendTx(ctx, mongostore.SessionTx(session), e)
 			}, options.Transaction().SetWriteConcern(writeconcern.Majority()))
 			return err
@@ -216,12 +223,18 @@ func stepUp(t *testing.T, member *testservers.MongoServer) bool {
 	return err == nil
 }
 
-// The staged events live on one shard, and the log on another.
+// The staged events live on one shard, and the orders and part of the log on another. A commit is confirmed before the
+// shards have applied it, as is the default in early 5.0 releases.
 func TestStagingKeepsOrderOnShards(t *testing.T) {
 	t.Parallel()
-	router, _ := testservers.OwnMongoShards(t, 1, 1)
+	router, shards := testservers.OwnMongoShards(t, 1, 1)
+	for _, shard := range shards {
+		confirmEarly := bson.D{{Key: "setParameter", Value: 1}, {Key: "coordinateCommitReturnImmediatelyAfterPersistingDecision", Value: true}}
+		runAdmin(t, connectTo(t, shard[0].URL(), nil), confirmEarly)
+	}
 	admin := connectTo(t, router.URL(), nil)
 	runAdmin(t, admin, bson.D{{Key: "enableSharding", Value: "shop"}, {Key: "primaryShard", Value: "shard0"}})
+	runAdmin(t, admin, bson.D{{Key: "enableSharding", Value: "sales"}, {Key: "primaryShard", Value: "shard1"}})
 	p := startPublishers(t, router.URL(), router.URL())
 	p.awaitMore()
 	key := bson.D{{Key: "stream", Value: 1}, {Key: "partition", Value: 1}}
@@ -233,6 +246,38 @@ func TestStagingKeepsOrderOnShards(t *testing.T) {
 	p.checkOrder()
 }
 
+// The coordinator confirms a commit, and then stalls before it tells the shard that has the staged event.
+func TestAppendWaitsForCommitOnShards(t *testing.T) {
+	t.Parallel()
+	router, shards := testservers.OwnMongoShards(t, 1, 1)
+	admin := connectTo(t, router.URL(), nil)
+	runAdmin(t, admin, bson.D{{Key: "enableSharding", Value: "shop"}, {Key: "primaryShard", Value: "shard0"}})
+	runAdmin(t, admin, bson.D{{Key: "enableSharding", Value: "sales"}, {Key: "primaryShard", Value: "shard1"}})
+	noError(t, admin.Database("sales").CreateCollection(t.Context(), "orders"))
+	s := &process{database: admin.Database("shop")}
+	s.open(t)
+	noError(t, s.EnsureSchema(t.Context()))
+	s.create(t, "s", 1)
+	coordinator := connectTo(t, shards[1][0].URL(), nil) // the transaction's first shard
+	runAdmin(t, coordinator, bson.D{{Key: "setParameter", Value: 1}, {Key: "coordinateCommitReturnImmediatelyAfterPersistingDecision", Value: true}})
+	setFailPoint(t, coordinator, "hangBeforeSendingCommit", "alwaysOn")
+	_, err := s.startSession(t).WithTransaction(t.Context(), func(ctx context.Context) (any, error) {
+		if _, err := admin.Database("sales").Collection("orders").InsertOne(ctx, bson.M{}); err != nil {
+			return nil, err
+		}
+		return nil, s.client.Stream("s").AppendTx(ctx, mongostore.SessionTx(mongo.SessionFromContext(ctx)), rheo.Event{ID: "a"})
+	})
+	noError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if _, _, err := s.tryAppend(ctx, "s", eventsFor(0, "b")...); err == nil {
+		t.Error("the append has not waited for the commit")
+	}
+	setFailPoint(t, coordinator, "hangBeforeSendingCommit", "off")
+	s.append(t, "s", eventsFor(0, "b")...)
+	s.expectLog(t, "s", 0, "a", "b")
+}
+
 // A dashboard may have a user that can only read, or privileges on single collections instead of the database.
 func TestLimitedUserReadsBesideStagedEvents(t *testing.T) {
 	t.Parallel()
@@ -242,7 +287,13 @@ func TestLimitedUserReadsBesideStagedEvents(t *testing.T) {
 	s.append(t, "s", eventsFor(0, "a")...)
 	s.commit(t, eventsFor(0, "b")...)
 	reader := *s
-	reader.database = connectTo(t, server.URL(), func(o *options.ClientOptions) { o.SetAppName("reader") }).Database(s.database.Name())
+	var moveOnce atomic.Bool // another process moves the events just after the reader has failed to
+	monitor := &event.CommandMonitor{Failed: func(context.Context, *event.CommandFailedEvent) {
+		if moveOnce.Swap(false) {
+			noError(t, s.tryMove(t.Context()))
+		}
+	}}
+	reader.database = connectTo(t, server.URL(), func(o *options.ClientOptions) { o.SetAppName("reader").SetMonitor(monitor) }).Database(s.database.Name())
 	reader.open(t)
 	refuse := func(mode any, commands ...string) {
 		const unauthorized = 13
@@ -253,9 +304,16 @@ func TestLimitedUserReadsBesideStagedEvents(t *testing.T) {
 		})
 	}
 	refuse("alwaysOn", "insert", "update", "delete")
-	reader.expectLog(t, "s", 0, "a")
-	reader.expectLag(t, "s", 1)
-	s.expectLog(t, "s", 0, "a", "b")
+	expectError(t, reader.tryMove(t.Context()), rheo.ErrUnavailable, "start a consumer")
+	noError(t, reader.tryMove(store.AllowPending(t.Context())))
+	moveOnce.Store(true)
+	reader.expectLog(t, "s", 0, "a", "b")
+
+	refuse(bson.M{"times": 1}, "aggregate") // the look for staged events
+	expectError(t, reader.tryMove(t.Context()), rheo.ErrRefused, "readWrite")
+	forgetStaging(t, s.collection("schema"))
+	refuse(bson.M{"times": 1}, "aggregate")
+	noError(t, reader.tryMove(t.Context()))
 
 	refuse(bson.M{"times": 1}, "aggregate") // the change stream on the whole database
 	hints, stop := reader.Notify("s")

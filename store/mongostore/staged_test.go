@@ -2,6 +2,7 @@ package mongostore_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -409,6 +410,35 @@ func TestChangeStreamStartsTheMover(t *testing.T) {
 	await.Until(t, "the event is in the log", func() bool {
 		return s.collection("log").FindOne(t.Context(), bson.M{"ids": "a"}).Err() == nil
 	})
+}
+
+func TestPublisherMovesWithoutConsumers(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.options.Clock = nil
+	s.open(t)
+	s.create(t, "s", 1)
+	for _, id := range []string{"a", "b"} {
+		// Publish repeatedly, because the publisher looks only once, and a slow commit may come too late for that.
+		await.Until(t, "the event is in the log", func() bool {
+			tx := beginTransaction(t, s.database.Client())
+			noError(t, s.appendIn(t.Context(), tx, eventsFor(0, id, rand.Text())...))
+			noError(t, tx.Commit())
+			return s.collection("log").FindOne(t.Context(), bson.M{"ids": id}).Err() == nil
+		})
+	}
+}
+
+// An older release takes the mark off a staged event whose ID is taken, and may then trim the other event.
+func TestStagedEventWithoutItsMarkIsMoved(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	s.commit(t, eventsFor(0, "a")...)
+	_, err := s.collection("scheduled").UpdateMany(t.Context(), bson.M{}, bson.M{"$unset": bson.M{"moving": ""}})
+	noError(t, err)
+	s.expectLog(t, "s", 0, "a")
 }
 
 func TestDeletedStreamLeavesNothingStaged(t *testing.T) {

@@ -59,7 +59,7 @@ func (s *Store) IsStaging(ctx context.Context) (bool, error) {
 }
 
 func (m *mongoStore) startStaging(ctx context.Context) error {
-	if err := m.createIndexes(ctx); err != nil {
+	if err := m.createIndexes(ctx, stagingOn); err != nil {
 		return err
 	}
 	_, err := m.collections.schema.UpdateOne(ctx, selectStaging, setFields(bson.E{Key: "on", Value: true}), options.UpdateOne().SetUpsert(true))
@@ -100,6 +100,12 @@ func (m *mongoStore) readStaging(ctx context.Context) (stagingState, error) {
 	}
 	m.schema.staging.Store(int32(state))
 	return state, nil
+}
+
+// hasNeverStaged returns false if it can't tell.
+func (m *mongoStore) hasNeverStaged(ctx context.Context) bool {
+	state, err := m.readStaging(ctx)
+	return err == nil && state == stagingUnused
 }
 
 var errSwitched = errors.New("staging has been switched")

@@ -2,6 +2,7 @@ package mongostore_test
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 
@@ -46,7 +47,14 @@ func TestOnlyANewDatabaseStagesFromTheStart(t *testing.T) {
 				})
 			}
 			starting.Wait()
-			s.expectStaging(t, existing == "orders") // the application's own collection
+			isNew := existing == "orders" // the application's own collection
+			s.expectStaging(t, isNew)
+			indexes, err := s.collection("scheduled").Indexes().ListSpecifications(t.Context())
+			noError(t, err)
+			hasIndex := slices.ContainsFunc(indexes, func(i mongo.IndexSpecification) bool { return i.Name == "staged_order" })
+			if hasIndex != isNew {
+				t.Errorf("the index for staged events exists: %t, want %t", hasIndex, isNew)
+			}
 
 			noError(t, s.SetStaging(t.Context(), false))
 			noError(t, s.EnsureSchema(t.Context()))

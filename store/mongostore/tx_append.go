@@ -70,10 +70,10 @@ func (t *txStore) appendDirectly(
 func (t *txStore) checkNothingStaged(outside, inTx context.Context, s *stream) error {
 	found, err := t.mongo.hasStaged(inTx, s)
 	if err == nil && !found {
-		found, err = t.mongo.hasStaged(outside, s)
+		found, err = t.mongo.hasCommittedStaged(outside, s)
 	}
 	if err != nil || !found {
-		return t.mongo.readError(outside, err)
+		return err
 	}
 	// Limit the wait, because an earlier write of this transaction may occupy the position that the move needs.
 	const longestWait = 3 * time.Second

@@ -107,7 +107,7 @@ func TestSwitchOnMongo(t *testing.T) {
 		t.Fatal(err)
 	}
 	contains(t, s.ok("doctor", "--strict"), "rheo switch staged", "All 14 indexes")
-	contains(t, s.ok("switch", "staged"), "now stage")
+	contains(t, s.ok("switch", "staged"), "switched to staged publishing")
 	contains(t, s.ok("doctor"), staging, "All 16 indexes")
 	contains(t, s.ok("switch", "direct", "--json"), `{"publishing":"direct"}`)
 	s.ok("migrate")

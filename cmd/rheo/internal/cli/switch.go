@@ -12,10 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-const switchOverview = `Changes how a database stores its data. You need this command only for a
-database that an older release of Rheo created, or before you roll back to such
-a release. PostgreSQL and MySQL switch between rows and ledgers, and MongoDB
-between staged and direct. Running processes need no restart.`
+const switchOverview = `Changes how a database stores its data. You need this command after you have
+upgraded from an older release of Rheo, or before you roll back to one.
+PostgreSQL and MySQL switch between rows and ledgers, and MongoDB between staged
+and direct. Running processes need no restart.`
 
 const switchHelp = `Changes how groups store their progress in PostgreSQL or MySQL. You need this
 command only for a database that an older release of Rheo created, or before you

@@ -11,7 +11,7 @@ import (
 const switchStagingHelp = `Changes how transactions publish their events in MongoDB:
 
   staged   events get their sequence numbers after the commit, so transactions
-           don't conflict with other appends; a new database works this way
+           don't conflict with other appends; the default in an empty database
   direct   events take their sequence numbers at once, so any other append to
            the partition makes the transaction start over
 
@@ -50,8 +50,5 @@ func (a *app) switchStaging(ctx context.Context, c *connection, to publishing) e
 	if err := s.SetStaging(ctx, to == staged); err != nil {
 		return err
 	}
-	if to == staged {
-		return a.printResult(switchedPublishing{to}, "transactions now stage their events")
-	}
-	return a.printResult(switchedPublishing{to}, "transactions now write their events directly to the log")
+	return a.printResult(switchedPublishing{to}, "switched to %s publishing", to)
 }
