@@ -1,6 +1,7 @@
 package sqlitestore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"sync"
@@ -43,8 +44,8 @@ func (l *txStatements) prepare(ctx context.Context, pool *session) {
 	l.ofPool = prepared
 }
 
-// borrow returns the named statement for use in a transaction, or nil if the caller must use its text. If it returns a statement,
-// call giveBack when that has finished.
+// borrow returns the named statement for use in a transaction, or nil if the caller must use its text. If it returns a
+// statement, call giveBack when that has finished.
 func (l *txStatements) borrow(ctx context.Context, in queryer, name string) *sql.Stmt {
 	tx, isPlain := in.(*sql.Tx)
 	if l == nil || !isPlain || !l.mu.TryLock() {
@@ -58,6 +59,15 @@ func (l *txStatements) borrow(ctx context.Context, in queryer, name string) *sql
 }
 
 func (l *txStatements) giveBack() { l.mu.Unlock() }
+
+// explainFailure returns sql.ErrTxDone instead of a borrowed statement's error if the transaction has ended, because
+// database/sql then says only that the statement is closed. Call it before giveBack.
+func (l *txStatements) explainFailure(ctx context.Context, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return cmp.Or(l.tx.StmtContext(context.WithoutCancel(ctx), l.ofPool[name]).Close(), err)
+}
 
 // bind requires the caller to hold mu.
 func (l *txStatements) bind(ctx context.Context, tx *sql.Tx, name string) *sql.Stmt {

@@ -1,6 +1,8 @@
 package sqlitetest_test
 
 import (
+	"database/sql"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -65,6 +67,20 @@ func TestGoroutinesShareTransaction(t *testing.T) {
 			if err != nil || info.Events != appends {
 				b.Errorf("%s has %d events, want %d: %v", stream.Name(), info.Events, appends, err)
 			}
+		}
+	})
+}
+
+// The second append uses statements that database/sql has closed along with the transaction.
+func TestAppendAfterCommitSaysThatTheTransactionHasEnded(t *testing.T) {
+	t.Parallel()
+	eachSetting(t, func(b *bundle) {
+		tx := b.begin()
+		b.noError(b.stream.AppendTx(b.Context(), sqlitestore.SQLTx(tx), rheo.Event{}))
+		b.noError(tx.Commit())
+		err := b.stream.AppendTx(b.Context(), sqlitestore.SQLTx(tx), rheo.Event{})
+		if !errors.Is(err, rheo.ErrInvalid) || !errors.Is(err, sql.ErrTxDone) {
+			b.Errorf("got %v, want ErrInvalid and sql.ErrTxDone", err)
 		}
 	})
 }
