@@ -27,6 +27,7 @@ type Pool struct {
 	Size  int // 0 if there is no limit
 	InUse int
 	Idle  int
+	Open  int // including the connections that are being opened
 	// Setting names the option with which the user changes the size.
 	Setting string
 }
@@ -34,7 +35,7 @@ type Pool struct {
 // DescribeSQL describes a database/sql pool.
 func DescribeSQL(db *sql.DB) Pool {
 	stats := db.Stats()
-	return Pool{Size: stats.MaxOpenConnections, InUse: stats.InUse, Idle: stats.Idle, Setting: "SetMaxOpenConns"}
+	return Pool{Size: stats.MaxOpenConnections, InUse: stats.InUse, Idle: stats.Idle, Open: stats.OpenConnections, Setting: "SetMaxOpenConns"}
 }
 
 func (p Pool) isFull() bool { return p.Size > 0 && p.InUse >= p.Size }

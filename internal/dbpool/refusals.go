@@ -11,22 +11,23 @@ import (
 //
 // A pool therefore counts its consecutive refusals. Beyond the first few, only one handler per connectInterval asks
 // the server, and the others get the same answer without waiting. Each refusal also lengthens the retry delay, which
-// thus grows to a fifth of the outage at most: after a minute and 600 refusals, events are retried every 12 seconds.
+// thus grows to about a fifth of the outage: after a minute and 600 refusals, events are retried every 12 seconds.
 
 const (
 	// freeRefusals lets a brief refusal pass without affecting any other handler.
 	freeRefusals    = 10
 	connectInterval = 100 * time.Millisecond
 	delayPerRefusal = connectInterval / 5
+	// longestDelay limits how long events keep waiting once the server is back.
+	longestDelay = 30 * time.Second
 )
 
 // refusals tracks a pool's consecutive failures to connect. The zero value is ready to use.
 type refusals struct {
-	mu          sync.Mutex
-	count       int
-	latest      error
-	admittedAt  time.Time
-	connectedAt time.Time
+	mu         sync.Mutex
+	count      int
+	latest     error
+	admittedAt time.Time
 }
 
 // admit returns nil if a handler may ask the server for a connection, or else the latest refusal.
@@ -45,7 +46,7 @@ func (r *refusals) add(err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.count++
-	r.latest = &refusalError{cause: err, delay: time.Duration(r.count) * delayPerRefusal}
+	r.latest = &refusalError{cause: err, delay: min(time.Duration(r.count)*delayPerRefusal, longestDelay)}
 	return r.latest
 }
 
@@ -54,14 +55,6 @@ func (r *refusals) noteConnection() {
 	defer r.mu.Unlock()
 	r.count = 0
 	r.latest = nil
-	r.connectedAt = time.Now()
-}
-
-// hasConnectedRecently reports whether the database seems to work. One that goes down delays handlers for a second.
-func (r *refusals) hasConnectedRecently() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return time.Since(r.connectedAt) < time.Second
 }
 
 type refusalError struct {

@@ -14,7 +14,10 @@ import (
 
 func describePool(pool *pgxpool.Pool) storeparts.Pool {
 	stat := pool.Stat()
-	return storeparts.Pool{Size: int(stat.MaxConns()), InUse: int(stat.AcquiredConns()), Idle: int(stat.IdleConns()), Setting: "pool_max_conns"}
+	return storeparts.Pool{
+		Size: int(stat.MaxConns()), InUse: int(stat.AcquiredConns()), Idle: int(stat.IdleConns()), Open: int(stat.TotalConns()),
+		Setting: "pool_max_conns",
+	}
 }
 
 // beginHandlerTx begins a handler's transaction, waiting if necessary so that one connection stays free for the store.

@@ -122,6 +122,11 @@ func TestRefusingDatabaseDelaysNoOtherEvents(t *testing.T) {
 	})
 }
 
+type tooManyConnectionsError struct{}
+
+func (tooManyConnectionsError) Error() string    { return "sorry, too many clients already" }
+func (tooManyConnectionsError) SQLState() string { return "53300" }
+
 // limitedDatabase is an emptyDatabase that accepts a fixed number of connections, and refuses all later ones.
 type limitedDatabase struct {
 	emptyDatabase
@@ -132,7 +137,7 @@ type limitedDatabase struct {
 func (d *limitedDatabase) Connect(ctx context.Context) (driver.Conn, error) {
 	if d.connectionsLeft.Add(-1) < 0 {
 		d.roundTrip()
-		return nil, errConnectionRefused
+		return nil, tooManyConnectionsError{}
 	}
 	return d.emptyDatabase.Connect(ctx)
 }
@@ -158,6 +163,29 @@ func TestConnectionLimitLeavesNoConnectionIdle(t *testing.T) {
 		b.pass(events * work / connections * 3 / 2)
 		b.expectLag(0)
 		expectEqual(b.t, "dead letters", b.deadLetters(), nil)
+	})
+}
+
+// The jobs are long, so the pool rarely hands out a connection, although all that it has are working.
+func TestConnectionLimitFailsNoEventOfADrain(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{}, func(b *testbed) {
+		const events = 10
+		server := &limitedDatabase{roundTrip: func() { b.pass(3 * time.Millisecond) }}
+		server.connectionsLeft.Store(5)
+		db := sql.OpenDB(server)
+		defer db.Close()
+		db.SetMaxIdleConns(5)
+		b.appendKeys(events, events)
+		handler := inEmptyTx(db, func(context.Context, *rheo.Delivery) error {
+			b.pass(3 * time.Second)
+			return nil
+		})
+		result, err := rheo.NewConsumer(b.group, handler, nil).Drain(b.t.Context())
+		if err != nil || result.Failed > 0 {
+			b.t.Errorf("Drain returned %+v, %v", result, err)
+		}
+		b.expectLag(0)
 	})
 }
 
