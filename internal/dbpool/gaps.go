@@ -13,6 +13,10 @@ import (
 //
 // A busy queue therefore leaves regular gaps that are longer than SQLite's longest sleep. The gaps follow the wall
 // clock, so that all processes on the machine leave the same ones.
+//
+// In a gap, the waiting writes collide with each other, so only a few get through. That is enough beside a backlog of
+// handlers, but requests are busy when the rest of the application is too. While requests use the queue, it therefore
+// also takes short rests (rests.go), and longer ones once it has had to wait for somebody else.
 
 const (
 	// longestSleep is the longest pause between two attempts of SQLite's busy handler.
@@ -25,6 +29,9 @@ const (
 	maxExtensions = 4
 	// retryDelay is the wait after SQLITE_BUSY. A BEGIN that takes longer has probably waited for the lock.
 	retryDelay = 5 * time.Millisecond
+	// The rests leave the lock free just often enough to notice other writers, and then for a quarter of the time.
+	workPerRestAlone  = 12
+	workPerRestShared = 3
 )
 
 // gaps decides when a pool's handlers and requests must leave the lock free. The zero value is ready to use.
@@ -35,6 +42,10 @@ type gaps struct {
 	busyUntil      time.Time
 	due            time.Duration // how long after busyUntil the next transaction may begin
 	extensionsLeft int
+
+	rests       Rests
+	requestedAt time.Time // when a request last had its turn
+	sharedAt    time.Time // when a BEGIN last had to wait for the lock
 }
 
 // findDelay returns how long a transaction that has been queueing since the given time must wait before it begins.
@@ -49,9 +60,8 @@ func (g *gaps) findDelay(queuedAt time.Time) time.Duration {
 	idle := time.Since(g.busyUntil)
 	if idle >= g.due {
 		g.due = 0
-		return 0
 	}
-	return g.due - idle
+	return max(g.due-idle, g.rests.Due(time.Now()))
 }
 
 // leave sleeps, and counts half of that as busy time so that a long gap does not make a backlog look like a light load.
@@ -72,10 +82,12 @@ func (g *gaps) noteBegin(askedAt time.Time) (isGapDue bool) {
 	g.addBusyTime(askedAt)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch {
-	case time.Since(askedAt) < retryDelay:
+	if time.Since(askedAt) < retryDelay {
 		g.extensionsLeft = 0
 		return false
+	}
+	g.sharedAt = time.Now()
+	switch {
 	case g.startPeriod(): // the lock became free because another process is leaving a gap
 		// Coming back around the end of that gap leaves it to others, and gives each process a chance to be first.
 		untilEnd := time.Until(g.periodStart.Add(gap))
@@ -87,6 +99,26 @@ func (g *gaps) noteBegin(askedAt time.Time) (isGapDue bool) {
 		return false
 	}
 	return true
+}
+
+// noteRequest records that requests are using the queue.
+func (g *gaps) noteRequest() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.requestedAt = time.Now()
+}
+
+// addRest records a transaction that has held the lock until now.
+func (g *gaps) addRest(begunAt time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case begunAt.Sub(g.requestedAt) > period: // handlers alone leave only gaps
+	case time.Since(g.sharedAt) < 3*period:
+		g.rests.AddWork(begunAt, time.Now(), workPerRestShared)
+	default:
+		g.rests.AddWork(begunAt, time.Now(), workPerRestAlone)
+	}
 }
 
 // startPeriod advances to the current wall-clock period, and reports whether it must start with a gap. No gap is needed

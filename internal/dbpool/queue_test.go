@@ -162,6 +162,61 @@ func TestBusyRequestsLeaveTheLockToOthers(t *testing.T) {
 	}
 }
 
+// These writes are too frequent or too slow to get through in the gaps alone. Those that come every 100 ms also wake up
+// together, so that only one of them wins each time.
+func TestFrequentWritesGetTheLockBesideRequests(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for _, outside := range []struct{ every, work time.Duration }{{100 * ms, 20 * ms}, {20 * ms, 5 * ms}} {
+		t.Run(fmt.Sprint(outside.work, " every ", outside.every), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				const writes = 2000
+				failed := writeBesideBusyClients(t, writes, outside.every, outside.work)
+				if failed > writes/100 { // SQLite has no queue, so a few lose by chance
+					t.Errorf("%d of %d writes failed, want at most 1%%", failed, writes)
+				}
+			})
+		})
+	}
+}
+
+// writeBesideBusyClients returns how many of the writes outside the queue have failed.
+func writeBesideBusyClients(t *testing.T, writes int, every, work time.Duration) int64 {
+	t.Helper()
+	seed := tier.Seed(t)
+	var lock writeLock
+	var clients, writers sync.WaitGroup
+	var failed atomic.Int64
+	pool := new(sql.DB)
+	ctx, stop := context.WithCancel(t.Context())
+	for client := range uint64(8) {
+		random := rand.New(rand.NewPCG(seed, client))
+		request := func() { time.Sleep(time.Duration(random.Int64N(int64(20 * time.Millisecond)))) }
+		clients.Go(func() {
+			for ctx.Err() == nil {
+				_ = lock.request(ctx, pool, request)
+			}
+		})
+	}
+	random := rand.New(rand.NewPCG(seed, seed))
+	for range writes {
+		time.Sleep(every + time.Duration(random.Int64N(int64(time.Millisecond))))
+		writers.Go(func() {
+			if _, err := lock.begin(); err != nil {
+				failed.Add(1)
+				return
+			}
+			time.Sleep(work)
+			_ = lock.Commit()
+		})
+	}
+	writers.Wait()
+	stop()
+	clients.Wait()
+	return failed.Load()
+}
+
 type writeCounts struct{ requests, failedRequests, failedStatements int64 }
 
 // writeBesideRequests runs regular statements for a minute, while each process has eight clients sending requests.

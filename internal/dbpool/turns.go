@@ -59,11 +59,18 @@ func RunRequest(ctx context.Context, db *sql.DB, run func(noteBegun func()) erro
 	defer place.Leave()
 	askedAt := time.Now()
 	defer t.gaps.addBusyTime(askedAt)
+	var begunAt time.Time
 	// Unlike a handler, a request keeps the lock even if a gap is due, because somebody is waiting for its answer.
-	return run(func() {
+	err = run(func() {
+		begunAt = time.Now()
 		place.expireAfter(longestHold)
 		t.gaps.noteBegin(askedAt)
+		t.gaps.noteRequest()
 	})
+	if !begunAt.IsZero() {
+		t.gaps.addRest(begunAt)
+	}
+	return err
 }
 
 // awaitTurn joins the queue, and waits until the earlier transactions and any gap are over.
@@ -150,8 +157,10 @@ func (t *turns) tryLock(ctx context.Context, begin beginFunc) (end func(), err e
 		return nil, nil
 	}
 	place.expireAfter(longestHold)
+	begunAt := time.Now()
 	return func() {
 		release()
+		t.gaps.addRest(begunAt)
 		endTurn()
 	}, nil
 }

@@ -42,7 +42,7 @@ type writer struct {
 	// Only the writer's goroutine uses these fields.
 	ledgers  ledgerCache
 	lockedAt time.Time // when another connection was last seen holding the write lock
-	rests    rests
+	rests    dbpool.Rests
 }
 
 type writeCall struct {

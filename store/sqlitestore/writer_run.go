@@ -181,9 +181,9 @@ func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) err
 	return w.files.check(ctx, s, rheo.ErrRefused)
 }
 
-// yieldLock gives other connections a chance to take the write lock; see writer_rest.go.
+// yieldLock gives other connections a chance to take the write lock; see [dbpool.Rests].
 func (w *writer) yieldLock(ctx context.Context) {
-	rest := w.rests.due(time.Now())
+	rest := w.rests.Due(time.Now())
 	if rest > 0 {
 		_ = sleep(ctx, rest) // beginTransaction notices a cancelled ctx
 	}
@@ -195,7 +195,7 @@ func (w *writer) yieldLock(ctx context.Context) {
 func (w *writer) noteWork(tx *transaction, start time.Time) {
 	const conflictWindow = time.Second // how long after a lock conflict another writer is assumed to be active
 	if len(tx.ledgers) > 0 || start.Sub(w.lockedAt) < conflictWindow {
-		w.rests.addWork(start, time.Now())
+		w.rests.AddWork(start, time.Now(), dbpool.WriterWorkPerRest)
 	}
 }
 

@@ -1,4 +1,4 @@
-package sqlitestore
+package dbpool
 
 import (
 	"math/rand/v2"
@@ -10,16 +10,16 @@ import (
 // the writer had to rest.
 func simulateWriter(longest, idle time.Duration) float64 {
 	random := rand.New(rand.NewPCG(1, uint64(longest)))
-	var r rests
+	var r Rests
 	var rested time.Duration
 	start := time.Now()
 	now := start
 	for now.Sub(start) < time.Minute {
-		rest := r.due(now)
+		rest := r.Due(now)
 		rested += rest
 		lockedAt := now.Add(rest)
 		now = lockedAt.Add(time.Duration(random.Int64N(int64(longest))))
-		r.addWork(lockedAt, now)
+		r.AddWork(lockedAt, now, WriterWorkPerRest)
 		now = now.Add(idle)
 	}
 	return rested.Seconds() / now.Sub(start).Seconds()
@@ -47,10 +47,10 @@ func TestWriterWithIdleTimeNeverWaits(t *testing.T) {
 
 func TestRestAfterAStallIsShort(t *testing.T) {
 	t.Parallel()
-	var r rests
+	var r Rests
 	now := time.Now()
-	r.addWork(now.Add(-time.Minute), now)
-	rest := r.due(now)
+	r.AddWork(now.Add(-time.Minute), now, WriterWorkPerRest)
+	rest := r.Due(now)
 	if rest != 100*time.Millisecond {
 		t.Errorf("the writer rests for %v, want 100ms", rest)
 	}
