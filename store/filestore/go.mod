@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270104163332-1aad64c4dc24
+	github.com/rheo-go/rheo v0.0.0-20270104224005-7876e883590d
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
