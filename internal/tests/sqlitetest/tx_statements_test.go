@@ -24,6 +24,7 @@ func TestLongTransactionDoesNotGrow(t *testing.T) { //nolint:paralleltest // mea
 			b.noError(b.stream.AppendTx(t.Context(), sqlitestore.SQLTx(tx), rheo.Event{}))
 		}
 		runtime.GC()
+		runtime.GC() // pooled and finalized objects survive the first collection
 		var memory runtime.MemStats
 		runtime.ReadMemStats(&memory)
 		return int64(memory.HeapObjects)
