@@ -110,7 +110,9 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 	}
 	beganAt := time.Now()
 	endTx := h.recordTx(l)
+	noteEnd := l.refusals.noteTx()
 	return func() {
+		noteEnd()
 		endTx()
 		l.freeSlot()
 		h.Meter.addWork(time.Since(beganAt))

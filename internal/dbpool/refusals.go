@@ -28,6 +28,8 @@ type refusals struct {
 	count      int
 	latest     error
 	admittedAt time.Time
+	openTxs    int // of handlers
+	txEndedAt  time.Time
 }
 
 // admit returns nil if a handler may ask the server for a connection, or else the latest refusal.
@@ -55,6 +57,26 @@ func (r *refusals) noteConnection() {
 	defer r.mu.Unlock()
 	r.count = 0
 	r.latest = nil
+}
+
+// noteTx records that a handler has begun its transaction. Call end after the transaction has ended.
+func (r *refusals) noteTx() (end func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.openTxs++
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.openTxs--
+		r.txEndedAt = time.Now()
+	}
+}
+
+// hasWorkingConnection reports whether a handler is in a transaction, or has only just left one.
+func (r *refusals) hasWorkingConnection() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.openTxs > 0 || time.Since(r.txEndedAt) < time.Second
 }
 
 type refusalError struct {

@@ -189,6 +189,37 @@ func TestConnectionLimitFailsNoEventOfADrain(t *testing.T) {
 	})
 }
 
+// The server runs, but its only connection belongs to the application, so waiting for it would hold up other events.
+func TestHandlerDoesNotWaitForTheApplicationsConnection(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{}, func(b *testbed) {
+		server := &limitedDatabase{roundTrip: func() {}}
+		server.connectionsLeft.Store(1)
+		db := sql.OpenDB(server)
+		defer db.Close()
+		conn, err := db.Conn(b.t.Context())
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		defer conn.Close()
+		b.appendKeys(1, 1)
+		var calls atomic.Int64
+		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
+			start := time.Now()
+			err := inEmptyTx(db, succeed)(ctx, d)
+			if time.Since(start) > time.Second {
+				b.t.Errorf("the handler has waited for %v", time.Since(start))
+			}
+			calls.Add(1)
+			return err
+		}, nil).stop()
+		b.pass(15 * time.Second)
+		if calls.Load() == 0 {
+			b.t.Error("the handler has never returned")
+		}
+	})
+}
+
 func TestOtherErrorsOfBeginCostAnAttempt(t *testing.T) {
 	t.Parallel()
 	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
