@@ -56,6 +56,15 @@ func (m *Idle) LoadOrStore(key, value any) (actual any, loaded bool) {
 	return entry.(*idleEntry).use(), loaded
 }
 
+// Values yields every value, without counting that as a use.
+func (m *Idle) Values(yield func(value any) bool) {
+	for _, entry := range m.entries.Range {
+		if !yield(entry.(*idleEntry).value) {
+			return
+		}
+	}
+}
+
 // Delete removes a key.
 func (m *Idle) Delete(key any) { m.entries.Delete(key) }
 

@@ -412,6 +412,7 @@ func TestChangeStreamStartsTheMover(t *testing.T) {
 	})
 }
 
+// The transaction commits only after the publisher's first look for staged events.
 func TestPublisherMovesWithoutConsumers(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
@@ -419,15 +420,29 @@ func TestPublisherMovesWithoutConsumers(t *testing.T) {
 	s.options.Clock = nil
 	s.open(t)
 	s.create(t, "s", 1)
-	for _, id := range []string{"a", "b"} {
-		// Publish repeatedly, because the publisher looks only once, and a slow commit may come too late for that.
-		await.Until(t, "the event is in the log", func() bool {
-			tx := beginTransaction(t, s.database.Client())
-			noError(t, s.appendIn(t.Context(), tx, eventsFor(0, id, rand.Text())...))
-			noError(t, tx.Commit())
-			return s.collection("log").FindOne(t.Context(), bson.M{"ids": id}).Err() == nil
-		})
-	}
+	var hasLooked atomic.Bool
+	s.proxy.watchRequests(func(_ string, body bson.Raw) {
+		if !body.Lookup("filter", "place").IsZero() {
+			hasLooked.Store(true)
+		}
+	})
+	tx := beginTransaction(t, s.database.Client())
+	noError(t, s.appendIn(t.Context(), tx, eventsFor(0, "a")...))
+	await.Until(t, "the publisher looks for staged events", hasLooked.Load)
+	noError(t, tx.Commit())
+	isMoved := func(id string) bool { return s.collection("log").FindOne(t.Context(), bson.M{"ids": id}).Err() == nil }
+	await.Until(t, "the event is in the log", func() bool { return isMoved("a") })
+
+	noError(t, s.Close())
+
+	// Close gives up after a second, so a busy machine may need several tries.
+	await.Until(t, "a publisher has moved its event before closing", func() bool {
+		shortLived := s.newStore(t)
+		id := rand.Text()
+		shortLived.commit(t, eventsFor(0, id)...)
+		noError(t, shortLived.Close())
+		return isMoved(id)
+	})
 }
 
 // An older release takes the mark off a staged event whose ID is taken, and may then trim the other event.

@@ -47,7 +47,7 @@ func (t *txStore) stageEvents(
 		if _, err := m.collections.scheduled.InsertMany(inTx, newStagedDocuments(s, added, now)); err != nil {
 			return nil, 0, t.convertError(inTx, err)
 		}
-		m.moveIfOverdue(s)
+		m.noteStaged(s)
 	}
 	stored = slices.Clone(events)
 	for i := range stored {
