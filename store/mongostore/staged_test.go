@@ -445,6 +445,33 @@ func TestPublisherMovesWithoutConsumers(t *testing.T) {
 	})
 }
 
+func TestSecondCloseDoesNotCancelTheMove(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.options.Clock = nil
+	s.create(t, "s", 1)
+	closeTwice := func() (isMoved bool) {
+		shortLived := s.newStore(t)
+		id := rand.Text()
+		shortLived.commit(t, eventsFor(0, id)...)
+		var closing sync.WaitGroup
+		closing.Go(func() { _ = shortLived.Close() })
+		closing.Go(func() { _ = shortLived.Close() })
+		closing.Wait()
+		return s.collection("log").FindOne(t.Context(), bson.M{"ids": id}).Err() == nil
+	}
+	// The two calls don't always overlap, so one success proves nothing. A busy machine may need several tries.
+	inARow := 0
+	await.Until(t, "five publishers in a row have moved their events", func() bool {
+		inARow++
+		if !closeTwice() {
+			inARow = 0
+		}
+		return inARow == 5
+	})
+}
+
 // An older release takes the mark off a staged event whose ID is taken, and may then trim the other event.
 func TestStagedEventWithoutItsMarkIsMoved(t *testing.T) {
 	t.Parallel()
