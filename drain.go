@@ -23,7 +23,8 @@ type DrainResult struct {
 	// DeadLetters is the number of finished events that became dead letters.
 	DeadLetters int64 `json:"dead_letters"`
 	// Failed is the number of events that failed at least once during this call, including rejected ones.
-	// [Release], [Throttle] and [Continue] do not count as failures.
+	// [Release], [Throttle] and [Continue] do not count as failures, and neither does a refused database connection
+	// if the event succeeds later.
 	Failed int64 `json:"failed"`
 	// LastError is the error message of the most recent failure.
 	LastError string `json:"last_error,omitempty"`

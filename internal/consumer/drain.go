@@ -25,9 +25,9 @@ import (
 //   - The handlers have been idle for DrainWait under a rate limit, 7 seconds during an incident, or 3 seconds
 //     otherwise.
 //
-// A throttle may postpone these rules or end the drain early (drain_throttle.go). Before ending, the drain retries the
-// events that overran an earlier deadline (drain_deadline.go). No rule applies while the run can't tell what is due
-// (isDisturbed).
+// A throttle may postpone these rules or end the drain early (drain_throttle.go), and a refused connection postpones
+// them too (drain_refusal.go). Before ending, the drain retries the events that overran an earlier deadline
+// (drain_deadline.go). No rule applies while the run can't tell what is due (isDisturbed).
 
 const (
 	// drainIdleTime is how long the handlers may be idle without a limit to explain it. It is also how often the drain
@@ -56,6 +56,9 @@ type Drain struct {
 	throttles drainThrottles
 	failed    map[store.Place]bool
 	counts    DrainCounts
+
+	firstRefusalAt time.Time
+	refused        map[store.Place]bool // got no connection, and count as failed unless they succeed later
 
 	// Only the fetch loop uses the remaining fields.
 	open       openPartitions
@@ -91,6 +94,14 @@ func (d *Drain) Counts() DrainCounts {
 	defer d.mu.Unlock()
 	counts := d.counts
 	counts.Failed = int64(len(d.failed))
+	for place := range d.refused {
+		if !d.failed[place] {
+			counts.Failed++
+		}
+	}
+	if counts.Failed == 0 {
+		counts.LastError = ""
+	}
 	return counts
 }
 
@@ -103,9 +114,16 @@ func (d *Drain) noteFailures(batch []lease.Settlement) {
 	defer d.mu.Unlock()
 	for i := range batch {
 		decision := &batch[i].Decision
-		if decision.Outcome == store.Retry || decision.Outcome == store.Reject {
-			d.failed[batch[i].Lease.Place()] = true
+		place := batch[i].Lease.Place()
+		switch {
+		case decision.IsExcused:
+			d.refused[place] = true
 			d.counts.LastError = decision.Reason
+		case decision.Outcome == store.Retry || decision.Outcome == store.Reject:
+			d.failed[place] = true
+			d.counts.LastError = decision.Reason
+		case decision.Outcome == store.Acknowledge:
+			delete(d.refused, place)
 		}
 	}
 }
@@ -141,6 +159,9 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 		decision := &batch[i].Decision
 		if decision.IsThrottle && decision.Delay > 0 {
 			d.tried[l.Place()] = !d.throttles.noteThrottle(&batch[i])
+			continue
+		}
+		if decision.IsExcused && d.awaitRefused(decision) {
 			continue
 		}
 		// Continue counts as progress rather than an attempt, so the drain still owes the job its next step.
