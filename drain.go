@@ -23,8 +23,8 @@ type DrainResult struct {
 	// DeadLetters is the number of finished events that became dead letters.
 	DeadLetters int64 `json:"dead_letters"`
 	// Failed is the number of events that failed at least once during this call, including rejected ones.
-	// [Release], [Throttle] and [Continue] do not count as failures, and neither does a refused database connection
-	// if the event succeeds later.
+	// [Release], [Throttle] and [Continue] do not count as failures. Neither does a refused database connection, if
+	// the event gets one later in this call.
 	Failed int64 `json:"failed"`
 	// LastError is the error message of the most recent failure.
 	LastError string `json:"last_error,omitempty"`
@@ -64,11 +64,14 @@ func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	if c.group == nil {
 		return DrainResult{}, fmt.Errorf("rheo: drain a group: %w", invalidf("group", "must not be nil"))
 	}
-	result, err := c.drainEvents(ctx)
+	drain, err := c.drainEvents(ctx)
 	calls := &consumer.DrainCalls{Logger: c.group.newLogger()}
+	var waiting int64
 	if err == nil { // count before trimming, because a short call detects a dead connection sooner
-		result.Waiting, err = c.countWaiting(ctx, calls)
+		waiting, err = c.countWaiting(ctx, calls)
 	}
+	n := drain.Counts(err == nil && waiting == 0)
+	result := DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError, Waiting: waiting}
 	if err == nil && ctx.Err() == nil {
 		err = calls.Repeat(ctx, c.group.stream.trimWithTimeouts)
 		if ctx.Err() != nil { // the next drain will finish the trim
@@ -79,17 +82,16 @@ func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	return result, c.group.wrapError("drain", err)
 }
 
-func (c *Consumer) drainEvents(ctx context.Context) (DrainResult, error) {
+// drainEvents returns a nil Drain if the run has not started.
+func (c *Consumer) drainEvents(ctx context.Context) (*consumer.Drain, error) {
 	options := c.options.withDefaults(c.batchHandler != nil)
 	err := cmp.Or(c.checkOptions(&options), c.group.checkCall(context.WithoutCancel(ctx)))
 	if err != nil || ctx.Err() != nil {
-		return DrainResult{}, err
+		return nil, err
 	}
 	ctx, r := consumer.New(ctx, c.group.newRunConfig(c.health, options.Partitions), c.adaptHandlers(), (*consumer.Options)(&options))
 	drain := r.MakeDrain(ctx, options.DrainWait, c.group.prepareDrain)
-	err = c.consumeEvents(ctx, r)
-	n := drain.Counts()
-	return DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError}, err
+	return drain, c.consumeEvents(ctx, r)
 }
 
 // prepareDrain appends the due scheduled events and sends a keep-alive, because a short drain may end before the

@@ -54,11 +54,9 @@ type Drain struct {
 	idleSince time.Time // zero while handlers have work
 	deadline  drainDeadline
 	throttles drainThrottles
+	refusals  drainRefusals
 	failed    map[store.Place]bool
 	counts    DrainCounts
-
-	firstRefusalAt time.Time
-	refused        map[store.Place]bool // got no connection, and count as failed unless they succeed later
 
 	// Only the fetch loop uses the remaining fields.
 	open       openPartitions
@@ -88,19 +86,18 @@ type DrainCounts struct {
 	LastError                     string
 }
 
-// Counts returns what the run has done so far.
-func (d *Drain) Counts() DrainCounts {
+// Counts returns what the run has done so far. Pass true if the group is known to have no unfinished events, because
+// another process has then handled those whose connection was refused here.
+func (d *Drain) Counts(isAllFinished bool) DrainCounts {
+	if d == nil {
+		return DrainCounts{}
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	counts := d.counts
 	counts.Failed = int64(len(d.failed))
-	for place := range d.refused {
-		if !d.failed[place] {
-			counts.Failed++
-		}
-	}
-	if counts.Failed == 0 {
-		counts.LastError = ""
+	if !isAllFinished {
+		d.addRefused(&counts)
 	}
 	return counts
 }
@@ -114,16 +111,11 @@ func (d *Drain) noteFailures(batch []lease.Settlement) {
 	defer d.mu.Unlock()
 	for i := range batch {
 		decision := &batch[i].Decision
-		place := batch[i].Lease.Place()
-		switch {
-		case decision.IsExcused:
-			d.refused[place] = true
+		d.noteRefusal(&batch[i])
+		isFailure := decision.Outcome == store.Retry || decision.Outcome == store.Reject
+		if isFailure && !decision.IsExcused {
+			d.failed[batch[i].Lease.Place()] = true
 			d.counts.LastError = decision.Reason
-		case decision.Outcome == store.Retry || decision.Outcome == store.Reject:
-			d.failed[place] = true
-			d.counts.LastError = decision.Reason
-		case decision.Outcome == store.Acknowledge:
-			delete(d.refused, place)
 		}
 	}
 }

@@ -5,28 +5,73 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/store"
 )
 
 // An event whose transaction got no connection hasn't had its attempt. A consumer simply retries it, but a drain would
-// leave it to its next run, even if the database was only restarting. For a few seconds after its first refusal, a drain
+// leave it to its next run, even if the database was only restarting. For the first seconds of an outage, a drain
 // therefore waits for such retries as it waits for a short throttle. Its handlers stay free for other events meanwhile.
 
 // drainRefusalTime is how long a drain keeps retrying events whose database refuses connections.
 const drainRefusalTime = 10 * time.Second
 
-// awaitRefused reports whether the drain will wait for the retry of a refused event. If so, it may shorten the delay,
-// because the group's backoff can be longer than the whole drain. It requires d.mu.
+// drainRefusals tracks the events whose latest call got no connection. Drain.mu guards it.
+type drainRefusals struct {
+	events     map[store.Place]bool
+	lastReason string
+	firstAt    time.Time // of the current outage
+}
+
+// noteRefusal records whether the result of a call is a refusal.
+func (d *Drain) noteRefusal(s *lease.Settlement) {
+	r := &d.refusals
+	place := s.Lease.Place()
+	if s.Decision.IsExcused {
+		r.events[place] = true
+		r.lastReason = s.Decision.Reason
+		return
+	}
+	if !r.events[place] || !s.Lease.HasBegun() {
+		return
+	}
+	delete(r.events, place)
+	// Only the success of a refused event ends the outage, because other events may use another database. It must
+	// belong to the backlog, or new events could keep the drain running.
+	if s.Decision.Outcome == store.Acknowledge && d.wasInLog(s.Lease) {
+		r.firstAt = time.Time{}
+	}
+}
+
+// awaitRefused reports whether the drain will wait for the retry of a refused event. If so, it may shorten the backoff,
+// which can be longer than the whole drain.
 func (d *Drain) awaitRefused(decision *lease.Decision) bool {
 	now := time.Now()
-	d.firstRefusalAt = cmp.Or(d.firstRefusalAt, now)
-	if now.Sub(d.firstRefusalAt) >= drainRefusalTime {
+	d.refusals.firstAt = cmp.Or(d.refusals.firstAt, now)
+	if now.Sub(d.refusals.firstAt) >= drainRefusalTime {
 		return false
 	}
-	decision.Delay = min(decision.Delay, drainIdleTime)
+	if decision.IsBackoff {
+		decision.Delay = min(decision.Delay, drainIdleTime)
+	}
+	if decision.Delay > drainIdleTime { // the handler has asked for this delay
+		return false
+	}
 	wait := decision.Delay
 	if d.owner.hasIncident() { // the retry has to wait for the circuit breaker's next probe
 		wait = drainProbeTime
 	}
 	d.throttles.await(now.Add(wait))
 	return true
+}
+
+// addRefused counts the events that never got a connection as failed.
+func (d *Drain) addRefused(counts *DrainCounts) {
+	for place := range d.refusals.events {
+		if !d.failed[place] {
+			counts.Failed++
+		}
+	}
+	if len(d.refusals.events) > 0 {
+		counts.LastError = d.refusals.lastReason
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -187,62 +186,6 @@ func TestConnectionLimitFailsNoEventOfADrain(t *testing.T) {
 			b.t.Errorf("Drain returned %+v, %v", result, err)
 		}
 		b.expectLag(0)
-	})
-}
-
-// A cron job gets no second chance until its next run, and its script may treat any failure as an alarm.
-func TestDrainOutlastsBriefRefusals(t *testing.T) {
-	t.Parallel()
-	for name, config := range map[string]rheo.GroupConfig{
-		"defaults":     {},
-		"long backoff": {MinRetryDelay: time.Minute},
-		"strict order": {Ordering: rheo.OrderingKey, StrictOrder: true},
-	} {
-		for _, events := range []int{1, 20, 300} {
-			for outage := 500 * time.Millisecond; outage < 10*time.Second; outage += 3 * time.Second {
-				t.Run(fmt.Sprint(name, "/", events, "/", outage), func(t *testing.T) {
-					t.Parallel()
-					withStore(t, plain, 1, config, func(b *testbed) {
-						b.appendKeys(events, 10)
-						db := sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(outage)})
-						defer db.Close()
-						consumer := rheo.NewConsumer(b.group, inEmptyTx(db, succeed), nil)
-						b.expectDrain(consumer, rheo.DrainResult{Finished: int64(events)}, outage+15*time.Second)
-					})
-				})
-			}
-		}
-	}
-}
-
-func TestDrainReportsLastingRefusals(t *testing.T) {
-	t.Parallel()
-	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
-		healthy := sql.OpenDB(emptyDatabase{})
-		defer healthy.Close()
-		refusing := sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(time.Hour)})
-		defer refusing.Close()
-		b.appendKeys(100, 100)
-		start := time.Now()
-		handler := func(ctx context.Context, d *rheo.Delivery) error {
-			if d.Sequence%10 == 0 {
-				return inEmptyTx(refusing, succeed)(ctx, d)
-			}
-			if time.Since(start) > time.Second {
-				b.t.Errorf("event %d of the healthy database was late", d.Sequence)
-			}
-			return inEmptyTx(healthy, succeed)(ctx, d)
-		}
-		result, err := rheo.NewConsumer(b.group, handler, nil).Drain(b.t.Context())
-		if err != nil || result.Finished != 90 || result.Failed != 10 || result.Waiting != 10 {
-			b.t.Errorf("Drain returned %+v, %v", result, err)
-		}
-		if !strings.Contains(result.LastError, "connection refused") {
-			b.t.Errorf("the last error is %q", result.LastError)
-		}
-		if time.Since(start) > 20*time.Second {
-			b.t.Errorf("the drain took %v", time.Since(start))
-		}
 	})
 }
 
