@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270105024041-e364a03ed19b
+	github.com/rheo-go/rheo v0.0.0-20270105025508-778d20c1d95d
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

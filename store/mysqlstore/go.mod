@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20270105024041-e364a03ed19b
+	github.com/rheo-go/rheo v0.0.0-20270105025508-778d20c1d95d
 	go.uber.org/goleak v1.3.0
 )
 
