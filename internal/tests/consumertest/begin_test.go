@@ -38,6 +38,11 @@ func (d *refusingDatabase) Connect(ctx context.Context) (driver.Conn, error) {
 	return d.emptyDatabase.Connect(ctx)
 }
 
+// refuseFor returns a pool whose server refuses connections from now on, for the given time.
+func refuseFor(outage time.Duration) *sql.DB {
+	return sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(outage)})
+}
+
 func inEmptyTx(db *sql.DB, work rheo.Handler) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
 		return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return work(ctx, d) })
@@ -92,7 +97,7 @@ func TestRefusingDatabaseDelaysNoOtherEvents(t *testing.T) {
 		)
 		healthy := sql.OpenDB(emptyDatabase{})
 		defer healthy.Close()
-		refusing := sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(outage)})
+		refusing := refuseFor(outage)
 		defer refusing.Close()
 		var late, tries atomic.Int64
 		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {

@@ -12,11 +12,6 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// refuseFor returns a pool whose server refuses connections from now on, for the given time.
-func refuseFor(outage time.Duration) *sql.DB {
-	return sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(outage)})
-}
-
 // A cron job gets no second chance until its next run, and its script may treat any failure as an alarm.
 func TestDrainOutlastsBriefRefusals(t *testing.T) {
 	t.Parallel()

@@ -596,7 +596,7 @@ func TestTypePolicyExcusesRefusedConnection(t *testing.T) {
 	t.Parallel()
 	for _, timeout := range []time.Duration{0, time.Second} {
 		withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
-			db := sql.OpenDB(&refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(time.Minute)})
+			db := refuseFor(time.Minute)
 			defer db.Close()
 			var failures lastFailures
 			calls := newCalls()
