@@ -23,8 +23,8 @@ type DrainResult struct {
 	// DeadLetters is the number of finished events that became dead letters.
 	DeadLetters int64 `json:"dead_letters"`
 	// Failed is the number of events that failed at least once during this call, including rejected ones.
-	// [Release], [Throttle] and [Continue] do not count as failures. Neither does a refused database connection, if
-	// the event gets one later in this call.
+	// [Release], [Throttle] and [Continue] do not count as failures. Neither does a refused database connection, as
+	// long as a retry during this call gets through.
 	Failed int64 `json:"failed"`
 	// LastError is the error message of the most recent failure.
 	LastError string `json:"last_error,omitempty"`
@@ -42,8 +42,9 @@ type DrainResult struct {
 // consumer's options, and finally applies the stream's retention limits.
 //
 // Drain does not wait for future retries, paused keys or events leased by another process, and waits at most
-// DrainWait for a rate limit or throttle. It may handle events that arrive while it is running, but they do not
-// keep it from returning.
+// DrainWait for a rate limit or throttle. If a handler's database refuses connections, though, Drain retries the
+// affected events for ten seconds. It may handle events that arrive while it is running, but they do not keep it
+// from returning.
 //
 // If ctx is cancelled or its deadline passes, Drain shuts down gracefully like Run, and sets Interrupted instead of
 // returning an error. The shutdown takes up to StopTimeout plus 17 seconds, so set the deadline at least that long
@@ -82,7 +83,7 @@ func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	return result, c.group.wrapError("drain", err)
 }
 
-// drainEvents returns a nil Drain if the run has not started.
+// drainEvents runs the consumer until the drain is over. The returned Drain is nil if the run never started.
 func (c *Consumer) drainEvents(ctx context.Context) (*consumer.Drain, error) {
 	options := c.options.withDefaults(c.batchHandler != nil)
 	err := cmp.Or(c.checkOptions(&options), c.group.checkCall(context.WithoutCancel(ctx)))

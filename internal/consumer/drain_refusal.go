@@ -22,7 +22,7 @@ type drainRefusals struct {
 	firstAt    time.Time // of the current outage
 }
 
-// noteRefusal records whether the result of a call is a refusal.
+// noteRefusal remembers an event whose call got no connection, and forgets it once a later call has got one.
 func (d *Drain) noteRefusal(s *lease.Settlement) {
 	r := &d.refusals
 	place := s.Lease.Place()
@@ -64,7 +64,7 @@ func (d *Drain) awaitRefused(decision *lease.Decision) bool {
 	return true
 }
 
-// addRefused counts the events that never got a connection as failed.
+// addRefused counts the events that are still without a connection as failed.
 func (d *Drain) addRefused(counts *DrainCounts) {
 	for place := range d.refusals.events {
 		if !d.failed[place] {
