@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270105025508-778d20c1d95d
+	github.com/rheo-go/rheo v0.0.0-20270105040012-a952d30461e9
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

@@ -5,7 +5,7 @@ go 1.25.0
 require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/jackc/puddle/v2 v2.2.3
-	github.com/rheo-go/rheo v0.0.0-20270105025508-778d20c1d95d
+	github.com/rheo-go/rheo v0.0.0-20270105040012-a952d30461e9
 	go.uber.org/goleak v1.3.0
 )
 

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20270105025508-778d20c1d95d
+	github.com/rheo-go/rheo v0.0.0-20270105040012-a952d30461e9
 	go.uber.org/goleak v1.3.0
 )
 
