@@ -86,8 +86,8 @@ type DrainCounts struct {
 	LastError                     string
 }
 
-// Counts returns what the run has done so far. Pass true if the group is known to have no unfinished events, because
-// another process has then handled those whose connection was refused here.
+// Counts returns what the run has done so far. If the group has finished all its events, those that were refused a
+// connection don't count as failed, because another process has handled them.
 func (d *Drain) Counts(isAllFinished bool) DrainCounts {
 	if d == nil {
 		return DrainCounts{}
@@ -116,6 +116,7 @@ func (d *Drain) noteFailures(batch []lease.Settlement) {
 		if isFailure && !decision.IsExcused {
 			d.failed[batch[i].Lease.Place()] = true
 			d.counts.LastError = decision.Reason
+			d.refusals.noteOtherFailure()
 		}
 	}
 }

@@ -18,11 +18,11 @@ const drainRefusalTime = 10 * time.Second
 // drainRefusals tracks the events whose latest call got no connection. Drain.mu guards it.
 type drainRefusals struct {
 	events     map[store.Place]bool
-	lastReason string
+	lastReason string    // empty if another kind of failure has followed
 	firstAt    time.Time // of the current outage
 }
 
-// noteRefusal remembers an event whose call got no connection, and forgets it once a later call has got one.
+// noteRefusal remembers an event whose call got no connection, and forgets it when a later call has another result.
 func (d *Drain) noteRefusal(s *lease.Settlement) {
 	r := &d.refusals
 	place := s.Lease.Place()
@@ -35,12 +35,16 @@ func (d *Drain) noteRefusal(s *lease.Settlement) {
 		return
 	}
 	delete(r.events, place)
-	// Only the success of a refused event ends the outage, because other events may use another database. It must
-	// belong to the backlog, or new events could keep the drain running.
-	if s.Decision.Outcome == store.Acknowledge && d.wasInLog(s.Lease) {
+	// The outage ends when a refused event gets through, because other events may use another database. New events
+	// and repeated retries don't count, or they could keep the drain running.
+	isProgress := !d.tried[place] || !s.Decision.ComesAgain()
+	if isProgress && d.wasInLog(s.Lease) {
 		r.firstAt = time.Time{}
 	}
 }
+
+// noteOtherFailure keeps an earlier refusal from being reported as the last error.
+func (r *drainRefusals) noteOtherFailure() { r.lastReason = "" }
 
 // awaitRefused reports whether the drain will wait for the retry of a refused event. If so, it may shorten the backoff,
 // which can be longer than the whole drain.
@@ -72,6 +76,6 @@ func (d *Drain) addRefused(counts *DrainCounts) {
 		}
 	}
 	if len(d.refusals.events) > 0 {
-		counts.LastError = d.refusals.lastReason
+		counts.LastError = cmp.Or(d.refusals.lastReason, counts.LastError)
 	}
 }

@@ -148,3 +148,66 @@ func TestDrainKeepsTheDelayThatAHandlerAsksFor(t *testing.T) {
 		}
 	})
 }
+
+// The first outage is over once its event gets a connection, whatever the handler then returns.
+func TestDrainOutlastsASecondOutageAfterAnyOutcome(t *testing.T) {
+	t.Parallel()
+	for name, outcome := range map[string]error{"retry": rheo.RetryAfter(time.Hour, errHandler), "reject": rheo.Reject(errHandler)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withStore(t, plain, 1, rheo.GroupConfig{}, func(b *testbed) {
+				first := refuseFor(300 * time.Millisecond)
+				defer first.Close()
+				second := refuseFor(22 * time.Second)
+				defer second.Close()
+				b.append("early", "late")
+				start := time.Now()
+				var isHandled atomic.Bool
+				handler := func(ctx context.Context, d *rheo.Delivery) error {
+					if d.ID == "early" {
+						return inEmptyTx(first, func(context.Context, *rheo.Delivery) error { return outcome })(ctx, d)
+					}
+					passTime(20*time.Second - time.Since(start))
+					err := inEmptyTx(second, succeed)(ctx, d)
+					isHandled.Store(err == nil)
+					return err
+				}
+				result, err := rheo.NewConsumer(b.group, handler, nil).Drain(b.t.Context())
+				if err != nil || !isHandled.Load() || result.Failed != 1 {
+					b.t.Errorf("Drain returned %+v, %v", result, err)
+				}
+			})
+		})
+	}
+}
+
+func TestDrainEndsDuringALastingOutage(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{}, func(b *testbed) {
+		db := refuseFor(time.Hour)
+		defer db.Close()
+		b.appendKeys(3000, 3000)
+		start := time.Now()
+		result, err := rheo.NewConsumer(b.group, inEmptyTx(db, succeed), nil).Drain(b.t.Context())
+		if err != nil || result.Waiting != 3000 || time.Since(start) > 30*time.Second {
+			b.t.Errorf("Drain returned %+v, %v after %v", result, err, time.Since(start))
+		}
+	})
+}
+
+func TestDrainReportsAFailureThatFollowsARefusal(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{MinRetryDelay: time.Minute}, func(b *testbed) {
+		db := refuseFor(time.Hour)
+		defer db.Close()
+		b.append("refused", "bad")
+		handler := func(ctx context.Context, d *rheo.Delivery) error {
+			if d.ID == "refused" {
+				return inEmptyTx(db, succeed)(ctx, d)
+			}
+			b.pass(30 * time.Second)
+			return failIfNamedBad(ctx, d)
+		}
+		b.expectDrain(rheo.NewConsumer(b.group, handler, nil), rheo.DrainResult{Failed: 2, Waiting: 2}, time.Minute)
+	})
+}
