@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270105040012-a952d30461e9
+	github.com/rheo-go/rheo v0.0.0-20270105041605-649e6e2f361c
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
