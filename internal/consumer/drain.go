@@ -154,7 +154,7 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 			d.tried[l.Place()] = !d.throttles.noteThrottle(&batch[i])
 			continue
 		}
-		if decision.IsExcused && d.awaitRefused(decision) {
+		if decision.IsExcused && d.awaitRefused(&batch[i]) {
 			continue
 		}
 		// Continue counts as progress rather than an attempt, so the drain still owes the job its next step.
@@ -183,6 +183,8 @@ func (d *Drain) noteSettled(s *lease.Settlement) {
 	switch {
 	case s.Decision.Outcome == store.Acknowledge:
 		d.counts.Finished++
+	case s.Decision.IsExcused:
+		d.beginRetryWait(s)
 	case makesDeadLetter(&s.Decision, s.Lease.Event.Attempt, d.owner.groupConfig().MaxAttempts):
 		d.counts.Finished++
 		d.counts.DeadLetters++

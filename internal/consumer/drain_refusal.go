@@ -18,8 +18,9 @@ const drainRefusalTime = 10 * time.Second
 // drainRefusals tracks the events whose latest call got no connection. Drain.mu guards it.
 type drainRefusals struct {
 	events     map[store.Place]bool
-	lastReason string    // empty if another kind of failure has followed
-	firstAt    time.Time // of the current outage
+	awaited    map[store.Place]bool // events whose retry the drain will wait for, until the store has their release
+	lastReason string               // empty if another kind of failure has followed
+	firstAt    time.Time            // of the current outage
 }
 
 // noteRefusal remembers an event whose call got no connection, and forgets it when a later call has another result.
@@ -48,7 +49,8 @@ func (r *drainRefusals) noteOtherFailure() { r.lastReason = "" }
 
 // awaitRefused reports whether the drain will wait for the retry of a refused event. If so, it may shorten the backoff,
 // which can be longer than the whole drain.
-func (d *Drain) awaitRefused(decision *lease.Decision) bool {
+func (d *Drain) awaitRefused(s *lease.Settlement) bool {
+	decision := &s.Decision
 	now := time.Now()
 	d.refusals.firstAt = cmp.Or(d.refusals.firstAt, now)
 	if now.Sub(d.refusals.firstAt) >= drainRefusalTime {
@@ -60,12 +62,23 @@ func (d *Drain) awaitRefused(decision *lease.Decision) bool {
 	if decision.Delay > drainIdleTime { // the handler has asked for this delay
 		return false
 	}
-	wait := decision.Delay
+	d.refusals.awaited[s.Lease.Place()] = true
+	return true
+}
+
+// beginRetryWait starts the wait that awaitRefused has chosen, if any. It runs when the store has accepted the release,
+// because the delay only begins then, and the store may be in the database that is restarting.
+func (d *Drain) beginRetryWait(s *lease.Settlement) {
+	place := s.Lease.Place()
+	if !d.refusals.awaited[place] {
+		return
+	}
+	delete(d.refusals.awaited, place)
+	wait := s.Decision.Delay
 	if d.owner.hasIncident() { // the retry has to wait for the circuit breaker's next probe
 		wait = drainProbeTime
 	}
-	d.throttles.await(now.Add(wait))
-	return true
+	d.throttles.await(time.Now().Add(wait))
 }
 
 // addRefused counts the events that are still without a connection as failed.

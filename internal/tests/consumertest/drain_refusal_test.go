@@ -5,11 +5,13 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/faultstore"
 )
 
 // A cron job gets no second chance until its next run, and its script may treat any failure as an alarm.
@@ -210,4 +212,28 @@ func TestDrainReportsAFailureThatFollowsARefusal(t *testing.T) {
 		}
 		b.expectDrain(rheo.NewConsumer(b.group, handler, nil), rheo.DrainResult{Failed: 2, Waiting: 2}, time.Minute)
 	})
+}
+
+// The store is in the database that restarts, so the refused events can only be released once it is back.
+func TestDrainOutlastsARestartOfItsStore(t *testing.T) {
+	t.Parallel()
+	for outage := time.Second; outage < 10*time.Second; outage += time.Second {
+		t.Run(outage.String(), func(t *testing.T) {
+			t.Parallel()
+			withStore(t, plain, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+				b.appendKeys(30, 3)
+				db := refuseFor(outage)
+				defer db.Close()
+				restart := sync.OnceFunc(func() {
+					endOutage := b.store.Inject(faultstore.Fail(rheo.ErrUnavailable))
+					time.AfterFunc(outage, endOutage)
+				})
+				handler := func(ctx context.Context, d *rheo.Delivery) error {
+					restart()
+					return inEmptyTx(db, succeed)(ctx, d)
+				}
+				b.expectDrain(rheo.NewConsumer(b.group, handler, nil), rheo.DrainResult{Finished: 30}, time.Minute)
+			})
+		})
+	}
 }
