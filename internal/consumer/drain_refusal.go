@@ -15,7 +15,7 @@ import (
 // drainRefusalTime is how long a drain keeps retrying events whose database refuses connections.
 const drainRefusalTime = 10 * time.Second
 
-// drainRefusals tracks the events whose latest call got no connection. Drain.mu guards it.
+// drainRefusals tracks the events that are still without a connection. Drain.mu guards it.
 type drainRefusals struct {
 	events     map[store.Place]bool
 	awaited    map[store.Place]bool // events whose retry the drain will wait for, until the store has their release
@@ -23,7 +23,7 @@ type drainRefusals struct {
 	firstAt    time.Time            // of the current outage
 }
 
-// noteRefusal remembers an event whose call got no connection, and forgets it when a later call has another result.
+// noteRefusal remembers an event whose call got no connection, and forgets it when it gets one or is finished.
 func (d *Drain) noteRefusal(s *lease.Settlement) {
 	r := &d.refusals
 	place := s.Lease.Place()
@@ -32,14 +32,18 @@ func (d *Drain) noteRefusal(s *lease.Settlement) {
 		r.lastReason = s.Decision.Reason
 		return
 	}
-	if !r.events[place] || !s.Lease.HasBegun() {
+	if !r.events[place] {
 		return
 	}
-	delete(r.events, place)
-	// The outage ends when a refused event gets through, because other events may use another database. New events
+	isConnected := s.Lease.OpenTx.HasBegun() // the handler may have returned before its transaction
+	isFinished := !s.Decision.ComesAgain()
+	if isConnected || isFinished {
+		delete(r.events, place)
+	}
+	// The outage ends when a refused event gets a connection, because other events may use another database. New events
 	// and repeated retries don't count, or they could keep the drain running.
-	isProgress := !d.tried[place] || !s.Decision.ComesAgain()
-	if isProgress && d.wasInLog(s.Lease) {
+	isProgress := !d.tried[place] || isFinished
+	if isConnected && isProgress && d.wasInLog(s.Lease) {
 		r.firstAt = time.Time{}
 	}
 }

@@ -19,8 +19,17 @@ type OpenTx struct {
 	Store   any      // the rheo.Store on the transaction's database, or nil if unknown
 }
 
-// TxRecord is where a lease records its event's transaction. It is nil while there is none.
-type TxRecord = atomic.Pointer[OpenTx]
+// TxRecord is where a lease records its event's transaction. The zero value is ready to use.
+type TxRecord struct {
+	open     atomic.Pointer[OpenTx]
+	hasBegun atomic.Bool
+}
+
+// Load returns the open transaction, or nil if there is none.
+func (r *TxRecord) Load() *OpenTx { return r.open.Load() }
+
+// HasBegun reports whether a transaction has got a connection, even if it has ended since.
+func (r *TxRecord) HasBegun() bool { return r.hasBegun.Load() }
 
 // checkNotNested fails if one of the handler's events already has a transaction on the limiter's pool.
 func (h Handler) checkNotNested(l *Limiter) error {
@@ -37,11 +46,12 @@ func (h Handler) checkNotNested(l *Limiter) error {
 func (h Handler) recordTx(l *Limiter) (end func()) {
 	tx := &OpenTx{Limiter: l, Store: h.Store}
 	for _, record := range h.TxRecords {
-		record.CompareAndSwap(nil, tx)
+		record.open.CompareAndSwap(nil, tx)
+		record.hasBegun.Store(true)
 	}
 	return func() {
 		for _, record := range h.TxRecords {
-			record.CompareAndSwap(tx, nil)
+			record.open.CompareAndSwap(tx, nil)
 		}
 	}
 }

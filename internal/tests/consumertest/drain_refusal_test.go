@@ -237,3 +237,50 @@ func TestDrainOutlastsARestartOfItsStore(t *testing.T) {
 		})
 	}
 }
+
+// A call that returns before its transaction doesn't show that the database is back.
+func TestDrainEndsAlthoughSomeCallsNeedNoConnection(t *testing.T) {
+	t.Parallel()
+	for name, outcome := range map[string]error{"failure": errHandler, "rejection": rheo.Reject(errHandler), "success": nil} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withStore(t, plain, 1, rheo.GroupConfig{}, func(b *testbed) {
+				db := refuseFor(time.Hour)
+				defer db.Close()
+				b.appendKeys(100, 100)
+				var calls atomic.Int64
+				handler := func(ctx context.Context, d *rheo.Delivery) error {
+					if calls.Add(1)%50 == 0 {
+						return outcome
+					}
+					return inEmptyTx(db, succeed)(ctx, d)
+				}
+				start := time.Now()
+				_, err := rheo.NewConsumer(b.group, handler, &rheo.ConsumerOptions{IgnoreOutages: true}).Drain(b.t.Context())
+				if err != nil || time.Since(start) > 20*time.Second {
+					b.t.Errorf("Drain returned %v after %v", err, time.Since(start))
+				}
+			})
+		})
+	}
+}
+
+func TestDrainReportsARefusalWhoseRetryIsThrottled(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{}, func(b *testbed) {
+		db := refuseFor(time.Hour)
+		defer db.Close()
+		b.appendWithKey("key", "e")
+		var calls atomic.Int64
+		handler := func(ctx context.Context, d *rheo.Delivery) error {
+			if calls.Add(1) > 1 {
+				return rheo.Throttle(time.Hour)
+			}
+			return inEmptyTx(db, succeed)(ctx, d)
+		}
+		result, err := rheo.NewConsumer(b.group, handler, nil).Drain(b.t.Context())
+		if err != nil || result.Failed != 1 || !strings.Contains(result.LastError, "connection refused") {
+			b.t.Errorf("Drain returned %+v, %v", result, err)
+		}
+	})
+}
