@@ -40,10 +40,11 @@ func (d *Drain) noteRefusal(s *lease.Settlement) {
 	if isConnected || isFinished {
 		delete(r.events, place)
 	}
-	// The outage ends when a refused event gets a connection, because other events may use another database. New events
-	// and repeated retries don't count, or they could keep the drain running.
+	// Only refused events can end the outage, because others may use another database. New events and repeated retries
+	// don't count, or they could keep the drain running.
+	isOver := isConnected || len(r.events) == 0
 	isProgress := !d.tried[place] || isFinished
-	if isConnected && isProgress && d.wasInLog(s.Lease) {
+	if isOver && isProgress && d.wasInLog(s.Lease) {
 		r.firstAt = time.Time{}
 	}
 }

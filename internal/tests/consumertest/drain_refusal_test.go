@@ -284,3 +284,27 @@ func TestDrainReportsARefusalWhoseRetryIsThrottled(t *testing.T) {
 		}
 	})
 }
+
+// The only event that the first outage affects has expired by its retry, so it never gets a connection.
+func TestDrainOutlastsASecondOutageAfterAnEventExpires(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{Ordering: rheo.OrderingPartition}, func(b *testbed) {
+		first := refuseFor(300 * time.Millisecond)
+		defer first.Close()
+		second := refuseFor(22 * time.Second)
+		defer second.Close()
+		b.append("expires", "late")
+		start := time.Now()
+		handler := func(ctx context.Context, d *rheo.Delivery) error {
+			switch {
+			case d.ID == "late":
+				passTime(20*time.Second - time.Since(start))
+				return inEmptyTx(second, succeed)(ctx, d)
+			case time.Since(start) > 200*time.Millisecond:
+				return nil
+			}
+			return inEmptyTx(first, succeed)(ctx, d)
+		}
+		b.expectDrain(rheo.NewConsumer(b.group, handler, nil), rheo.DrainResult{Finished: 2}, time.Minute)
+	})
+}
