@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270105041605-649e6e2f361c
+	github.com/rheo-go/rheo v0.0.0-20270105064925-644ac50e5334
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
