@@ -13,7 +13,7 @@ func (r *Consumer) MakeDrain(ctx context.Context, wait time.Duration, read Backl
 	d := &Drain{
 		owner: r.Run, leases: r.leases, readBacklog: read, wait: wait, stopCause: ctx.Err, deadline: newDrainDeadline(ctx),
 		tried: make(map[store.Place]bool), failed: make(map[store.Place]bool),
-		refusals: drainRefusals{events: make(map[store.Place]bool), awaited: make(map[store.Place]bool)},
+		refusals: drainRefusals{events: make(map[store.Place]time.Time), awaited: make(map[store.Place]bool)},
 		lulls:    make(lulls), open: make(openPartitions), throttles: drainThrottles{maxWait: wait},
 	}
 	if r.collector != nil {

@@ -308,3 +308,100 @@ func TestDrainOutlastsASecondOutageAfterAnEventExpires(t *testing.T) {
 		b.expectDrain(rheo.NewConsumer(b.group, handler, nil), rheo.DrainResult{Finished: 2}, time.Minute)
 	})
 }
+
+// Only the head of the queue is ever refused, and each head expires before the drain stops waiting for it.
+func TestDrainEndsAlthoughRefusedEventsKeepExpiring(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+		db := refuseFor(time.Hour)
+		defer db.Close()
+		b.appendKeys(100, 1)
+		start := time.Now()
+		handler := func(ctx context.Context, d *rheo.Delivery) error {
+			lifetime := time.Duration(d.Sequence) * 2 * time.Second
+			if time.Since(start) > lifetime {
+				return nil
+			}
+			return inEmptyTx(db, succeed)(ctx, d)
+		}
+		result, err := rheo.NewConsumer(b.group, handler, nil).Drain(b.t.Context())
+		if err != nil || result.Failed != 1 || time.Since(start) > 20*time.Second {
+			b.t.Errorf("Drain returned %+v, %v after %v", result, err, time.Since(start))
+		}
+	})
+}
+
+func TestDrainOutlastsARestartWhileAnotherDatabaseStaysDown(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+		down := refuseFor(time.Hour)
+		defer down.Close()
+		healthy := sql.OpenDB(emptyDatabase{})
+		defer healthy.Close()
+		restarting := refuseFor(26 * time.Second) // first used after about 20 seconds
+		defer restarting.Close()
+		b.appendKeys(30, 1)
+		b.appendWithKey("other tenant", "refused")
+		handler := func(ctx context.Context, d *rheo.Delivery) error {
+			switch {
+			case d.ID == "refused":
+				return inEmptyTx(down, succeed)(ctx, d)
+			case d.Sequence > 20:
+				return inEmptyTx(restarting, succeed)(ctx, d)
+			}
+			passTime(time.Second)
+			return inEmptyTx(healthy, succeed)(ctx, d)
+		}
+		start := time.Now()
+		result, err := rheo.NewConsumer(b.group, handler, &rheo.ConsumerOptions{IgnoreOutages: true}).Drain(b.t.Context())
+		if err != nil || result.Finished != 30 || result.Failed != 1 || time.Since(start) > time.Minute {
+			b.t.Errorf("Drain returned %+v, %v after %v", result, err, time.Since(start))
+		}
+	})
+}
+
+func TestDrainStopsWaitingForADatabaseThatStaysDown(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+		down := refuseFor(time.Hour)
+		defer down.Close()
+		healthy := sql.OpenDB(emptyDatabase{})
+		defer healthy.Close()
+		b.appendKeys(30, 1)
+		b.appendWithKey("other tenant", "refused")
+		handler := func(ctx context.Context, d *rheo.Delivery) error {
+			if d.ID == "refused" {
+				return inEmptyTx(down, succeed)(ctx, d)
+			}
+			passTime(time.Second)
+			return inEmptyTx(healthy, succeed)(ctx, d)
+		}
+		start := time.Now()
+		result, err := rheo.NewConsumer(b.group, handler, &rheo.ConsumerOptions{IgnoreOutages: true}).Drain(b.t.Context())
+		if err != nil || result.Finished != 30 || time.Since(start) > 35*time.Second {
+			b.t.Errorf("Drain returned %+v, %v after %v", result, err, time.Since(start))
+		}
+	})
+}
+
+// The events that have been refused for the longest get no connection while the database is briefly up.
+func TestDrainOutlastsRepeatedRestarts(t *testing.T) {
+	t.Parallel()
+	withStore(t, plain, 1, rheo.GroupConfig{}, func(b *testbed) {
+		down := refuseFor(time.Hour)
+		defer down.Close()
+		healthy := sql.OpenDB(emptyDatabase{})
+		defer healthy.Close()
+		b.appendKeys(60, 60)
+		start := time.Now()
+		handler := func(ctx context.Context, d *rheo.Delivery) error {
+			if time.Since(start)%(7*time.Second) < 4*time.Second {
+				return inEmptyTx(down, succeed)(ctx, d)
+			}
+			passTime(time.Second)
+			return inEmptyTx(healthy, succeed)(ctx, d)
+		}
+		consumer := rheo.NewConsumer(b.group, handler, &rheo.ConsumerOptions{IgnoreOutages: true, Concurrency: 2})
+		b.expectDrain(consumer, rheo.DrainResult{Finished: 60}, 3*time.Minute)
+	})
+}
