@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/rheosuture
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270105064925-644ac50e5334
+	github.com/rheo-go/rheo v0.0.0-20270105092446-b801851ec4f4
 	github.com/thejerf/suture/v4 v4.0.6
 	go.uber.org/goleak v1.3.0
 )
