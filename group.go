@@ -97,9 +97,10 @@ type GroupConfig struct {
 	// the stored revision unchanged. Default: 0.
 	//
 	// The filter is an exception, so that a group does not skip events if you forget to increase Revision: a call with
-	// the stored revision adds its Filter.Types to the stored ones, and any wider filter replaces the stored one. The
-	// exception does not apply if the stored filter was set by a call without a revision. If the group has never had a
-	// revision, a call keeps the other stored types for as long as running processes ask for them.
+	// the stored revision adds its Filter.Types to the stored ones, and any wider filter replaces the stored one. So does
+	// a call with a lower revision, unless the filter has been narrowed since that revision. The exception does not
+	// apply if the stored filter was set by a call without a revision. If the group has never had a revision, a call
+	// keeps the other stored types for as long as running processes ask for them.
 	Revision int `json:"revision,omitempty"`
 }
 

@@ -12,7 +12,8 @@ import (
 
 // Suppose that a deploy adds a handler, so the program's filter gains a type. If nobody raised the revision, the stored
 // filter would skip every event of that type. Since a wider filter loses nothing, a program with the stored revision adds
-// its types to the stored ones, in whichever order its processes start. A lower revision changes nothing, because an old
+// its types to the stored ones, in whichever order its processes start. So does a program with a lower revision, which is
+// what runs after a deploy has been reverted, but only if the filter has not been narrowed since that revision. An old
 // process that restarts would otherwise bring back a type that the deploy has removed.
 //
 // However, an operator may have narrowed the filter on purpose, and a restart must not undo that. A filter that was set
@@ -26,10 +27,37 @@ type FilterOrigin struct {
 	WidenedAt time.Time `json:"widened_at,omitzero"`
 }
 
+// unnarrowed records that nobody has narrowed the filter since an earlier revision. An earlier release leaves this
+// record unchanged when it stores a revision or a filter, so the record is valid only while both still match.
+type unnarrowed struct {
+	Since    int    `json:"since"`
+	Revision int    `json:"revision"`
+	Digest   string `json:"digest"` // of the filter
+}
+
+// lowestWideningRevision returns the lowest revision with which a program may widen the filter.
+func (g Group) lowestWideningRevision() int {
+	record := g.unnarrowed
+	if record.Since > 0 && record.Revision == g.Revision && record.Digest == digestFilter(&g.Filter) {
+		return record.Since
+	}
+	return max(g.Revision, 1)
+}
+
+// unnarrowedAfter returns the record for the configuration next. A pinned filter counts as narrowed, because it may
+// have kept out the types of the programs that ran while it was pinned.
+func (g Group) unnarrowedAfter(next *rheo.GroupConfig) unnarrowed {
+	since := g.lowestWideningRevision()
+	if g.Revision == 0 || since == next.Revision || g.isPinned() || !covers(next.Filter, g.Filter) {
+		return unnarrowed{}
+	}
+	return unnarrowed{Since: since, Revision: next.Revision, Digest: digestFilter(&next.Filter)}
+}
+
 func hasFilter(c *rheo.GroupConfig) bool { return !reflect.ValueOf(c.Filter).IsZero() }
 
-// widenFilter returns the group's filter after a call with the stored revision. If the result still excludes events
-// that the caller asks for, the diagnosis reports the conflict.
+// widenFilter returns the group's filter after a call that has not raised the revision. If the result still excludes
+// events that the caller asks for, the diagnosis reports the conflict.
 func (g Group) widenFilter(wanted *rheo.GroupConfig) rheo.Filter {
 	stored := g.Filter
 	if !hasFilter(wanted) || g.isPinned() || covers(stored, wanted.Filter) {

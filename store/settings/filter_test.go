@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/rheo-go/rheo"
@@ -55,6 +56,37 @@ func TestWhichFiltersAreUnited(t *testing.T) {
 		edited, err := EnsureGroup(t.Context(), rheo.GroupConfig{Filter: wanted.Filter, Revision: c.revision})(stored)
 		if err != nil || !reflect.DeepEqual(edited.Filter, want.Filter) {
 			t.Errorf("%+v: got %s, %v", c, edited.Document(), err)
+		}
+	}
+}
+
+// An earlier release keeps the record that the filter was not narrowed, whatever it does to the settings.
+func TestRevisionOfAnEarlierReleaseCountsAsNarrowing(t *testing.T) {
+	t.Parallel()
+	ensure := func(g Group, revision int, types ...string) Group {
+		t.Helper()
+		edited, err := EnsureGroup(t.Context(), rheo.GroupConfig{Filter: rheo.Filter{Types: types}, Revision: revision})(g)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return edited
+	}
+	raised := ensure(ensure(Group{}, 1, "a", "b"), 2, "a", "b")
+	for name, c := range map[string]struct {
+		change    func(*rheo.GroupConfig)
+		isWidened bool
+	}{
+		"another setting": {func(c *rheo.GroupConfig) { c.MaxAttempts = 3 }, true},
+		"a revision":      {func(c *rheo.GroupConfig) { c.Revision = 3 }, false},
+		"a filter":        {func(c *rheo.GroupConfig) { c.Filter.Types = []string{"a"} }, false},
+	} {
+		changed := raised
+		c.change(&changed.GroupConfig)
+		for _, stored := range []Group{changed, ensure(changed, 4, changed.Filter.Types...)} {
+			edited := ensure(stored, 1, "a", "b", "c")
+			if slices.Contains(edited.Filter.Types, "c") != c.isWidened {
+				t.Errorf("after an earlier release has stored %s, revision 1 leaves %s", name, edited.Document())
+			}
 		}
 	}
 }

@@ -29,6 +29,7 @@ type Group struct {
 	History      store.History `json:"history,omitzero"`
 
 	filterAuthor filterAuthor
+	unnarrowed   unnarrowed
 	document     string
 }
 
@@ -39,6 +40,7 @@ type groupFields Group
 type groupDocument struct {
 	groupFields
 	FilterAuthor filterAuthor `json:"filter_author,omitzero"`
+	Unnarrowed   unnarrowed   `json:"unnarrowed,omitzero"`
 }
 
 // DecodeGroup parses a group's document. Settings missing from an older release's document get their defaults.
@@ -50,6 +52,7 @@ func DecodeGroup(document string) (Group, error) {
 	}
 	g := Group(decoded.groupFields)
 	g.filterAuthor = decoded.FilterAuthor
+	g.unnarrowed = decoded.Unnarrowed
 	g.document = document
 	g.GroupConfig, err = storekit.MergeGroupConfig(nil, g.GroupConfig)
 	return g, err
@@ -86,7 +89,7 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		if err != nil {
 			return Group{}, err
 		}
-		if wanted.Revision > 0 && wanted.Revision == g.Revision {
+		if wanted.Revision <= g.Revision && wanted.Revision >= g.lowestWideningRevision() {
 			config.Filter = g.widenFilter(&wanted)
 		}
 		return g.withConfig(ctx, config, &wanted)
@@ -125,6 +128,7 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 		return g.encode()
 	}
 	change := describeChange(trace, g.GroupConfig, config)
+	g.unnarrowed = g.unnarrowedAfter(&config)
 	g.FilterOrigin = g.originAfter(&config, wanted, change)
 	g.LastChange = change
 	g.GroupConfig = config
@@ -134,7 +138,7 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 // encode writes the fields into the document. It then decodes the document again, so that the result's filter shares no
 // slices with the caller's.
 func (g Group) encode() (Group, error) {
-	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.filterAuthor})
+	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.filterAuthor, g.unnarrowed})
 	if err != nil {
 		return Group{}, fmt.Errorf("%w: cannot encode the configuration of the group: %w", rheo.ErrInvalid, err)
 	}

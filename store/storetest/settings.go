@@ -23,6 +23,7 @@ func settingsCases() []testCase {
 		{name: "a revision of a group is applied once", run: groupRevisionAppliesOnce},
 		{name: "the store records who has set the filter, so a program gets only what it or an operator has asked for", needs: []ability{recordsChanges}, run: ownFilterApplies},
 		{name: "the store applies a wider filter at an equal revision, unless an operator has set one", needs: []ability{recordsChanges}, run: widerFilterApplies},
+		{name: "the store lets a lower revision add types, unless the filter has been narrowed since", needs: []ability{recordsChanges}, run: lowerRevisionAddsTypes},
 		{name: "the store keeps every type if programs with different handlers start together", needs: []ability{recordsChanges}, run: typesAreUnited},
 		{name: "the store keeps the types of running processes if a program has no revision", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(oldProcessKeepsTypesOfPeers)},
 		{name: "the store records a removed type, which then does not block its key", needs: []ability{recordsChanges}, run: removedTypeIsSkipped},
@@ -223,6 +224,34 @@ func widerFilterApplies(s *subject) {
 	equal(s, "max attempts beside a wider filter", s.groupInfo("g").Config.MaxAttempts, 7)
 	s.appendEvents(rheo.Event{ID: "new", Type: "b"}, rheo.Event{ID: "other", Type: "c"})
 	equalList(s, "events", s.finishAll("g"), []string{"new"})
+}
+
+func lowerRevisionAddsTypes(s *subject) {
+	s.createStream(1)
+	step := func(what, types string, revision int, want string) {
+		s.Helper()
+		s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: strings.Fields(types)}, MaxAttempts: revision, Revision: revision})
+		equalList(s, "the filter after "+what, s.groupInfo("g").Config.Filter.Types, strings.Fields(want))
+	}
+	step("the first deploy", "a", 2, "a")
+	step("a revision that precedes the group", "a z", 1, "a")
+	step("a deploy that changes another setting", "a", 3, "a")
+	step("a deploy that adds a type", "a b", 4, "a b")
+	step("a new handler after both were reverted", "a c", 2, "a b c")
+	step("another new handler", "a c d", 2, "a b c d")
+	equal(s, "max attempts", s.groupInfo("g").Config.MaxAttempts, 4)
+	s.appendEvents(rheo.Event{ID: "added", Type: "d"}, rheo.Event{ID: "other", Type: "z"})
+	equalList(s, "events", s.finishAll("g"), []string{"added"})
+
+	step("a deploy that removes types", "a", 5, "a")
+	step("a deploy that changes another setting", "a", 6, "a")
+	step("a restart from before the removal", "a b", 4, "a")
+	step("a new handler from after the removal", "a e", 5, "a e")
+
+	step("an operator", "a", 0, "a")
+	step("a restart", "a e", 5, "a")
+	step("a deploy with the operator's filter", "a", 7, "a")
+	step("a restart from before that deploy", "a e", 6, "a")
 }
 
 func typesAreUnited(s *subject) {
