@@ -54,7 +54,7 @@ func TestFilterConflictLastsAsLongAsItsCause(t *testing.T) {
 		deploy(s, rheo.GroupConfig{Filter: older.Filter, Revision: 3})
 		expectConflict(s, false)
 	})
-	simulate(t, "a removed type is rolled back", older, func(s *service) {
+	simulate(t, "a removed type is rolled back", newer, func(s *service) {
 		deploy(s, rheo.GroupConfig{Filter: older.Filter, Revision: 3})
 		expectConflict(s, false)
 		deploy(s, newer)
