@@ -118,6 +118,7 @@ func (b *backend) canSchedule() bool  { return b.direct.scheduler != nil }
 func (b *backend) canFindDue() bool   { return b.direct.due != nil }
 func (b *backend) canFindQuiet() bool { return b.direct.quiet != nil }
 func (b *backend) canFindKept() bool  { return b.direct.keptFinder != nil }
+func (b *backend) keepsHistory() bool { return b.direct.history != nil }
 func (b *backend) canFinishTx() bool  { return b.direct.finisher != nil }
 
 // PoolUsage returns the zero value for a store without a connection pool.

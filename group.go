@@ -3,8 +3,10 @@ package rheo
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/changes"
@@ -278,8 +280,11 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	var leftOut *leftOutTypes
 	var before *GroupInfo
 	start := c.Start
+	isMissing := false
 	if start != Beginning || !c.Filter.isEmpty() {
-		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
+		info, err := g.readInfo(store.AllowPending(ctx))
+		isMissing = errors.Is(err, ErrNotFound)
+		if err == nil {
 			start = Beginning // an existing group ignores Start, so skip resolving it
 			before = &info
 			leftOut, err = g.keepTypesOfPeers(ctx, &info.Config, &c)
@@ -301,6 +306,9 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	after, err := g.stream.resolveIn(ctx, &stream, start)
 	if err != nil {
 		return err
+	}
+	if isMissing { // another process may create the group first, with another filter
+		ctx = changes.WithProgress(ctx, changes.Progress{Frontier: make([]int64, len(after)), Cursor: make([]int64, len(after))})
 	}
 	// Remember the filter first, because running consumers receive the additional events as soon as it is stored.
 	g.rememberFilter(&own, leftOut)
@@ -328,6 +336,9 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 // given sequence numbers. before is a recent description of the group, or nil. The result is nil if the changes are
 // unknown, and may come with an error.
 func (g *Group) storeConfig(ctx context.Context, c *GroupConfig, after []int64, before *GroupInfo) (*changes.Result[GroupConfig], error) {
+	if before != nil {
+		ctx = changes.WithProgress(ctx, g.readProgressBefore(ctx, before, c))
+	}
 	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
 		ctx = changes.WithRole(ctx, g.stream.client.role)
 		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, *c, after)
@@ -335,7 +346,11 @@ func (g *Group) storeConfig(ctx context.Context, c *GroupConfig, after []int64, 
 	if result == nil || result.IsNew {
 		return result, err
 	}
-	err = g.noteFilterChange(ctx, &result.Before.Filter, &result.After.Filter)
+	if !reflect.DeepEqual(result.Before.Filter, result.After.Filter) {
+		err = g.noteFilterChange(ctx, &result.Before.Filter, &result.After.Filter)
+	} else if before != nil { // an earlier call may have been interrupted
+		g.completeFilterChange(ctx, before)
+	}
 	if before != nil {
 		g.warnOfLostTypes(ctx, before, &result.After.Filter)
 	}

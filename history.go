@@ -20,7 +20,7 @@ func (g *Group) changeHistory(ctx context.Context, change store.HistoryChange) e
 	return g.stream.client.store.ChangeHistory(ctx, g.stream.name, g.name, change)
 }
 
-// noteRepair records discarded and replayed events. Call it before each batch of a repair.
+// noteRepair records discarded, redriven and replayed events. Call it before each batch of a repair.
 func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, ranges map[int][]store.Range) error {
 	spans := make(map[int]store.Span, len(ranges))
 	for partition, list := range ranges {
@@ -29,6 +29,8 @@ func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, range
 	switch action {
 	case store.Discard:
 		return g.changeHistory(ctx, store.HistoryChange{Discarded: spans, DiscardedAt: storedTime(time.Now())})
+	case store.Redrive:
+		return g.noteRedriven(ctx, ranges)
 	case store.Replay:
 		return g.changeHistory(ctx, store.HistoryChange{Replayed: spans})
 	}
@@ -44,12 +46,16 @@ func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *G
 	return g.noteMaybeSkipped(ctx, info, &info.Config.Filter)
 }
 
-// noteFilterChange records the events that the old filter may have skipped, if the new filter selects more.
+// noteFilterChange records the group's progress after a change of its filter. If the new filter selects more, it also
+// records the events that the old one may have skipped, and only a failure to do that is an error.
 func (g *Group) noteFilterChange(ctx context.Context, before, after *Filter) error {
+	info, err := g.readInfo(ctx)
+	if err == nil {
+		defer g.completeFilterChange(ctx, &info)
+	}
 	if !selectsMore(before, after) {
 		return nil
 	}
-	info, err := g.readInfo(ctx)
 	if err == nil {
 		err = g.noteMaybeSkipped(ctx, &info, before)
 	}

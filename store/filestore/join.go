@@ -69,11 +69,16 @@ func (j *joinedStore) Close() error {
 }
 
 // sendChange sends a request that may change settings, along with who is making the change. If the owner's release is
-// too old to know the Role or Author field, sendChange retries without it.
+// too old to know the Progress, Role or Author field, sendChange retries without it.
 func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
 	r.Author = settings.FindAuthor(ctx)
 	r.Role = storeparts.FindRole(ctx)
+	r.Progress = storeparts.FindProgress(ctx)
 	_, err := j.callOwner(ctx, r)
+	if isUnknownField(err) && r.Progress.Cursor != nil {
+		r.Progress = storeparts.Progress{}
+		_, err = j.callOwner(ctx, r)
+	}
 	if isUnknownField(err) && r.Role != "" {
 		r.Role = ""
 		_, err = j.callOwner(ctx, r)

@@ -45,6 +45,7 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 			ctx = settings.WithStart(ctx, r.After)
 		}
 		ctx = storeparts.WithRole(ctx, r.Role)
+		ctx = storeparts.WithProgress(ctx, r.Progress)
 		err = f.EnsureGroup(settings.WithAuthor(ctx, r.Author), r.Stream, r.Group, r.GroupConfig, r.After)
 	case "DeleteGroup":
 		err = f.DeleteGroup(ctx, r.Stream, r.Group)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 )
@@ -48,6 +49,7 @@ type request struct {
 	GroupConfig  rheo.GroupConfig     `json:",omitzero"`
 	Role         string               `json:",omitzero"`
 	Author       settings.Author      `json:",omitzero"`
+	Progress     storeparts.Progress  `json:",omitzero"`
 	After        []int64              `json:",omitzero"`
 	AfterLetter  *rheo.DeadLetter     `json:",omitzero"`
 	Limit        int                  `json:",omitzero"`

@@ -67,7 +67,7 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	}
 	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
 	origin := FilterOrigin{IsPinned: wanted.Revision == 0 && hasFilter(&wanted)}
-	g := Group{GroupConfig: config, FilterOrigin: origin, History: newHistory(ctx)}
+	g := Group{GroupConfig: config, FilterOrigin: origin, History: newHistory(ctx, &config.Filter)}
 	// Without a filter or a revision there is no author to record, because any program may still set the first filter.
 	if hasFilter(&wanted) || wanted.Revision > 0 {
 		g.filterAuthor = newFilterAuthor(changes.FindRole(ctx), &config.Filter)
@@ -128,6 +128,7 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 		return g.encode()
 	}
 	change := describeChange(trace, g.GroupConfig, config)
+	g.History.Filters = g.filtersAfter(&config.Filter, change, changes.FindProgress(ctx))
 	g.unnarrowed = g.unnarrowedAfter(&config)
 	g.FilterOrigin = g.originAfter(&config, wanted, change)
 	g.LastChange = change
@@ -156,6 +157,7 @@ func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	info.LastChange = cloneChange(g.LastChange)
 	info.FilterSetBy = g.filterRole()
 	info.History = cloneHistory(g.History)
+	info.History.Filters = g.listFilters()
 	info.HasLimits = g.hasLimits(now)
 	if g.Announced.WaitsUntil > now.UnixMicro() {
 		info.ThrottledUntil = time.UnixMicro(g.Announced.WaitsUntil).UTC()

@@ -13,7 +13,7 @@ import (
 )
 
 // A group's document contains its [store.History], which lets an event trace distinguish events that were handled from
-// those that were skipped or discarded.
+// those that were skipped or discarded. filter_history.go maintains its list of filters.
 
 // WithStart returns a context that makes [NewGroup] record the sequence numbers after which the group starts. The
 // client already does this, so a store needs it only for calls forwarded from another process.
@@ -23,12 +23,16 @@ func WithStart(ctx context.Context, after []int64) context.Context {
 
 // newHistory returns the history for a new group. The history counts as complete only if the client has passed the
 // group's start position in ctx.
-func newHistory(ctx context.Context) store.History {
+func newHistory(ctx context.Context, filter *rheo.Filter) store.History {
 	start, isKnown := changes.FindStart(ctx)
 	if !slices.ContainsFunc(start, func(sequence int64) bool { return sequence > 0 }) {
 		start = nil
 	}
-	return store.History{IsComplete: isKnown, Start: start}
+	history := store.History{IsComplete: isKnown, Start: start}
+	if isKnown {
+		history.Filters = fitFilters([]store.FilterChange{{Filter: encodeFilter(filter)}})
+	}
+	return history
 }
 
 // ChangeHistory returns the edit for [store.HistoryKeeper.ChangeHistory]. It is not recorded as a configuration change.
@@ -58,6 +62,7 @@ func ChangeHistory(change store.HistoryChange) GroupEdit {
 			cutSpan(h.Discarded, partition, after)
 		}
 		setSkips(&h, skips)
+		h.Filters = g.editFilters(&change)
 		if reflect.DeepEqual(h, g.History) {
 			return g, nil
 		}

@@ -221,6 +221,7 @@ func allGroups() []group {
 		{"deletion", deletionCases()},
 		{"schedule", scheduleCases()},
 		{"filters", filterCases()},
+		{"skipped", skippedCases()},
 		{"input", inputCases()},
 		{"context", contextCases()},
 		{"notify", notifyCases()},

@@ -226,6 +226,7 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 			return errors.Join(
 				a.printVerdict(diagnosed),
 				a.printFindings(sortFindings(*diagnosed)),
+				a.printSkipped(ctx, group, info),
 				a.describeGroup(diagnosed),
 				a.printProcesses(info),
 				a.printLimits(ctx, c, info),

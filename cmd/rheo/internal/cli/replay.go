@@ -14,12 +14,18 @@ It does not matter whether they were finished, failed or dead letters. Other
 groups are not affected. To preview the selection, use the same flags
 with "rheo query".
 
+If the group's filter has lost a type for a while, for example in a rollback,
+--skipped replays the events that it skipped then and selects again now. It
+takes the latest such period, names any others, and needs no other selection.
+If the group may have handled some of those events, the command says how many,
+and asks on a terminal.
+
 ` + filterHelp
 
 func (a *app) newReplayCommand() *cobra.Command {
 	var filter rheo.Filter
 	advice := func(args []string) string {
-		return "--since or --where; to start over from the beginning:\n  " +
+		return "--since, --where or --skipped; to start over from the beginning:\n  " +
 			a.formatCommand("group seek", quoteWord(args[0]), quoteWord(args[1]), "beginning", "--confirm")
 	}
 	cmd := a.newFilterCommand("replay STREAM GROUP FILTER...", "Redeliver events to a group", cobra.ExactArgs(2), &filter, advice,
@@ -51,8 +57,32 @@ func (a *app) newReplayCommand() *cobra.Command {
 				return a.printResult(result, "%s of stream %s will be delivered to group %s again", countOf(n, "event"), args[0], args[1])
 			})
 		})
+	a.addSkipped(cmd)
 	cmd.Long = replayHelp
 	cmd.Example = `  rheo replay quakes alarms --since 24h
-  rheo replay quakes alarms --where 'payload.properties.mag >= 6'`
+  rheo replay quakes alarms --where 'payload.properties.mag >= 6'
+  rheo replay quakes alarms --skipped`
 	return cmd
+}
+
+// addSkipped adds the flag that replaces the command's selection.
+func (a *app) addSkipped(cmd *cobra.Command) {
+	var isSkipped, confirmed bool
+	cmd.Flags().BoolVar(&isSkipped, "skipped", false, "select the events that the group's filter has skipped and selects again")
+	addConfirm(cmd, &confirmed)
+	replaySelected := cmd.RunE
+	replaySkipped := a.newCommand(cmd.Use, cmd.Short, cmd.Args, func(ctx context.Context, args []string) error {
+		return a.withStore(ctx, func(c *connection) error {
+			return a.replaySkipped(ctx, c.Stream(args[0]).Group(args[1]), confirmed)
+		})
+	}).RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case !isSkipped:
+			return replaySelected(cmd, args)
+		case hasFilter(cmd):
+			return usagef("--skipped selects the events by itself, so leave out the other flags that select events")
+		}
+		return replaySkipped(cmd, args)
+	}
 }
