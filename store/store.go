@@ -325,12 +325,13 @@ const (
 	// Replay redelivers events from attempt 1, even if they are finished. It revokes their leases and removes their
 	// dead letters. Events that the group has not reached yet are unaffected.
 	Replay RepairAction = "replay"
-	// Redrive is like Replay, but applies only to events that are currently dead letters.
+	// Redrive is like Replay, but applies only to events that are currently dead letters. They count as due retries,
+	// so however many there are, new events still get their share of each fetch.
 	Redrive RepairAction = "redrive"
 	// Discard removes dead letters. Their events stay finished.
 	Discard RepairAction = "discard"
 	// RetryNow makes failed events, and events deferred by a circuit breaker, due immediately. It does not reset
-	// their attempt counts.
+	// their attempt counts, and they share fetches with new events like other due retries.
 	RetryNow RepairAction = "retry_now"
 	// Wake is like RetryNow, but applies only to events deferred by a circuit breaker; see [Settlement].Held.
 	// Support is optional; see [Capabilities].WakesHeld.

@@ -9,8 +9,8 @@ import (
 // new events. That is unfair when many events are failing, because the earliest events are due again before any claim
 // reaches the later ones, and new events never get a slot.
 //
-// Here an event is "delayed" if it was retried or released with a delay, even if the delay has elapsed. It is "ready"
-// if it is due without a delay, like a replayed event.
+// Here an event is "delayed" if it was redriven, or retried or released with a delay, even if the delay has elapsed. It
+// is "ready" if it is due without a delay, like a replayed event.
 //
 // If more than FewDelayed events are delayed, Ledger.Claim first makes a plan that shares out its slots. With 500 due
 // retries and a claim of 100, the plan gives 50 slots to new events and the rest to the 50 longest overdue retries.

@@ -43,12 +43,12 @@ func (r *Run) isHeld() bool { return r.State == Available && hasHeldMark(r.At) }
 func (r *Run) isWoken() bool { return r.State == Available && r.At == wokenAt }
 
 // endWait makes an available run due immediately, in a way that lets the next claim tell whether a circuit breaker had
-// deferred it.
+// deferred it. Either way the run keeps a due time, so it shares fetches with new events like any other due retry.
 func (r *Run) endWait() {
 	if r.isHeld() {
 		r.At = wokenAt
 	} else {
-		r.At = dueAtOnce
+		r.At = dueAsRetry
 	}
 }
 

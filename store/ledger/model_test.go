@@ -311,9 +311,10 @@ func (m *model) reopenEach(sequences []int64, maxRuns int) bool {
 }
 
 func (m *model) retryNow(sequences []int64) (n int64) {
+	const dueAsRetry = 1
 	for _, s := range sequences {
-		if e := m.open[s]; e.State == ledger.Available && e.Attempt > 0 && e.At != 0 {
-			e.At = 0
+		if e := m.open[s]; e.State == ledger.Available && e.Attempt > 0 && e.At > dueAsRetry {
+			e.At = dueAsRetry
 			m.open[s] = e
 			n++
 		}

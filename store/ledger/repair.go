@@ -22,8 +22,8 @@ const ReasonGivenUp = "given up by hand"
 // circuit breaker, and returns the number affected. The ranges must be ascending and disjoint.
 func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
-		// An event whose circuit breaker delay was cut short (isWoken) has a non-zero At, but is already due.
-		waitsForRetry := run.Attempt > 0 && run.At != dueAtOnce && !run.isWoken()
+		isAlreadyDue := run.At == dueAtOnce || run.At == dueAsRetry || run.isWoken()
+		waitsForRetry := run.Attempt > 0 && !isAlreadyDue
 		if waitsForRetry || run.isHeld() {
 			n += run.len()
 			run.endWait()

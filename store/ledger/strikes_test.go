@@ -91,7 +91,8 @@ func TestRetryNowAndGiveUp(t *testing.T) {
 	l.Claim(claim(1, 0, 6))
 	held(t, l, nack(50, "boom", 1, 1, 2, 3), ack(1, 4), release(1, 5))
 	same(t, l.RetryNow(each(2, 3, 4, 5, 6)), 2)
-	want(t, l, "0/6 | 1-1 available 1 @50 (boom) | 2-3 available 1 @0 (boom) | 5-5 available 0 @0 | 6-6 leased 1 @10 #1 w")
+	want(t, l, "0/6 | 1-1 available 1 @50 (boom) | 2-3 available 1 @1 (boom) | 5-5 available 0 @0 | 6-6 leased 1 @10 #1 w")
+	same(t, l.RetryNow(each(2, 3, 4, 5, 6)), 0)
 	same(t, l.GiveUp([]ledger.Range{{From: 2, To: 100}}), []ledger.Dead{
 		{From: 2, To: 3, Attempts: 1, Reason: "boom"},
 		{From: 5, To: 5, Reason: ledger.ReasonGivenUp},

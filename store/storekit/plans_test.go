@@ -189,6 +189,22 @@ func TestReplayRefusesTooManySeparateEvents(t *testing.T) {
 	}
 }
 
+func TestRedrivenEventsFormOneRun(t *testing.T) {
+	t.Parallel()
+	l := ledger.New(100)
+	for sequence := int64(1); sequence <= 100; sequence++ {
+		if _, err := storekit.Repair(l, store.Redrive, []store.Range{{From: sequence, To: sequence}}, 100); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if waiting := l.Count(now.UnixMicro()).Waiting; waiting != 100 || l.Len() != 1 {
+		t.Errorf("%d events wait in %d runs, want 100 in 1", waiting, l.Len())
+	}
+	if n := l.RetryNow([]ledger.Range{{From: 1, To: 100}}); n != 0 {
+		t.Errorf("RetryNow has counted %d redriven events, which were already due", n)
+	}
+}
+
 func TestRanges(t *testing.T) {
 	t.Parallel()
 	ranges := storekit.RangesOf([]int64{1, 2, 3, 7, 9, 10})

@@ -33,8 +33,10 @@ type Repaired struct {
 // If the ledger would become too large, Repair returns [rheo.ErrInvalid] and changes nothing.
 func Repair(l *ledger.Ledger, action store.RepairAction, ranges []store.Range, last int64) (Repaired, error) {
 	switch action {
-	case store.Replay, store.Redrive:
+	case store.Replay:
 		return reopenEvents(l, ranges, last)
+	case store.Redrive:
+		return redriveEvents(l, ranges, last)
 	case store.Discard:
 		return Repaired{Count: countSequences(ranges), Removed: ranges}, nil
 	case store.RetryNow:
@@ -68,6 +70,22 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 			"let the consumers finish the open events, and then continue with the rest: %w", rheo.ErrInvalid, ledger.DefaultMaxRuns, err)
 	}
 	return Repaired{Count: countSequences(selected), Removed: selected}, err
+}
+
+// redriveEvents is like reopenEvents, but gives the events a due time that has passed. That makes them share fetches
+// with new events, as due retries do, whereas events without a due time would all come first.
+func redriveEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired, error) {
+	const longAgo = 1 // the same for every redrive, so that neighbouring events form one run
+	repaired, err := reopenEvents(l, ranges, last)
+	if err != nil {
+		return Repaired{}, err
+	}
+	runs := make([]ledger.Run, len(repaired.Removed))
+	for i, r := range repaired.Removed {
+		runs[i] = ledger.Run{From: r.From, To: r.To, State: ledger.Available, At: longAgo}
+	}
+	l.Load(runs)
+	return repaired, nil
 }
 
 // ConcernsDeadLetters reports whether an action applies only to dead letters.

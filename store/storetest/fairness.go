@@ -26,6 +26,12 @@ func fairnessCases() []testCase {
 		{name: "retries come before new events, the lowest sequence first", run: retriesComeFirst},
 		{name: "many delayed events come in the order in which they became due", isLarge: true, run: delayedComeInTheirOrder},
 		{name: "many delayed events leave a share for new events", isLarge: true, run: delayedLeaveAShare},
+		{name: "a redrive leaves a share for new events", isLarge: true, run: repairedLeaveAShare(repairedEvents, redriveAtOnce)},
+		{name: "a redrive of events without keys leaves a share for new events", isLarge: true, run: repairedLeaveAShare(0, redriveAtOnce)},
+		{name: "many single redrives leave a share for new events", isLarge: true, run: repairedLeaveAShare(repairedEvents, redriveOneByOne)},
+		{name: "RetryNow leaves a share for new events", isLarge: true, run: repairedLeaveAShare(repairedEvents, retryFailedNow)},
+		{name: "new events do not overtake a redrive in an ordered group", isLarge: true, run: redrivenKeepTheirOrder},
+		{name: "a replay comes before new events, even after a redrive", isLarge: true, run: replayKeepsItsPriority},
 		{name: "small keys are served beside many backlogs, with a limit per key", isLarge: true, run: func(s *subject) {
 			serveSmallKeys(s, rheo.GroupConfig{MaxPerKey: 2})
 		}},

@@ -22,6 +22,7 @@ func heldCases() []testCase {
 	cases := []testCase{
 		{name: "the mark lasts until the next fetch", run: markLastsUntilFetch},
 		{name: "RetryNow ends the wait of held events", run: retryNowWakes},
+		{name: "RetryNow of held events leaves a share for new events", isLarge: true, run: repairedLeaveAShare(0, retryDeferredNow)},
 		{name: "a held event comes at its own time", run: heldEventComesInTime},
 		{name: "the mark lasts over a restart", needs: []ability{durable}, run: markOutlastsRestart},
 		{name: "a wake lets a partition in order go on", run: wakeFreesPartition},

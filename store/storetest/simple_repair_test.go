@@ -84,6 +84,7 @@ func (b *simpleStore) repairEvent(g *simpleGroup, at place, e *simpleEvent, acti
 	case store.Redrive:
 		if e.dead {
 			b.replayEvent(g, at)
+			g.events[at].isDelayed = true
 		}
 		return e.dead
 	case store.Discard:

@@ -3,7 +3,7 @@
 --
 --     discard            deletes their dead letters
 --     replay             deletes their dead letters and leases, and queues them as if they had never been attempted
---     redrive            does the same, but only for dead letters
+--     redrive            does the same for dead letters only, and makes them due retries; see spares_half
 --     wake               makes events deferred by a circuit breaker due now, only for keys if that isn't null
 --     retry_now          makes deferred and failed events due now
 --     give_up            dead-letters queued events
@@ -27,6 +27,7 @@ DECLARE
     now       CONSTANT bigint := {store_time}(test_time);
     page      bigint[];
     selected  bigint[];
+    reopened  {queued}[];
     repaired  record;
 BEGIN
     IF progress.group_id IS NULL THEN
@@ -42,7 +43,11 @@ BEGIN
     WHEN action IN ('replay', 'redrive') THEN
         PERFORM {delete_dead_letters}(of_group, in_partition, selected);
         DELETE FROM {in_flight} lease WHERE lease.sequence = ANY (selected) AND lease.group_id = of_group AND lease.partition = in_partition;
-        progress := {change_queued}(progress, now, removed => selected, added => {queued_from_log}(of_stream, progress, selected));
+        reopened := {queued_from_log}(of_stream, progress, selected);
+        IF action = 'redrive' THEN -- without a due time, they would all come before new events
+            reopened := ARRAY(SELECT {queued_row}(progress, event.sequence, event.lane, due => now) FROM unnest(reopened) event);
+        END IF;
+        progress := {change_queued}(progress, now, removed => selected, added => reopened);
         changed := cardinality(selected);
     ELSE
         repaired := {repair_queued}(progress, now, action, selected);
