@@ -43,6 +43,11 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 			return storekit.Repaired{Waiting: moved, Rest: ranges}, err
 		}
 	}
+	// No new event may overtake a redriven one in an ordered partition, so a due time would gain nothing, and would stop
+	// the group's counts from showing that the events wait for each other. The ranges contain only dead letters.
+	if r.Action == store.Redrive && s.config.settings.Ordered {
+		return storekit.Repair(c.Ledger, store.Replay, ranges, c.Last)
+	}
 	// Passing c.Last stops Replay and Redrive at the end of the log.
 	return storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
 }

@@ -136,6 +136,9 @@ func redrivenKeepTheirOrder(s *subject) {
 				latest[key] = d.Sequence
 				equal(s, "attempt", d.Attempt, 1)
 			}
+			if group == "partition" {
+				equal(s, "events that are ready behind a batch in flight", s.groupInfo(group).Ready, 0)
+			}
 			s.ack(deliveries...)
 			handled += len(deliveries)
 		}
