@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -239,6 +240,9 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 		next = "try"
 		q = s.query()
 	}
+	if a.Name == giveUpKey {
+		q.Set("left", v.countLeft(r.Context(), s.groupID, cmp.Or(v.Query.Get("key"), r.PostForm.Get("key"))))
+	}
 	q.Set("did", a.Name)
 	q.Set("events", strconv.Itoa(n))
 	// http.Redirect would make the URL absolute, but we don't know where the dashboard is mounted.
@@ -288,5 +292,5 @@ func (v *view) Done() string {
 	if a.Thing == "" {
 		return "You have " + a.Past + " the group."
 	}
-	return countOf(n, a.Thing) + " " + a.Past + "."
+	return countOf(n, a.Thing) + " " + a.Past + "." + v.describeLeft()
 }

@@ -100,3 +100,16 @@ func TestErasedKeyHasNoButtons(t *testing.T) {
 		}
 	})
 }
+
+func TestGiveUpKeySaysWhatItLeaves(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		group := b.createBilling(1, nil, "acme", "ann", "acme")
+		b.see(b.postKeyAction("give-up-key?key=acme", "", http.StatusSeeOther),
+			"0 events given up. This leaves 2 matching events that the group has not reached yet. To purge them, pause the key")
+
+		b.postKeyAction("pause-key?", "key=acme", http.StatusSeeOther)
+		defer b.startConsumer(group, func(context.Context, *rheo.Delivery) error { return nil })()
+		b.pass(10 * time.Second)
+		b.see(b.postKeyAction("give-up-key?key=acme", "", http.StatusSeeOther), "2 events given up.</p>")
+	})
+}

@@ -162,7 +162,7 @@ func importFault(e importEdge, modules []string) string {
 		return "no store imports another"
 	case e.Test:
 		return ""
-	case from == command && (to == "internal/wording" || to == "internal/redriveplan"): // .ci/api keeps them compatible
+	case from == command && (to == "internal/wording" || to == "internal/redriveplan" || to == "internal/backlog"): // .ci/api keeps them compatible
 		return ""
 	case target == internal && !inRoot && moduleOf(to, modules) == "." && !servesProject(e.Dir):
 		return "the root's internal packages are for the root module: another module's version may differ"

@@ -36,6 +36,8 @@ type repair struct {
 	find      func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
 	// change returns how many events it changed.
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
+	// addFields runs after the change, and adds to the JSON result. It may be nil.
+	addFields func(ctx context.Context, group *rheo.Group, result map[string]any)
 }
 
 func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
@@ -76,7 +78,11 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 			if n == 0 {
 				a.notePatterns(*r.keys)
 			}
-			return a.printResult(map[string]any{"stream": args[0], "group": args[1], r.field: n}, r.result, countOf(n, r.thing), args[0], args[1])
+			result := map[string]any{"stream": args[0], "group": args[1], r.field: n}
+			if r.addFields != nil {
+				r.addFields(ctx, group, result)
+			}
+			return a.printResult(result, r.result, countOf(n, r.thing), args[0], args[1])
 		})
 	})
 	if r.warning != "" || r.breaksOrder {
