@@ -69,7 +69,7 @@ const explainSince = "TIME is when the backlog began; without --since, older eve
 func (p *purgeAdvice) advisePause() {
 	keys := repeatFlag("--key", p.keys)
 	p.app.printNote("To purge them, pause the key so that its events wait when the group reaches them. "+
-		"Repeat give-up until it leaves none, and only then resume the key:\n  %s\n  %s\n  %s",
+		"Repeat give-up until it leaves none but scheduled ones, and only then resume the key:\n  %s\n  %s\n  %s",
 		p.formatForGroup("group pause", keys...), p.formatForGroup("give-up", p.listSelection()...), p.formatForGroup("group resume", keys...))
 }
 
@@ -95,7 +95,7 @@ func (p *purgeAdvice) adviseFilter(current []string) {
 	case p.group.Config.Revision > 0:
 		p.app.printNote("After this, a deploy has to raise Revision to change the filter, even to add a type.")
 	case len(current) > 0:
-		p.app.printNote("The group has no Revision, so a process that starts during the wait puts its own filter back, and the events are delivered. "+
+		p.app.printNote("The group has no Revision, so if your program sets a filter and restarts during the wait, the events are delivered. "+
 			"If you can't rule that out, erase them instead, for all groups and for good. %s\n  %s", explainSince, p.formatErase("TIME"))
 	}
 }
