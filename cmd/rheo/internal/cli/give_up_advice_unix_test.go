@@ -38,29 +38,31 @@ func TestGiveUpAdviceWorks(t *testing.T) {
 		{"type with a filter and a revision", rheo.GroupConfig{Filter: ownFilter, Revision: 1}, byType, followFilter},
 		{"type with a filter and no revision", rheo.GroupConfig{Filter: ownFilter}, byType, followErase(5)},
 	}
-	onEachShopStore(t, func(t *testing.T, kind string) {
-		t.Helper()
-		for _, c := range cases {
-			t.Run(c.name, func(t *testing.T) {
-				t.Parallel()
-				playInShop(t, kind, func(s *shop) {
-					s.config = c.config
-					s.startBusy()
-					s.add("bad", 300, acme, reminder)
-					output := s.rheo(append([]string{"give-up", "orders", "billing"}, c.flags...)...)
-					contains(t, output, "gave up 0 events", "This leaves 300 matching events that the group has not reached yet.")
-					c.follow(s, output)
-					s.restart()
-					s.awaitHandled(s.add("good", 1, acme, reminder)...)
-					s.checkNeverRun("bad")
-					if !c.config.Filter.Since.IsZero() {
-						s.add("foreign", 1, acme, "order.viewed")
-						s.checkNeverRun("foreign")
-					}
+	for _, kind := range shopStores {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			for _, c := range cases {
+				t.Run(c.name, func(t *testing.T) {
+					t.Parallel()
+					playInShop(t, kind, func(s *shop) {
+						s.config = c.config
+						s.startBusy()
+						s.add("bad", 300, acme, reminder)
+						output := s.rheo(append([]string{"give-up", "orders", "billing"}, c.flags...)...)
+						contains(t, output, "gave up 0 events", "This leaves 300 matching events that the group has not reached yet.")
+						c.follow(s, output)
+						s.restart()
+						s.awaitHandled(s.add("good", 1, acme, reminder)...)
+						s.checkNeverRun("bad")
+						if !c.config.Filter.Since.IsZero() {
+							s.add("foreign", 1, acme, "order.viewed")
+							s.checkNeverRun("foreign")
+						}
+					})
 				})
-			})
-		}
-	})
+			}
+		})
+	}
 }
 
 func followPause(s *shop, output string) {
@@ -93,44 +95,46 @@ func followErase(commands int) func(*shop, string) {
 
 func TestGiveUpSaysWhatItLeaves(t *testing.T) {
 	t.Parallel()
-	onEachShopStore(t, func(t *testing.T, kind string) {
-		t.Helper()
-		playInShop(t, kind, func(s *shop) {
-			s.config.Filter.Types = []string{placed, reminder}
-			s.start()
-			s.add("finished", 3, acme, placed)
-			s.rheo("wait", "orders", "billing")
-			release := s.hang("running")
-			s.add("running", 1, acme, placed)
-			s.await("the handler runs", func() bool { return s.countCalls("running") == 1 })
-			contains(t, s.rheo("give-up", "orders", "billing", "--key", acme), "This leaves 1 matching event that is in flight", "--in-flight")
-			release()
-			s.rheo("wait", "orders", "billing")
-			s.stopAll()
+	for _, kind := range shopStores {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			playInShop(t, kind, func(s *shop) {
+				s.config.Filter.Types = []string{placed, reminder}
+				s.start()
+				s.add("finished", 3, acme, placed)
+				s.rheo("wait", "orders", "billing")
+				release := s.hang("running")
+				s.add("running", 1, acme, placed)
+				s.await("the handler runs", func() bool { return s.countCalls("running") == 1 })
+				contains(t, s.rheo("give-up", "orders", "billing", "--key", acme), "This leaves 1 matching event that is in flight", "--in-flight")
+				release()
+				s.rheo("wait", "orders", "billing")
+				s.stopAll()
 
-			s.rheo("group", "pause", "orders", "billing")
-			s.add("waiting", 5, acme, placed)
-			s.add("excluded", 7, acme, "order.viewed")
-			s.schedule("tomorrow", acme, placed)
-			s.schedule("other", "other", placed)
-			var result struct{ Left backlog.Left }
-			output := s.rheo("give-up", "orders", "billing", "--key", acme, "--json")
-			must(t, json.NewDecoder(strings.NewReader(output)).Decode(&result))
-			if want := (backlog.Left{NotReached: 5, Scheduled: 1}); result.Left != want {
-				t.Errorf("left %+v, want %+v", result.Left, want)
-			}
-			steps := s.listAdvised(output, 5)
-			contains(t, s.paste(steps[4]), "erased 1 event")
-			contains(t, s.rheo("scheduled", "orders"), "other")
-			for _, flags := range [][]string{nil, {"--key", "nobody"}, {"--key", acme, "--reason", "timeout"}} {
-				if output := s.rheo(append([]string{"give-up", "orders", "billing"}, flags...)...); strings.Contains(output, "leave") {
-					t.Errorf("%q selects nothing that is left", flags)
+				s.rheo("group", "pause", "orders", "billing")
+				s.add("waiting", 5, acme, placed)
+				s.add("excluded", 7, acme, "order.viewed")
+				s.schedule("tomorrow", acme, placed)
+				s.schedule("other", "other", placed)
+				var result struct{ Left backlog.Left }
+				output := s.rheo("give-up", "orders", "billing", "--key", acme, "--json")
+				must(t, json.NewDecoder(strings.NewReader(output)).Decode(&result))
+				if want := (backlog.Left{NotReached: 5, Scheduled: 1}); result.Left != want {
+					t.Errorf("left %+v, want %+v", result.Left, want)
 				}
-			}
-			s.paste(steps[3])
-			s.start()
+				steps := s.listAdvised(output, 5)
+				contains(t, s.paste(steps[4]), "erased 1 event")
+				contains(t, s.rheo("scheduled", "orders"), "other")
+				for _, flags := range [][]string{nil, {"--key", "nobody"}, {"--key", acme, "--reason", "timeout"}} {
+					if output := s.rheo(append([]string{"give-up", "orders", "billing"}, flags...)...); strings.Contains(output, "leave") {
+						t.Errorf("%q selects nothing that is left", flags)
+					}
+				}
+				s.paste(steps[3])
+				s.start()
+			})
 		})
-	})
+	}
 }
 
 func TestGiveUpStopsCounting(t *testing.T) {

@@ -49,24 +49,15 @@ const (
 	acme     = "acme" // the customer who has trouble
 )
 
-// onEachShopStore runs a test on a store with a ledger, on PostgreSQL and on Redis, which keep a group's progress in
-// three different ways.
-func onEachShopStore(t *testing.T, test func(t *testing.T, kind string)) {
-	t.Helper()
-	for _, kind := range []string{"sqlite", "postgres", "redis"} {
-		t.Run(kind, func(t *testing.T) {
-			if kind != "sqlite" {
-				tier.Ordinary(t)
-			}
-			t.Parallel()
-			test(t, kind)
-		})
-	}
-}
+// shopStores keep a group's progress in three different ways: in a ledger, in rows, and in Redis's pending lists.
+var shopStores = []string{"sqlite", "postgres", "redis"}
 
 // playInShop creates the stream orders, calls play, and checks that no healthy order is left behind.
 func playInShop(t *testing.T, kind string, play func(*shop)) {
 	t.Helper()
+	if kind != "sqlite" {
+		tier.Ordinary(t)
+	}
 	s := &shop{t: t, url: newStores[kind](t), groupName: "billing", stops: map[string]func(){}, calls: map[string]int{}}
 	s.options.StopTimeout = time.Millisecond
 	s.rheo("stream", "create", "orders", "--partitions", "2")
@@ -92,7 +83,7 @@ func playInShop(t *testing.T, kind string, play func(*shop)) {
 }
 
 func (s *shop) produce(done <-chan struct{}) {
-	tick := time.NewTicker(50 * time.Millisecond)
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {
@@ -351,7 +342,7 @@ func (s *shop) rheo(args ...string) string {
 	code := a.run(ctx, append([]string{"--store", s.url}, args...))
 	text := strings.ReplaceAll(output.String(), "--store "+quoteWord(a.hidePasswords(s.url))+" ", "")
 	s.t.Logf("$ rheo %s\n%s", strings.Join(args, " "), text)
-	if code != exitDone {
+	if code != exitDone && args[0] != "doctor" { // the doctor objects to the test servers' settings
 		s.t.Fatalf("the command has failed with exit code %d", code)
 	}
 	return text
