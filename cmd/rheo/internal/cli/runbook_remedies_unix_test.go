@@ -30,6 +30,9 @@ var remedies = []remedy{
 	{"A partition delivers nothing", "beyond the end", seekFromBeyondEnd},
 	{"Events have become dead letters", "redrive", redriveOneThenRest},
 	{"Events have become dead letters", "ordered group", redeliverInOrder},
+	{"Events have become dead letters", "recent ones", redriveRecentFailures},
+	{"Events were skipped", "a removal is rolled back", replayAfterRollback},
+	{"Events were skipped", "a new type", replayNewType},
 	{"Pause a group", "across a restart", pauseAcrossRestart},
 	{"Purge a backlog", "give-up says what it leaves", giveUpLeavesBacklog},
 	{"Give up on a key", "beside another group", purgeKeyByPause},
@@ -242,6 +245,57 @@ func redriveOneThenRest(r *reader) {
 	r.awaitDeadLetters(0)
 }
 
+func redriveRecentFailures(r *reader) {
+	r.startRejecting(1)
+	_, err := r.orders.Append(r.t.Context(), rheo.Event{ID: "bad-old", Key: acme, Type: placed, Timestamp: time.Now().Add(-day)})
+	must(r.t, err)
+	r.awaitDeadLetters(2)
+	r.fixHandler()
+	r.run("rheo redrive orders billing --failed-since")
+	r.awaitHandled("bad-1", "bad-old")
+}
+
+// deployTypes restarts the service with another filter.
+func (s *shop) deployTypes(revision int, types ...string) {
+	s.config = rheo.GroupConfig{Filter: rheo.Filter{Types: types}, Revision: revision}
+	s.restart()
+}
+
+// addAndPass appends reminders, and waits until the group has handled or skipped them.
+func (s *shop) addAndPass(name string) (ids []string) {
+	ids = s.add(name, 5, acme, reminder)
+	s.rheo("wait", "orders", "billing")
+	return ids
+}
+
+func replayAfterRollback(r *reader) {
+	r.deployTypes(1, placed, reminder)
+	before := r.addAndPass("reminder-before")
+	r.deployTypes(2, placed)
+	r.deployTypes(1, placed, reminder)
+	skipped := r.addAndPass("reminder-skipped")
+	r.await("the conflict is reported", func() bool { return strings.Contains(r.run("rheo group info"), "Revision 3") })
+
+	r.deployTypes(3, placed, reminder)
+	after := r.addAndPass("reminder-after")
+	contains(r.t, r.run("rheo group info"), "skipped 5 events of type "+reminder)
+	r.run("rheo replay orders billing --skipped")
+	r.rheo("wait", "orders", "billing")
+	r.awaitHandled(slices.Concat(before, skipped, after)...)
+	if n := r.countCalls("reminder"); n != 15 {
+		r.t.Errorf("15 reminders have caused %d calls", n)
+	}
+}
+
+func replayNewType(r *reader) {
+	r.deployTypes(1, placed)
+	skipped := r.addAndPass("reminder")
+	r.deployTypes(1, placed, reminder)
+	contains(r.t, r.run("rheo replay orders billing --skipped"), "0 skipped events")
+	r.run("rheo replay orders billing --type")
+	r.awaitHandled(skipped...)
+}
+
 func redeliverInOrder(r *reader) {
 	r.config.Ordering = rheo.OrderingKey
 	r.startRejecting(1)
@@ -353,7 +407,7 @@ func purgeTypeByFilter(r *reader) {
 	if n := r.countForAudit(); n != 202 {
 		r.t.Errorf("the other group gets %d of the 202 events", n)
 	}
-	r.rheo("replay", "orders", "billing", "--type", reminder) // the page says that a replay undoes the purge
+	r.rheo("replay", "orders", "billing", "--skipped") // the page says that this undoes the purge
 	r.awaitHandled("bad-new-1", "bad-new-200")
 }
 
