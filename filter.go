@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -34,6 +35,11 @@ type Filter struct {
 	// Since and Before select events by their timestamp: at or after Since, and earlier than Before.
 	Since  time.Time `json:"since,omitzero"`
 	Before time.Time `json:"before,omitzero"`
+	// FailedSince and FailedBefore select dead letters by [DeadLetter].FailedAt, which can be much later than the
+	// event's timestamp. Only [Group.DeadLetters] and [Group.RedriveAll] accept them. All other calls return
+	// [ErrInvalid], because an event has no time of failure.
+	FailedSince  time.Time `json:"failed_since,omitzero"`
+	FailedBefore time.Time `json:"failed_before,omitzero"`
 	// Where selects events by other fields.
 	Where []Condition `json:"where,omitempty"`
 }
@@ -87,11 +93,19 @@ func (f *Filter) checkLists() error {
 	return nil
 }
 
+// refuseFailureTimes rejects the fields that only dead letters have, because ignoring them would widen the selection.
+func (f *Filter) refuseFailureTimes() error {
+	if f.FailedSince.IsZero() && f.FailedBefore.IsZero() {
+		return nil
+	}
+	return invalidf("filter", "has FailedSince or FailedBefore, which select only dead letters; to select events by time, use Since and Before")
+}
+
 // checkSelection rejects likely mistakes in a filter for a destructive call. If the filter is empty, the error includes
 // advice on what to do instead.
 func (f *Filter) checkSelection(advice string) error {
 	const emptyString = `has an empty string, so nothing was done; if you mean it, use the condition %s = ""`
-	if err := f.checkLists(); err != nil {
+	if err := cmp.Or(f.checkLists(), f.refuseFailureTimes()); err != nil {
 		return err
 	}
 	if f.isEmpty() {
@@ -122,6 +136,9 @@ func (f *Filter) checkSelection(advice string) error {
 // parse validates the filter and converts it to predicates. The order and form of the result must not change, because
 // stores persist a hash of it (digestFilter in settings and redisstore).
 func (f *Filter) parse() ([]store.Predicate, error) {
+	if err := f.refuseFailureTimes(); err != nil {
+		return nil, err
+	}
 	var where []store.Predicate
 	for _, list := range f.listValues() {
 		if len(list.values) > 0 {

@@ -163,3 +163,31 @@ func TestEmptySelectionNeverWidens(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyDeadLettersHaveATimeOfFailure(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	stream := newStream(t, nil)
+	group, err := stream.EnsureGroup(ctx, "g", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := stream.Append(ctx, rheo.Event{Key: "alice"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, filter := range []rheo.Filter{{FailedSince: time.Now()}, {FailedBefore: time.Now(), Keys: []string{"alice"}}} {
+		for call, err := range map[string]error{
+			"Query":       errorOf(rheo.Collect(stream.Query(ctx, filter, nil))),
+			"Scheduled":   errorOf(rheo.Collect(stream.Scheduled(ctx, filter))),
+			"KeptEvents":  errorOf(rheo.Collect(stream.KeptEvents(ctx, filter))),
+			"Erase":       errorOf(stream.Erase(ctx, filter)),
+			"Replay":      errorOf(group.Replay(ctx, filter)),
+			"EnsureGroup": errorOf(stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Filter: filter})),
+			"Matcher":     errorOf(filter.Matcher()),
+		} {
+			if !errors.Is(err, rheo.ErrInvalid) || !strings.Contains(err.Error(), "select only dead letters") {
+				t.Errorf("%s with %+v: %v", call, filter, err)
+			}
+		}
+	}
+}

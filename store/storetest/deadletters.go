@@ -17,6 +17,7 @@ func deadLetterCases() []testCase {
 		{name: "dead letters are sorted by partition and sequence", run: deadLettersInOrder},
 		{name: "a loop over dead letters can end early", isLarge: true, run: deadLetterLoop},
 		{name: "a filter selects dead letters", run: deadLettersByFilter},
+		{name: "a filter selects dead letters by when they failed", run: deadLettersByFailureTime},
 		{name: "a filter can name the place of a dead letter", run: deadLetterAtPlace},
 		{name: "a dead letter is found and erased by its ID or key, also after a trim", run: deadLettersByIDAndKey},
 		{name: "the number of dead letters follows each change", run: deadLetterCountFollows},
