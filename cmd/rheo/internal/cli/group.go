@@ -31,6 +31,10 @@ are, but --type, --key and --where together replace the whole filter. Handlers
 then receive every event that the new filter selects, even if their program asks
 for fewer. Running consumers pick up the change within two minutes.
 
+If a new filter would skip events that are waiting, the command asks first on a
+terminal; in a script it only warns. To remove the filter, replace it with one
+that every event meets: ` + noFilter + `.
+
 A new --ordering applies to the events that consumers fetch from now on.
 Switching to --ordering key or --ordering partition also removes any
 --max-per-key limit, because the group then handles one event per key at a time.
@@ -54,32 +58,37 @@ limit.`
 func (a *app) newGroupCreateCommand() *cobra.Command {
 	var config rheo.GroupConfig
 	var ordering string
+	var confirmed bool
 	cmd := a.newCommand("create STREAM GROUP [flags]", "Create a group", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			config.Ordering = rheo.Ordering(ordering)
 			return a.withStore(ctx, func(c *connection) error {
-				return a.ensureGroup(ctx, c.Stream(args[0]), args[1], &config, createMissing)
+				return a.ensureGroup(ctx, c.Stream(args[0]), args[1], &config, createMissing, confirmed)
 			})
 		})
 	cmd.Long = groupCreateHelp
 	cmd.Flags().Var(positionFlag{&config.Start}, "start", "where the group starts (default beginning)")
 	addGroupSettings(cmd, &config, &ordering)
+	addConfirm(cmd, &confirmed)
 	return cmd
 }
 
 func (a *app) newGroupSetCommand() *cobra.Command {
 	var config rheo.GroupConfig
 	var ordering string
+	var confirmed bool
 	cmd := a.newCommand("set STREAM GROUP [flags]", "Change the settings of a group", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			config.Ordering = rheo.Ordering(ordering)
 			return a.withStore(ctx, func(c *connection) error {
-				return a.ensureGroup(ctx, c.Stream(args[0]), args[1], &config, refuseMissing)
+				return a.ensureGroup(ctx, c.Stream(args[0]), args[1], &config, refuseMissing, confirmed)
 			})
 		})
 	cmd.Long = groupSetHelp
-	cmd.Example = `  rheo group set orders billing --max-attempts 50`
+	cmd.Example = `  rheo group set orders billing --max-attempts 50
+  rheo group set orders billing ` + noFilter
 	addGroupSettings(cmd, &config, &ordering)
+	addConfirm(cmd, &confirmed)
 	return a.asSetCommand(cmd)
 }
 
@@ -113,7 +122,9 @@ func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *st
 	addDelay(cmd, &config.MaxRetryDelay, "max-retry-delay", "the maximum delay between retries (default 1h)")
 }
 
-func (a *app) ensureGroup(ctx context.Context, stream *rheo.Stream, name string, config *rheo.GroupConfig, ifMissing whenMissing) error {
+func (a *app) ensureGroup(
+	ctx context.Context, stream *rheo.Stream, name string, config *rheo.GroupConfig, ifMissing whenMissing, confirmed bool,
+) error {
 	before, err := stream.Group(name).Info(ctx)
 	if err != nil && ifMissing == refuseMissing {
 		return err
@@ -125,6 +136,11 @@ func (a *app) ensureGroup(ctx context.Context, stream *rheo.Stream, name string,
 	}
 	if config.StrictOrder && config.MaxAttempts > 0 {
 		return usagef("--strict-order retries forever, so leave out --max-attempts")
+	}
+	if existed && !confirmed && a.canAsk {
+		if err := a.confirmFilter(ctx, stream.Group(name), &before, &config.Filter); err != nil {
+			return err
+		}
 	}
 	if existed && config.Ordering != "" {
 		if err := changeOrdering(ctx, stream, &before, config); err != nil {

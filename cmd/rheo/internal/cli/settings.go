@@ -30,7 +30,7 @@ func (a *app) asSetCommand(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		hasSetting := false
-		cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { hasSetting = hasSetting || f.Changed })
+		cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { hasSetting = hasSetting || f.Changed && f.Name != "confirm" })
 		if !hasSetting {
 			return usagef("give at least one setting to change")
 		}
