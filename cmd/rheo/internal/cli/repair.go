@@ -34,6 +34,8 @@ type repair struct {
 	ids, keys *[]string    // the values of --id and --key
 	filter    *rheo.Filter // nil if the command takes no event filter
 	find      func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
+	// noteSelection prints notes about what find has selected, before anything changes. Optional.
+	noteSelection func(args []string)
 	// change returns how many events it changed.
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
 	// addFields runs after the change, and adds to the JSON result. It may be nil.
@@ -46,6 +48,9 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 		return a.withStore(ctx, func(c *connection) error {
 			group := c.Stream(args[0]).Group(args[1])
 			events, err := a.findEvents(ctx, group, r)
+			if r.noteSelection != nil { // even after an error, because the notes can explain why an --id matched nothing
+				r.noteSelection(args)
+			}
 			if err != nil {
 				return err
 			}
@@ -149,20 +154,22 @@ In an ordered group, a redrive breaks the order, because later events have not
 waited for the dead letters. The command then shows how to redeliver them in
 order. On a terminal it also asks before it acts; in a script it does not.
 
-` + filterHelp
+` + deadLetterFilterHelp
 
 func (a *app) newRedriveCommand() *cobra.Command {
 	var filter deadLetterFilter
 	cmd := a.newRepairCommand("redrive", "Redeliver dead letters to the group", &repair{
 		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven", breaksOrder: true,
 		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
+		noteSelection: func(args []string) { a.noteFailureTimes(&filter, "redrive", args) },
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Redrive(ctx, lettersOf(events)...)
 			return int64(n), err
 		},
 	})
 	cmd.Long = redriveHelp
-	cmd.Example = `  rheo redrive orders billing --reason 'card service'`
+	cmd.Example = `  rheo redrive orders billing --reason 'card service'
+  rheo redrive orders billing --failed-since 1h`
 	filter.addFlags(cmd)
 	return cmd
 }
@@ -173,7 +180,7 @@ replay them until retention removes them.
 Without flags, it selects all of the group's dead letters. To preview the
 selection, use the same flags with "rheo dead-letters".
 
-` + filterHelp
+` + deadLetterFilterHelp
 
 func (a *app) newDiscardCommand() *cobra.Command {
 	var filter deadLetterFilter
@@ -181,13 +188,15 @@ func (a *app) newDiscardCommand() *cobra.Command {
 		thing: "dead letter", result: "removed %s of stream %s from group %s", field: "discarded",
 		warning: "this removes %s of group %s, and their reasons are lost", noteRisks: a.noteLastCopies,
 		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
+		noteSelection: func(args []string) { a.noteFailureTimes(&filter, "discard", args) },
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Discard(ctx, lettersOf(events)...)
 			return int64(n), err
 		},
 	})
 	cmd.Long = discardHelp
-	cmd.Example = `  rheo discard orders billing --reason 'order … has no address'`
+	cmd.Example = `  rheo discard orders billing --reason 'order … has no address'
+  rheo discard orders billing --failed-before 30d`
 	filter.addFlags(cmd)
 	return cmd
 }

@@ -1,0 +1,165 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo"
+)
+
+// This file has the flags with which dead-letters, redrive and discard select dead letters.
+//
+// A dead letter has two times, which are easy to mix up. Under the default retry policy, its event is about half a day
+// old when the group gives up, so --since 1h finds none of the last hour's failures. We therefore compare the times
+// here instead of in the library, and count in the same pass what --failed-since or --failed-before would have changed.
+
+const deadLetterFilterHelp = `--failed-since and --failed-before compare the time at which the group gave up.
+--since and --before compare the event's own time, which can be much earlier.
+
+` + filterHelp
+
+type deadLetterFilter struct {
+	event      rheo.Filter
+	reason     string
+	conditions []string       // the values of --where, as the user typed them
+	difference timeDifference // among the dead letters of the latest pass
+}
+
+// timeDifference counts the dead letters that only the time of failure would have selected (missed), and those that it
+// would have left out (extra).
+type timeDifference struct{ missed, extra int }
+
+func (f *deadLetterFilter) addFlags(cmd *cobra.Command) {
+	addReason(cmd, &f.reason)
+	addFilter(cmd, &f.event)
+	cmd.Flags().Var(newFailureTimeFlag(&f.event.FailedSince), "failed-since", "dead letters that failed since this time, such as 1h")
+	cmd.Flags().Var(newFailureTimeFlag(&f.event.FailedBefore), "failed-before", "dead letters that failed before this time")
+	where := cmd.Flags().Lookup("where")
+	parser := where.Value
+	where.Value = textFlag{parser.Type(), func(text string) error {
+		f.conditions = append(f.conditions, text)
+		return parser.Set(text)
+	}}
+}
+
+// newFailureTimeFlag refuses the zero time, which would count as no limit and select every dead letter.
+func newFailureTimeFlag(to *time.Time) textFlag {
+	return textFlag{"TIME", func(text string) (err error) {
+		*to, err = parseTime(text)
+		if err == nil && to.IsZero() {
+			return errors.New("must be a time such as 2018-02-01, or 1h for an hour ago")
+		}
+		return err
+	}}
+}
+
+func addReason(cmd *cobra.Command, to *string) {
+	cmd.Flags().StringVar(to, "reason", "", "events whose reason contains this `TEXT`; … stands for anything")
+}
+
+func (f *deadLetterFilter) selectFrom(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.DeadLetter, error] {
+	return func(yield func(rheo.DeadLetter, error) bool) {
+		f.difference = timeDifference{}
+		for letter, err := range group.DeadLetters(ctx, f.withoutTimes()) {
+			if err == nil && !f.selectLetter(&letter) {
+				continue
+			}
+			if !yield(letter, err) {
+				return
+			}
+		}
+	}
+}
+
+// withoutTimes returns the part of the selection that selectLetter leaves to its caller.
+func (f *deadLetterFilter) withoutTimes() rheo.Filter {
+	return rheo.Filter{IDs: f.event.IDs, Keys: f.event.Keys, Types: f.event.Types, Where: f.event.Where}
+}
+
+// selectLetter reports whether the reason and the times match, and updates f.difference.
+func (f *deadLetterFilter) selectLetter(letter *rheo.DeadLetter) bool {
+	if !containsReason(letter.Reason, f.reason) {
+		return false
+	}
+	isSelected := f.matchesTimes(letter)
+	isSelectedByFailure := f.byFailureTime().matchesTimes(letter)
+	switch {
+	case isSelectedByFailure && !isSelected:
+		f.difference.missed++
+	case isSelected && !isSelectedByFailure:
+		f.difference.extra++
+	}
+	return isSelected
+}
+
+func (f *deadLetterFilter) matchesTimes(letter *rheo.DeadLetter) bool {
+	return isInPeriod(letter.Timestamp, f.event.Since, f.event.Before) && isInPeriod(letter.FailedAt, f.event.FailedSince, f.event.FailedBefore)
+}
+
+func isInPeriod(t, since, before time.Time) bool {
+	return (since.IsZero() || !t.Before(since)) && (before.IsZero() || t.Before(before))
+}
+
+// byFailureTime returns a copy in which --since has become --failed-since, and --before has become --failed-before. A
+// flag stays if its counterpart is set too, because then the user knows the difference.
+func (f *deadLetterFilter) byFailureTime() *deadLetterFilter {
+	other := *f
+	if f.event.FailedSince.IsZero() {
+		other.event.FailedSince = f.event.Since
+		other.event.Since = time.Time{}
+	}
+	if f.event.FailedBefore.IsZero() {
+		other.event.FailedBefore = f.event.Before
+		other.event.Before = time.Time{}
+	}
+	return &other
+}
+
+// formatFlags returns the selection as quoted words for a suggested command. Its times are absolute, so that the command
+// still covers the same period when the user runs it after deploying a fix.
+func (f *deadLetterFilter) formatFlags() (words []string) {
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			words = append(words, flag, quoteWord(value))
+		}
+	}
+	addTime := func(flag string, t time.Time) {
+		if !t.IsZero() {
+			add(flag, t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	add("--id", f.event.IDs...)
+	add("--key", f.event.Keys...)
+	add("--type", f.event.Types...)
+	add("--where", f.conditions...)
+	if f.reason != "" {
+		add("--reason", f.reason)
+	}
+	addTime("--since", f.event.Since)
+	addTime("--before", f.event.Before)
+	addTime("--failed-since", f.event.FailedSince)
+	addTime("--failed-before", f.event.FailedBefore)
+	return words
+}
+
+// noteFailureTimes tells the user if the time of failure would have selected other dead letters than --since and
+// --before did, and suggests the command that selects by it.
+func (a *app) noteFailureTimes(f *deadLetterFilter, command string, args []string, flags ...string) {
+	var effects []string
+	if n := f.difference.missed; n > 0 {
+		effects = append(effects, "leaves out "+countOf(n, "dead letter")+" that failed in this period")
+	}
+	if n := f.difference.extra; n > 0 {
+		effects = append(effects, "includes "+countOf(n, "dead letter")+" that did not fail in this period")
+	}
+	if len(effects) == 0 {
+		return
+	}
+	a.printNote("--since and --before compare the event's own time, so the selection %s.", strings.Join(effects, ", and "))
+	a.suggest("To select by the time of failure", command, args, append(f.byFailureTime().formatFlags(), flags...)...)
+}
