@@ -49,7 +49,7 @@ func (d *Dashboard) parseShownSearch(s *search) (stored rheo.Filter, matches fun
 	if err != nil || !d.searchesShownPayload(s) {
 		return stored, func(rheo.Event) bool { return true }, err
 	}
-	meetsAll, err := stored.Matcher()
+	meetsAll, err := (&rheo.Filter{Where: stored.Where}).Matcher()
 	stored.Where = slices.DeleteFunc(stored.Where, func(c rheo.Condition) bool { return isPayloadField(c.Field) })
 	return stored, func(e rheo.Event) bool {
 		e.Payload = d.showPayload(e)

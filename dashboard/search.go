@@ -20,17 +20,26 @@ import (
 type search struct {
 	Type, Key, Since, Before string
 	Conditions               []condition
-	Error                    string // a substring of the error; only for dead letters
+	// The remaining fields are only for dead letters.
+	Error                     string // a substring of the error
+	FailedSince, FailedBefore string
 }
 
 type condition struct{ Field, Op, Value string }
 
 var operators = []string{"=", "!=", ">", ">=", "<", "<=", "in", "exists"}
 
+// failedAt is the field of the conditions that stand for FailedSince and FailedBefore in the URLs that we generate.
+// During a deploy, an action can reach a process of an older release. That process would ignore an unknown parameter,
+// and discard more than the user has seen, but it refuses an unknown field.
+const failedAt = "failed_at"
+
 func parseSearch(q url.Values) search {
 	s := search{Type: q.Get("type"), Key: q.Get("key"), Error: q.Get("error")}
 	s.Since = strings.TrimSpace(q.Get("since"))
 	s.Before = strings.TrimSpace(q.Get("before"))
+	s.FailedSince = strings.TrimSpace(q.Get("failed-since"))
+	s.FailedBefore = strings.TrimSpace(q.Get("failed-before"))
 	for i, field := range q["field"] {
 		c := condition{Field: strings.TrimSpace(field)}
 		if i < len(q["op"]) {
@@ -39,7 +48,13 @@ func parseSearch(q url.Values) search {
 		if i < len(q["value"]) {
 			c.Value = q["value"][i]
 		}
-		if c.Field != "" || c.Value != "" {
+		isFailureTime := c.Field == failedAt && strings.TrimSpace(c.Value) != ""
+		switch {
+		case isFailureTime && c.Op == ">=" && s.FailedSince == "":
+			s.FailedSince = c.Value
+		case isFailureTime && c.Op == "<" && s.FailedBefore == "":
+			s.FailedBefore = c.Value
+		case c.Field != "" || c.Value != "":
 			s.Conditions = append(s.Conditions, c)
 		}
 	}
@@ -47,7 +62,8 @@ func parseSearch(q url.Values) search {
 }
 
 func (s *search) IsEmpty() bool {
-	return s.Type == "" && s.Key == "" && s.Since == "" && s.Before == "" && s.Error == "" && len(s.Conditions) == 0
+	return s.Type == "" && s.Key == "" && s.Since == "" && s.Before == "" && len(s.Conditions) == 0 &&
+		s.Error == "" && s.FailedSince == "" && s.FailedBefore == ""
 }
 
 // Rows returns the conditions plus an empty row, so that users can add a condition without JavaScript.
@@ -62,7 +78,14 @@ func (s *search) query(stream string) url.Values {
 			q.Set(name, value)
 		}
 	}
-	for _, c := range s.Conditions {
+	conditions := slices.Clone(s.Conditions)
+	if s.FailedSince != "" {
+		conditions = append(conditions, condition{failedAt, ">=", s.FailedSince})
+	}
+	if s.FailedBefore != "" {
+		conditions = append(conditions, condition{failedAt, "<", s.FailedBefore})
+	}
+	for _, c := range conditions {
 		q.Add("field", c.Field)
 		q.Add("op", c.Op)
 		q.Add("value", c.Value)
@@ -83,6 +106,12 @@ func (s *search) filter() (rheo.Filter, error) {
 		return f, err
 	}
 	if f.Before, err = parseTime(s.Before); err != nil {
+		return f, err
+	}
+	if f.FailedSince, err = parseTime(s.FailedSince); err != nil {
+		return f, err
+	}
+	if f.FailedBefore, err = parseTime(s.FailedBefore); err != nil {
 		return f, err
 	}
 	for _, c := range s.Conditions {
@@ -109,6 +138,8 @@ func (s *search) withFixedTimes() search {
 	fixed := *s
 	fix(&fixed.Since)
 	fix(&fixed.Before)
+	fix(&fixed.FailedSince)
+	fix(&fixed.FailedBefore)
 	fixed.Conditions = slices.Clone(s.Conditions)
 	for i := range fixed.Conditions {
 		if c := &fixed.Conditions[i]; c.Field == "timestamp" {
@@ -181,7 +212,7 @@ func (s *search) flags() []string {
 			flags = append(flags, f[0], f[1])
 		}
 	}
-	for _, f := range [][2]string{{"--since", s.Since}, {"--before", s.Before}} {
+	for _, f := range [][2]string{{"--since", s.Since}, {"--before", s.Before}, {"--failed-since", s.FailedSince}, {"--failed-before", s.FailedBefore}} {
 		if t, err := parseTime(f[1]); err == nil && !t.IsZero() {
 			text := f[1]
 			if _, err := times.ParseDuration(text); err != nil {

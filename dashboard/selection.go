@@ -112,6 +112,9 @@ func (s selection) filter(failures []failure) []failure {
 
 // flags returns the equivalent command-line flags. ok is false if flags can't express the selection.
 func (s selection) flags() (flags []string, ok bool) {
+	if s.Search.FailedSince != "" && !s.Until.IsZero() { // leave out later failures, as the button does
+		s.Search.FailedBefore = s.Until.Add(time.Microsecond).UTC().Format(time.RFC3339Nano)
+	}
 	flags = s.Search.flags()
 	if s.HasReason {
 		flags = append(flags, "--reason", s.Reason)
