@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -45,7 +46,9 @@ Events from a pipe are appended as they arrive, once every path has been seen
 stay in the stream, and the error says how many there are.
 
 With --at or --delay, the events wait outside the stream until they are due.
-"rheo scheduled" shows them.`
+"rheo scheduled" shows them.
+
+To append whole events, as "rheo query --json" prints them, use "rheo import".`
 
 type appendOptions struct {
 	paths     fieldPaths
@@ -69,6 +72,7 @@ type appender struct {
 	read                    int64         // events appended so far, including duplicates
 	last                    records.Place // the input position of the last appended event
 	withoutKey, withoutType int64         // events whose line lacked the --key or --type path
+	firstRecord             []byte
 }
 
 // appendResult is the --json output of append.
@@ -179,6 +183,7 @@ func (ap *appender) appendFile(ctx context.Context, file string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, in.close()) }()
+	defer ap.noteWholeEvents(file)
 	if in.file != nil {
 		start, err := in.file.Seek(0, io.SeekCurrent)
 		if err != nil {
@@ -195,6 +200,26 @@ func (ap *appender) appendFile(ctx context.Context, file string) (err error) {
 		return err
 	}
 	return ap.printResult()
+}
+
+// noteWholeEvents points to import if the input consists of whole events. It is only a note, because a script may well
+// want them as payloads, for example to archive them.
+func (ap *appender) noteWholeEvents(file string) {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(ap.firstRecord, &fields) != nil {
+		return
+	}
+	for _, name := range []string{"id", "stream", "sequence", "payload"} {
+		if fields[name] == nil {
+			return
+		}
+	}
+	ap.app.printNote(`The input looks like the output of "rheo query --json". The append command makes each whole line the payload of a new event.`)
+	args := []string{ap.stream.Name()}
+	if file != "-" {
+		args = append(args, file)
+	}
+	ap.app.suggest("To keep each event's own payload and metadata, give it an ID that the stream does not have yet, and import it", "import", args)
 }
 
 func (ap *appender) printResult() error {
@@ -254,6 +279,9 @@ func (ap *appender) checkLines(ctx context.Context, in *input) error {
 func (ap *appender) newEvent(ctx context.Context, r readResult) (rheo.ScheduledEvent, error) {
 	if r.err != nil {
 		return rheo.ScheduledEvent{}, r.err
+	}
+	if ap.firstRecord == nil {
+		ap.firstRecord = r.JSON
 	}
 	e, err := ap.paths.newEvent(r.JSON)
 	if err == nil && !ap.checked {

@@ -17,6 +17,9 @@ keys, types, times and metadata. It also imports scheduled events, and the
 IDs of erased events: if the stream has such an event, it is erased. Importing a
 file twice adds nothing, so you can repeat an import that was interrupted.
 
+It also reads the output of "rheo query --json". To publish a corrected event,
+edit that line, give it a new ID, and import it.
+
 The key determines the partition, as for new events. If your program chooses
 partitions itself, add --keep-partitions.
 
