@@ -192,12 +192,20 @@ type startingNow struct{ Recurrence }
 // scheduled.
 func (r *repetition) appendAtStart(ctx context.Context, info *StreamInfo, now, next time.Time) error {
 	at := findLatestTime(r.times, now)
-	sequences, err := r.findSequences(ctx, []time.Time{at})
-	if err != nil || len(sequences) > 0 {
+	id := r.idAt(at)
+	// An import, or a copy to another number of partitions, places an event without a key by its ID instead of its name.
+	copiedTo := partitionOf(cmp.Or(r.event.Key, id), info.Config.Partitions)
+	found, err := r.stream.findLogged(ctx, r.stream.client.store, []ScheduledEvent{
+		{Event: Event{ID: id, Partition: r.partition}},
+		{Event: Event{ID: id, Partition: copiedTo}},
+	})
+	if err != nil || len(found) > 0 {
 		return err
 	}
-	mayBeForgotten := info.First[r.partition] > 1 || r.stream.client.store.Capabilities().ForgetsIDs && info.Last[r.partition] > 0
-	if mayBeForgotten {
+	mayHaveForgotten := func(partition int) bool {
+		return info.First[partition] > 1 || r.stream.client.store.Capabilities().ForgetsIDs && info.Last[partition] > 0
+	}
+	if mayHaveForgotten(r.partition) || mayHaveForgotten(copiedTo) {
 		hasRun, err := r.isScheduled(ctx, next)
 		if err != nil || hasRun {
 			return err
