@@ -292,20 +292,23 @@ func ExamplePolicy() {
 	// Output: talk.mp4 has failed 3 times: disk full
 }
 
-// The job runs now, and then every day at midnight UTC.
+// The job runs now, and then every day at midnight UTC. Its key and the group's MaxPerKey keep its runs from overlapping.
 func ExampleStartingNow() {
 	ctx, stop := context.WithCancel(context.Background())
-	workers := groupWith(ctx)
+	workers, err := groupWith(ctx).Stream().EnsureGroup(ctx, "workers", &rheo.GroupConfig{MaxPerKey: 1})
+	if err != nil {
+		log.Fatal(err)
+	}
 
 	var repeating sync.WaitGroup
 	defer repeating.Wait()
 	repeating.Go(func() {
 		daily := rheo.StartingNow(rheo.Every(24 * time.Hour))
-		if err := workers.Stream().Repeat(ctx, "prune", daily, rheo.Event{Type: "prune"}); err != nil {
+		if err := workers.Stream().Repeat(ctx, "prune", daily, rheo.Event{Type: "prune", Key: "prune"}); err != nil {
 			log.Print(err)
 		}
 	})
-	err := rheo.NewConsumer(workers, func(_ context.Context, d *rheo.Delivery) error {
+	err = rheo.NewConsumer(workers, func(_ context.Context, d *rheo.Delivery) error {
 		fmt.Println(d.Type)
 		stop()
 		return nil

@@ -31,6 +31,9 @@ import (
 // in the meantime are skipped. When you stop calling Repeat, that last scheduled event is still appended unless you
 // cancel it.
 //
+// Occurrences are handled concurrently, like any other events. To keep them from overlapping, give the event a key, and
+// the group [OrderingKey] or a MaxPerKey of 1. Adding a key to a running schedule starts a second schedule.
+//
 // The first event is appended at the schedule's next time. To also get one right away, use [StartingNow].
 //
 // If the schedule is a plain interval, like "@every 1h" in cron libraries, Repeat uses [Every] instead so that all

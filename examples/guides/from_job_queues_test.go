@@ -56,7 +56,7 @@ func (s *videoService) runWorkers(ctx context.Context, client *rheo.Client) erro
 	if err != nil {
 		return err
 	}
-	workers, err := queue.EnsureGroup(ctx, "workers", nil)
+	workers, err := queue.EnsureGroup(ctx, "workers", &rheo.GroupConfig{MaxPerKey: 1}) // one job at a time per key
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (s *videoService) runWorkers(ctx context.Context, client *rheo.Client) erro
 	tasks.Go(func() error { return consumer.Run(ctx) })
 	tasks.Go(func() error {
 		daily := rheo.StartingNow(rheo.Every(24 * time.Hour)) // was RunOnStart
-		return queue.Repeat(ctx, "prune", daily, Prune.New("", struct{}{}))
+		return queue.Repeat(ctx, "prune", daily, Prune.New("prune", struct{}{}))
 	})
 	return tasks.Wait()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path"
 	"strings"
 	"sync"
 	"testing"
@@ -106,7 +107,7 @@ func publishNightly(ctx context.Context, reports *rheo.Stream) error {
 	if err != nil {
 		return err
 	}
-	return reports.Repeat(ctx, "nightly", rheo.Daily(2, 30, berlin), rheo.Event{Type: "report.due"})
+	return reports.Repeat(ctx, "nightly", rheo.Daily(2, 30, berlin), rheo.Event{Type: "report.due", Key: "nightly"})
 }
 
 func publishOnWorkdays(ctx context.Context, reports *rheo.Stream) error {
@@ -114,7 +115,7 @@ func publishOnWorkdays(ctx context.Context, reports *rheo.Stream) error {
 	if err != nil {
 		return err
 	}
-	return reports.Repeat(ctx, "workdays", workdays, rheo.Event{Type: "report.due"})
+	return reports.Repeat(ctx, "workdays", workdays, rheo.Event{Type: "report.due", Key: "workdays"})
 }
 
 // openShop returns a database with the tables of the examples, and a client with the streams.
@@ -282,8 +283,14 @@ func TestRecurringReports(t *testing.T) {
 			processes.Go(func() { expect(t, publishOnWorkdays(ctx, client.Stream("workdays")), "<nil>") })
 		}
 		processes.Wait()
-		expect(t, listIDs(t, client.Stream("nightly")), "[nightly/2000-03-25T01:30:00Z nightly/2000-03-26T01:30:00Z nightly/2000-03-27T00:30:00Z]")
-		expect(t, listIDs(t, client.Stream("workdays")), "[workdays/2000-03-24T08:00:00Z workdays/2000-03-27T07:00:00Z]")
+		listOccurrences := func(stream string) (occurrences []string) {
+			for _, id := range listIDs(t, client.Stream(stream)) {
+				occurrences = append(occurrences, path.Dir(id)) // without the hash of the key
+			}
+			return occurrences
+		}
+		expect(t, listOccurrences("nightly"), "[nightly/2000-03-25T01:30:00Z nightly/2000-03-26T01:30:00Z nightly/2000-03-27T00:30:00Z]")
+		expect(t, listOccurrences("workdays"), "[workdays/2000-03-24T08:00:00Z workdays/2000-03-27T07:00:00Z]")
 	})
 }
 
