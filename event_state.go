@@ -130,7 +130,8 @@ func (s EventState) describeState() string {
 //
 // An event that is scheduled for later has the state [StateScheduled]. Stores have no index for these IDs, so if an
 // event is not in the log, StateOf reads the stream's scheduled events, soonest first, until it finds it. If
-// ctx's deadline expires during that scan, it returns [ErrNotFound] and says so.
+// ctx's deadline expires during that scan, the event may still be scheduled. The error then wraps both [ErrNotFound]
+// and [context.DeadlineExceeded], so check for the deadline first.
 func (g *Group) StateOf(ctx context.Context, event Event) (EventState, error) {
 	state, err := g.readState(ctx, &event)
 	return state, g.wrapError("trace an event of", err)
@@ -165,10 +166,12 @@ func (s *Stream) findScheduledByID(ctx context.Context, event *Event) (found *Sc
 		return found, nil
 	}
 	for page, err := range s.scheduledPages(ctx, Filter{IDs: []string{event.ID}}) {
-		// The database role may have access only to the log, and a caller's deadline may be too short for a long scan.
-		if errors.Is(err, ErrRefused) || errors.Is(err, context.DeadlineExceeded) {
-			return nil, fmt.Errorf("%w: the log does not have event %q with the key %q, and the scheduled events cannot be read: %s",
-				ErrNotFound, event.ID, event.Key, err.Error())
+		const unknown = "%w: the log does not have event %q with the key %q; it may be scheduled, but the scheduled events cannot be read"
+		if errors.Is(err, context.DeadlineExceeded) {
+			return nil, fmt.Errorf(unknown+" before the deadline: %w", ErrNotFound, event.ID, event.Key, err)
+		}
+		if errors.Is(err, ErrRefused) { // the database role may have access only to the log
+			return nil, fmt.Errorf(unknown+": %s", ErrNotFound, event.ID, event.Key, err.Error())
 		}
 		if err != nil {
 			return nil, err

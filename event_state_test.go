@@ -109,6 +109,24 @@ func TestStateOfUnknownEventAfterDeadline(t *testing.T) {
 	}
 }
 
+func TestStateOfSaysThatTheDeadlineEndedItsScan(t *testing.T) {
+	t.Parallel()
+	watched := &watchedSchedule{Store: memstore.New(nil)}
+	worker, err := rheotest.NewClient(t, watched, "jobs").Stream("jobs").EnsureGroup(t.Context(), "worker", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reminder := rheo.Event{ID: "reminder"}
+	if _, err := worker.Stream().Schedule(t.Context(), rheo.ScheduledEvent{At: time.Now().Add(time.Hour), Event: reminder}); err != nil {
+		t.Fatal(err)
+	}
+	watched.before = func() error { return context.DeadlineExceeded }
+	_, err = worker.StateOf(t.Context(), reminder)
+	if !errors.Is(err, rheo.ErrNotFound) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "may be scheduled") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // flakyHistory cannot change the history once EnsureGroup has been called.
 type flakyHistory struct {
 	*memstore.Store
