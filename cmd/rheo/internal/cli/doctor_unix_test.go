@@ -4,6 +4,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,6 +68,34 @@ func TestDoctorRestoresEachPostgresIndex(t *testing.T) {
 	found.expect(database.Problem, "durability", "synchronous_commit is off")
 	s.store += "&default_transaction_read_only=on"
 	s.runDoctor().expect(database.Problem, "store", "connection is read-only")
+}
+
+func TestDoctorWithAnyOutputFormat(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	url := testservers.Postgres(t).Database(t)
+	s := &shellOf{t: t, store: url}
+	s.ok("migrate")
+	s.createOne(t)
+	s.ok("append", "n", "--delay", "1h")
+	listLevels := func() (levels []string) {
+		for _, f := range s.runDoctor().all {
+			if f.Check != "snapshots" { // other tests share the server
+				levels = append(levels, fmt.Sprint(f.Check, ": ", f.Level))
+			}
+		}
+		return levels
+	}
+	want := listLevels()
+	for _, settings := range []string{
+		"DateStyle=SQL,DMY&IntervalStyle=sql_standard", "DateStyle=German&IntervalStyle=iso_8601&TimeZone=Asia/Kolkata",
+		"DateStyle=Postgres,MDY&IntervalStyle=postgres_verbose", "bytea_output=escape&array_nulls=off&extra_float_digits=-15",
+	} {
+		s.store = url + "&" + settings
+		if got := listLevels(); !slices.Equal(got, want) {
+			t.Errorf("with %s, the doctor finds\n%q\nwant\n%q", settings, got, want)
+		}
+	}
 }
 
 func TestDoctorAndProveOnRedisSettings(t *testing.T) {

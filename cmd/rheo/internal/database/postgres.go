@@ -75,9 +75,11 @@ func (p *postgres) checkServer(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-func (p *postgres) readTime(ctx context.Context) (now time.Time, err error) {
-	err = p.admin.QueryRow(ctx, "SELECT clock_timestamp()").Scan(&now)
-	return now, err
+// readTime selects a number, because p.admin receives values as text, and pgx parses a timestamp only in the ISO DateStyle.
+func (p *postgres) readTime(ctx context.Context) (time.Time, error) {
+	var micros int64
+	err := p.admin.QueryRow(ctx, "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint").Scan(&micros)
+	return time.UnixMicro(micros), err
 }
 
 func (p *postgres) checkDurability(ctx context.Context, found *Findings) error {
