@@ -264,7 +264,7 @@ func (g *Group) warnOfLostTypes(ctx context.Context, before *GroupInfo, after *F
 	}
 	limited = storehook.AllowOmittedPayloads(store.AllowShortPage(limited))
 	left := sample
-	for event, err := range g.pendingEvents(limited, 0) {
+	for event, err := range g.pendingEvents(limited) {
 		if err != nil || left == 0 {
 			break
 		}

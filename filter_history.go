@@ -46,7 +46,7 @@ func (g *Group) findOldestExcluded(ctx context.Context, info *GroupInfo, filter 
 	position := listCursors(info)
 	left := sample
 	var last offset
-	for event, err := range g.pendingEvents(limited, 0) {
+	for event, err := range g.pendingEvents(limited) {
 		if err != nil || left == 0 || event.Partition >= len(position) {
 			for partition := last.partition; partition < len(position); partition++ {
 				position[partition] = min(position[partition], info.Partitions[partition].Frontier)

@@ -207,7 +207,7 @@ func (g *Group) GiveUpKey(ctx context.Context, key string) (int64, error) {
 // findWaiting yields the offsets of the key's pending events that are not in flight and that isSelected accepts.
 func (g *Group) findWaiting(ctx context.Context, key string, isSelected func(*PendingEvent) bool) iter.Seq2[offset, error] {
 	return func(yield func(offset, error) bool) {
-		for event, err := range g.pendingEvents(ctx, 0) {
+		for event, err := range g.pendingEvents(ctx) {
 			if err != nil {
 				yield(offset{}, err)
 				return

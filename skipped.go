@@ -115,7 +115,8 @@ func (g *Group) readPeriods(ctx context.Context) (GroupInfo, []skipped.Period, e
 		return GroupInfo{}, nil, fmt.Errorf("%w: this store keeps no history; select the events for Replay yourself", ErrUnsupported)
 	}
 	info, err := g.readInfo(store.AllowPending(ctx))
-	return info, skipped.List(parseFilterChanges(&info)), err
+	periods := skipped.List(parseFilterChanges(&info))
+	return info, periods, err
 }
 
 // describePeriod counts a period's events. If it fails, it returns the counts so far.

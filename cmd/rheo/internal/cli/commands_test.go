@@ -115,7 +115,8 @@ func checkJSON(s *shellOf) {
 	}
 	const streamFields = "config config.partitions created_at events first id last name"
 	const groupFields = "claimable config config.max_attempts config.max_retry_delay config.min_retry_delay config.ordering config.start created_at " +
-		"dead_letters history history.complete history.filters history.filters.filter history.filters.number id idle in_flight lag name not_reached oldest_unfinished partitions partitions.frontier partitions.in_flight partitions.lag " +
+		"dead_letters history history.complete history.filters history.filters.filter history.filters.number " +
+		"id idle in_flight lag name not_reached oldest_unfinished partitions partitions.frontier partitions.in_flight partitions.lag " +
 		"partitions.last partitions.not_reached partitions.partition partitions.ready partitions.retrying partitions.unfinished " +
 		"partitions.waiting_for_key partitions.waiting_for_time ready retrying stream unfinished waiting_for_key waiting_for_time"
 	diagnosedFields := strings.Replace(groupFields, " history ", " diagnosis diagnosis.findings diagnosis.findings.advice diagnosis.findings.cause "+
