@@ -48,8 +48,31 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 	if r.Action == store.Redrive && s.config.settings.Ordered {
 		return storekit.Repair(c.Ledger, store.Replay, ranges, c.Last)
 	}
+	if r.Action == store.Redrive && rows != nil && countEventsIn(ranges) > ledger.FewDelayed {
+		return m.redriveIntoRows(ctx, s, c, rows, ranges)
+	}
 	// Passing c.Last stops Replay and Redrive at the end of the log.
 	return storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
+}
+
+// redriveIntoRows parks many dead letters at once, which a fetch would otherwise do. Parked events share fetches without
+// a due time, and with one, the group's counts could not tell them from retries that are still waiting.
+func (m *memory) redriveIntoRows(ctx context.Context, s *step, c *Change, rows waiting.Source, ranges []store.Range) (storekit.Repaired, error) {
+	repaired, err := storekit.Repair(c.Ledger, store.Replay, ranges, c.Last)
+	if err != nil {
+		return repaired, err
+	}
+	storage := m.newRowStorage(s.reader, c.Partition, rows)
+	reopened := storekit.LedgerRanges(repaired.Removed)
+	repaired.Waiting, err = waiting.Park(ctx, c.Ledger, storage, reopened, s.config.settings.KeyOrdered, s.now.UnixMicro())
+	return repaired, err
+}
+
+func countEventsIn(ranges []store.Range) (n int64) {
+	for _, r := range ranges {
+		n += r.To - r.From + 1
+	}
+	return n
 }
 
 // giveUpInFlight implements [store.GiveUpInFlight] by dead-lettering the unfinished events in the ranges. An event with

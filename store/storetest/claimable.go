@@ -24,6 +24,7 @@ func claimableCases() []testCase {
 		{name: "the backlog of keys below MaxPerKey is claimable", run: idleKeysAreClaimable(capped, 3, 5)},
 		{name: "the backlog of keys below their rate is claimable", run: idleKeysAreClaimable(rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1000, Per: time.Second}}, 20, 5)},
 		{name: "the backlog of keys that fall idle between fetches is claimable", run: piledUpKeysAreClaimable},
+		{name: "a large redrive is claimable, unless it waits for one key", run: redrivenAreClaimable},
 		{name: "the backlog of one busy key is not claimable", run: busyKeysAreNotClaimable(byKey, 1, 10)},
 		{name: "the backlog of several busy keys is not claimable", run: busyKeysAreNotClaimable(byKey, 6, 12)},
 		{name: "the backlog of keys at MaxPerKey is not claimable", run: busyKeysAreNotClaimable(capped, 3, 20)},

@@ -157,3 +157,17 @@ func replayKeepsItsPriority(s *subject) {
 	}
 	s.checkShares("g", 0, 30)
 }
+
+// An autoscaler must see a large redrive as work for more processes, unless it waits for one key.
+func redrivenAreClaimable(s *subject) {
+	s.createStream(1, "none")
+	s.createGroup("key", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendWithKeys(1)
+	for group, want := range map[string]int64{"none": repairedEvents - 10, "key": 0} {
+		redriveAtOnce(s, group, s.fetchEvents(group, repairedEvents))
+		s.fetchOnce(group, store.FetchRequest{Max: 10})
+		info := s.groupInfo(group)
+		equal(s, "claimable events of group "+group, info.Claimable, want)
+		equal(s, "events of group "+group+" that wait for a time", info.WaitingForTime, 0)
+	}
+}

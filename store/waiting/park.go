@@ -28,11 +28,25 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 	if l.Len() < ledger.DefaultMaxRuns/2 {
 		return w, nil
 	}
+	return parkOutsideFetch(ctx, l, s, firstParkable(l, anyRun), inOrder, now)
+}
+
+// Park parks the available events in the ranges, where they share each fetch with new events. The other parameters and
+// the results are as for [MakeRoom].
+func Park(ctx context.Context, l *ledger.Ledger, s Storage, ranges []ledger.Range, inOrder bool, now int64) (*Write, error) {
+	var runs []ledger.Run
+	for _, run := range parkableIn(l, ranges) {
+		runs = append(runs, run)
+	}
+	return parkOutsideFetch(ctx, l, s, runs, inOrder, now)
+}
+
+func parkOutsideFetch(ctx context.Context, l *ledger.Ledger, s Storage, runs []ledger.Run, inOrder bool, now int64) (*Write, error) {
 	f := newFetch(l, s, now)
 	if !f.hasRows() { // otherwise keep the existing rows' order until a fetch re-sorts them all
 		f.setOrderPerKey(inOrder)
 	}
-	if _, err := f.parkRuns(ctx, firstParkable(l, anyRun), nil); err != nil {
+	if _, err := f.parkRuns(ctx, runs, nil); err != nil {
 		return nil, err
 	}
 	return f.commit(ctx)

@@ -9,6 +9,7 @@ DECLARE
     page_size CONSTANT integer := 1000;
     progress  {cursors} := {lock_for_repair}(of_group, in_partition);
     now       CONSTANT bigint := {store_time}(test_time);
+    long_ago  CONSTANT bigint := 1;
     page      bigint[];
     selected  bigint[];
     reopened  {queued}[];
@@ -28,10 +29,14 @@ BEGIN
         PERFORM {delete_dead_letters}(of_group, in_partition, selected);
         DELETE FROM {in_flight} lease WHERE lease.sequence = ANY (selected) AND lease.group_id = of_group AND lease.partition = in_partition;
         reopened := {queued_from_log}(of_stream, progress, selected);
-        IF action = 'redrive' THEN -- without a due time, they would all come before new events
-            reopened := ARRAY(SELECT {queued_row}(progress, event.sequence, event.lane, due => now) FROM unnest(reopened) event);
+        IF action = 'redrive' THEN
+            -- Without a due time, the events would all come before new ones. They are queued as if that had happened long
+            -- ago, so that a trial redrive doesn't wait for every retry that is already due.
+            reopened := ARRAY(SELECT {queued_row}(progress, event.sequence, event.lane, due => long_ago) FROM unnest(reopened) event);
+            progress := {change_queued}(progress, long_ago, removed => selected, added => reopened);
+        ELSE
+            progress := {change_queued}(progress, now, removed => selected, added => reopened);
         END IF;
-        progress := {change_queued}(progress, now, removed => selected, added => reopened);
         changed := cardinality(selected);
     ELSE
         repaired := {repair_queued}(progress, now, action, selected);
