@@ -84,8 +84,8 @@ func listCursors(info *GroupInfo) []int64 {
 // last of them has brought back skipped events. It does nothing if that progress is already recorded. If it fails, the
 // next call of EnsureGroup tries again, and until then more events count as possibly handled.
 func (g *Group) completeFilterChange(ctx context.Context, info *GroupInfo) {
-	filters := info.History.Filters
-	isIncomplete := func(c store.FilterChange) bool { return len(c.Cursor) > 0 && len(c.Reached) == 0 }
+	filters := changes.ListFilters(&info.History)
+	isIncomplete := func(c changes.FilterChange) bool { return c.IsRecorded() && len(c.Reached) == 0 }
 	if !g.stream.client.store.keepsHistory() || !slices.ContainsFunc(filters, isIncomplete) {
 		return
 	}
@@ -133,10 +133,24 @@ func (g *Group) noteRedriven(ctx context.Context, ranges map[int][]store.Range) 
 	return g.changeHistory(ctx, store.HistoryChange{Redriven: excluded})
 }
 
+// listPassed returns the events that a seek skips before the group has reached them. That matters only while the filter
+// has lost something, and the result is nil at other times.
+func listPassed(info *GroupInfo, after []int64) (passed map[int]store.Span) {
+	if !skipped.HasLoss(parseFilterChanges(info)) {
+		return nil
+	}
+	for partition, cursor := range listCursors(info) {
+		if partition < len(after) && cursor < after[partition] {
+			passed = changes.WidenSpans(passed, map[int]store.Span{partition: {First: cursor + 1, Last: after[partition]}})
+		}
+	}
+	return passed
+}
+
 // parseFilterChanges returns nil if this release cannot parse one of the group's filters.
 func parseFilterChanges(info *GroupInfo) []skipped.Change {
 	var parsed []skipped.Change
-	for _, change := range info.History.Filters {
+	for _, change := range changes.ListFilters(&info.History) {
 		filter := decodeFilter(change.Filter)
 		if filter == nil {
 			return nil

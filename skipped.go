@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -32,6 +33,8 @@ type SkippedPeriod struct {
 	Unrecorded []string `json:"unrecorded,omitempty"`
 	// IsTrimmed is true if retention has removed a part of the period.
 	IsTrimmed bool `json:"trimmed,omitempty"`
+	// PrecedesGap is true if the history lacks a later change of the filter, so that there may be a more recent period.
+	PrecedesGap bool `json:"precedes_gap,omitempty"`
 
 	groupID string
 	end     int // the number of the filter change that ended the period
@@ -55,7 +58,7 @@ func (g *Group) listSkippedPeriods(ctx context.Context) ([]SkippedPeriod, error)
 	}
 	var described []SkippedPeriod
 	for i := range periods {
-		period, err := g.describePeriod(ctx, &info, &periods[i])
+		period, err := g.describePeriod(ctx, &info, &periods[i], math.MaxInt64)
 		if err != nil {
 			return append(described, period), err
 		}
@@ -105,7 +108,7 @@ func (g *Group) replayPeriod(ctx context.Context, described *SkippedPeriod) (int
 	if err != nil {
 		return n, err
 	}
-	filters := info.History.Filters
+	filters := changes.ListFilters(&info.History)
 	err = g.changeHistory(ctx, store.HistoryChange{Cleared: described.end, LastFilter: filters[len(filters)-1].Number})
 	return n, markAmbiguous(err, n > 0)
 }
@@ -119,9 +122,12 @@ func (g *Group) readPeriods(ctx context.Context) (GroupInfo, []skipped.Period, e
 	return info, periods, err
 }
 
-// describePeriod counts a period's events. If it fails, it returns the counts so far.
-func (g *Group) describePeriod(ctx context.Context, info *GroupInfo, period *skipped.Period) (SkippedPeriod, error) {
-	described := SkippedPeriod{Began: period.Began(), Ended: period.End().Time, groupID: info.ID, end: period.End().Number}
+// describePeriod counts a period's events, until it has found enough that were certainly skipped. If it fails, it
+// returns the counts so far.
+func (g *Group) describePeriod(ctx context.Context, info *GroupInfo, period *skipped.Period, enough int64) (SkippedPeriod, error) {
+	described := SkippedPeriod{
+		Began: period.Began(), Ended: period.End().Time, PrecedesGap: period.PrecedesGap(), groupID: info.ID, end: period.End().Number,
+	}
 	isReplayedByHand := false
 	for event, err := range g.readPeriod(ctx, info, period) {
 		if err != nil {
@@ -139,6 +145,9 @@ func (g *Group) describePeriod(ctx context.Context, info *GroupInfo, period *ski
 		}
 		if verdict == skipped.Uncertain {
 			described.MayRepeat++
+		}
+		if described.Events-described.MayRepeat >= enough {
+			break
 		}
 	}
 	if isReplayedByHand {
@@ -193,7 +202,8 @@ func (g *Group) warnOfSkipped(ctx context.Context, number int) {
 	if err != nil || len(periods) == 0 || periods[0].End().Number != number {
 		return
 	}
-	period, err := g.describePeriod(limited, &info, &periods[0])
+	const enough = 1000
+	period, err := g.describePeriod(limited, &info, &periods[0], enough)
 	certain := period.Events - period.MayRepeat
 	message := "the filter selects events again that the group may have skipped; check them with the command"
 	switch {

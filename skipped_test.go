@@ -152,6 +152,34 @@ func TestSeekMovesPeriods(t *testing.T) {
 	})
 }
 
+func TestPeriodLeavesOutWhatSeekHasSkipped(t *testing.T) {
+	simulateDeploys(t, func(d *deploys) {
+		d.deploy("a b", "")
+		d.deploy("a", "b1")
+		d.must(d.group.Stream().Append(d.t.Context(), rheo.Event{ID: "b2", Type: "b"}))
+		d.must(nil, d.group.Seek(d.t.Context(), rheo.End))
+		d.publish("b3")
+		d.deploy("a b", "")
+		d.expectReplay(&d.listPeriods(1)[0], "b1 b3")
+	})
+}
+
+func TestLongFilterHasRoomForRollbacks(t *testing.T) {
+	simulateDeploys(t, func(d *deploys) {
+		var others strings.Builder
+		for i := range 200 {
+			fmt.Fprintf(&others, " shop.order.something.happened.%d", i)
+		}
+		for _, id := range []string{"b1", "b2"} {
+			d.deploy("b"+others.String(), "")
+			d.deploy(others.String(), id)
+		}
+		d.deploy("b"+others.String(), "")
+		d.expectWarning(true)
+		d.expectReplay(&d.listPeriods(2)[1], "b1")
+	})
+}
+
 func TestPeriodCountsOtherReplaysAsRepeats(t *testing.T) {
 	simulateDeploys(t, func(d *deploys) {
 		d.deploy("a b", "")
@@ -198,8 +226,8 @@ func TestFullHistoryKeepsLatestPeriodAndLostTypes(t *testing.T) {
 		}
 		d.deploy("a c", "")
 		info, err := d.group.Info(d.t.Context())
-		if err != nil || len(rheo.JSON(info.History.Filters)) > 9000 {
-			t.Errorf("the history has %d bytes, %v", len(rheo.JSON(info.History.Filters)), err)
+		if err != nil || len(info.History.Filters) > 9000 {
+			t.Errorf("the history has %d bytes, %v", len(info.History.Filters), err)
 		}
 		periods, err := d.group.SkippedPeriods(d.t.Context())
 		d.must(periods, err)

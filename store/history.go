@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 )
 
@@ -25,30 +26,11 @@ type History struct {
 	// of the last discard.
 	Discarded   map[int]Span `json:"discarded,omitempty"`
 	DiscardedAt time.Time    `json:"discarded_at,omitzero"`
-	// Filters lists the filters that the group has had, oldest first. It shows in which periods the filter had lost
-	// events; see rheo.Group.SkippedPeriods. When the list is full, its oldest entries are merged.
-	Filters []FilterChange `json:"filters,omitempty"`
-}
-
-// FilterChange records that a group got a filter. Its positions have a sequence number for each partition. They are
-// missing if an earlier release made the change, or if the history had no room for them.
-type FilterChange struct {
-	// Number counts the changes. It is 0 for the filter with which the group was created, which needs no positions.
-	Number int       `json:"number"`
-	Time   time.Time `json:"time,omitzero"`
-	// Filter is the new filter as JSON.
-	Filter string `json:"filter"`
-	// Frontier is a position up to which the group had finished all events that it lost with this change.
-	Frontier []int64 `json:"frontier,omitempty"`
-	// Cursor is how far the group had read just before the change, and Reached is how far it had read afterwards.
-	Cursor  []int64 `json:"cursor,omitempty"`
-	Reached []int64 `json:"reached,omitempty"`
-	// Reopened covers earlier events that this filter may have skipped after a redrive or a seek. Replayed covers the
-	// events that were replayed while the group had this filter.
-	Reopened map[int]Span `json:"reopened,omitempty"`
-	Replayed map[int]Span `json:"replayed,omitempty"`
-	// ClearedWith has the numbers of the filters with which the period that this change ended has been replayed.
-	ClearedWith []int `json:"cleared_with,omitempty"`
+	// Filters lists the filters that the group has had, in a format that may change; see rheo.Group.SkippedPeriods.
+	Filters json.RawMessage `json:"filters,omitempty"`
+	// LacksFilters is true if Filters lacks some of the group's past, because the list was full, the group was copied,
+	// or an earlier release set the filter. It is not stored.
+	LacksFilters bool `json:"lacks_filters,omitempty"`
 }
 
 // Span is the range of sequence numbers from First to Last, inclusive.
@@ -71,6 +53,8 @@ type HistoryChange struct {
 	RestartedAfter []int64 `json:",omitzero"`
 	// Redriven covers dead letters that the filter excludes. It widens Reopened in the last of [History].Filters.
 	Redriven map[int]Span `json:",omitzero"`
+	// Passed covers the events that a seek has skipped before the group reached them.
+	Passed map[int]Span `json:",omitzero"`
 	// LastFilter is the number of the last entry in Filters that the caller has seen. Reached completes the entries up to
 	// that one. Cleared is the number of an entry whose period has been replayed with that filter.
 	LastFilter int     `json:",omitzero"`

@@ -3,7 +3,7 @@ package changes
 import "context"
 
 // Progress is where a group was just before a call that may change its filter. The fields have the same meaning as in
-// store.FilterChange.
+// [FilterChange].
 type Progress struct {
 	Frontier []int64
 	Cursor   []int64

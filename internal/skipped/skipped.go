@@ -17,17 +17,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/store"
 )
 
 // Change is an entry of the history, together with its parsed filter.
 type Change struct {
-	store.FilterChange
+	changes.FilterChange
 	Where []store.Predicate
 }
-
-func (c *Change) isRecorded() bool { return len(c.Cursor) > 0 }
 
 // reached returns the last event that the group can have fetched with the previous filter.
 func (c *Change) reached(partition int) int64 {
@@ -35,6 +34,11 @@ func (c *Change) reached(partition int) int64 {
 		return math.MaxInt64
 	}
 	return c.Reached[partition]
+}
+
+// hasPassed reports whether a seek skipped the event, before the filter could.
+func (c *Change) hasPassed(e *match.Event) bool {
+	return slices.ContainsFunc(c.Passed, func(spans map[int]store.Span) bool { return isInSpans(e, spans) })
 }
 
 // Verdict is what the history knows about one event.
@@ -58,12 +62,12 @@ type Period struct {
 }
 
 // List returns the periods that may have events to replay, latest first.
-func List(changes []Change) []Period {
+func List(list []Change) []Period {
 	var periods []Period
-	named := listNamedTypes(changes)
+	named := listNamedTypes(list)
 	other := chooseOtherType(named)
-	for end := len(changes) - 1; end >= 2; end-- {
-		p := Period{changes: changes, begin: end, end: end}
+	for end := len(list) - 1; end >= 2; end-- {
+		p := Period{changes: list, begin: end, end: end}
 		for _, name := range slices.Concat(named, []string{other}) {
 			begin := p.findLossOfType(name)
 			if begin < end {
@@ -82,15 +86,20 @@ func List(changes []Change) []Period {
 }
 
 // HasLoss reports whether the latest filter may exclude events that an earlier one selected.
-func HasLoss(changes []Change) bool {
-	return slices.ContainsFunc(changes, func(c Change) bool { return !match.Covers(changes[len(changes)-1].Where, c.Where) })
+func HasLoss(list []Change) bool {
+	return slices.ContainsFunc(list, func(c Change) bool { return !match.Covers(list[len(list)-1].Where, c.Where) })
 }
 
 // End returns the change that ended the period.
-func (p *Period) End() *store.FilterChange { return &p.changes[p.end].FilterChange }
+func (p *Period) End() *changes.FilterChange { return &p.changes[p.end].FilterChange }
 
 // Began returns the time of the change that began the period, or zero if it is unknown.
 func (p *Period) Began() time.Time { return p.changes[p.begin].Time }
+
+// PrecedesGap reports whether the history lacks a later change, which may have ended another period.
+func (p *Period) PrecedesGap() bool {
+	return slices.ContainsFunc(p.changes[p.end+1:], func(c Change) bool { return !c.IsRecorded() })
+}
 
 // Bounds returns the part of a partition that contains the period's events. It is empty if First is after Last.
 func (p *Period) Bounds(partition int) store.Span {
@@ -146,11 +155,14 @@ func (p *Period) Judge(e *match.Event) Verdict {
 	if !isReopened && e.Sequence <= p.frontierAt(begin, e.Partition) {
 		return Outside
 	}
-	if !during[0].isRecorded() || !end.isRecorded() {
+	if slices.ContainsFunc(during, func(c Change) bool { return c.hasPassed(e) }) {
+		return Outside
+	}
+	if !during[0].IsRecorded() || !end.IsRecorded() {
 		return Unrecorded
 	}
 	isNearChange := e.Sequence <= during[0].reached(e.Partition) || !isUpTo(e, end.Cursor)
-	hasGap := slices.ContainsFunc(during, func(c Change) bool { return !c.isRecorded() })
+	hasGap := slices.ContainsFunc(during, func(c Change) bool { return !c.IsRecorded() })
 	if isNearChange || isReopened || hasGap || p.MayBeReplayed(e) {
 		return Uncertain
 	}

@@ -2,7 +2,6 @@ package settings
 
 import (
 	"encoding/json"
-	"maps"
 	"reflect"
 	"slices"
 
@@ -15,10 +14,10 @@ import (
 // mistake. A change is appended in the same atomic step that stores the filter, so the list has the true order even if
 // processes start together.
 
-// listFilters returns a copy of the group's filters. If an earlier release has changed the filter since the last entry,
+// listFilters returns the group's filters. If an earlier release has changed the filter since the last entry,
 // it adds an entry without positions. The result is empty if the group has no entries yet.
-func (g Group) listFilters() []store.FilterChange {
-	filters := cloneFilters(g.History.Filters)
+func (g Group) listFilters() []changes.FilterChange {
+	filters := changes.ListFilters(&g.History)
 	if len(filters) == 0 {
 		return nil
 	}
@@ -31,8 +30,8 @@ func (g Group) listFilters() []store.FilterChange {
 	return filters
 }
 
-func (g Group) describeUnrecordedFilter(number int) store.FilterChange {
-	entry := store.FilterChange{Number: number, Filter: encodeFilter(&g.Filter)}
+func (g Group) describeUnrecordedFilter(number int) changes.FilterChange {
+	entry := changes.FilterChange{Number: number, Filter: encodeFilter(&g.Filter)}
 	if g.hasLastChanged("Filter") {
 		entry.Time = g.LastChange.Time
 	}
@@ -40,7 +39,7 @@ func (g Group) describeUnrecordedFilter(number int) store.FilterChange {
 }
 
 // filtersAfter returns the group's filters once it has the filter next. change may be nil.
-func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, progress changes.Progress) []store.FilterChange {
+func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, progress changes.Progress) []changes.FilterChange {
 	filters := g.listFilters()
 	if reflect.DeepEqual(*next, g.Filter) {
 		return fitFilters(filters)
@@ -48,7 +47,7 @@ func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, progre
 	if len(filters) == 0 {
 		filters = append(filters, g.describeUnrecordedFilter(1))
 	}
-	entry := store.FilterChange{
+	entry := changes.FilterChange{
 		Number: filters[len(filters)-1].Number + 1, Filter: encodeFilter(next),
 		Frontier: slices.Clone(progress.Frontier), Cursor: slices.Clone(progress.Cursor),
 	}
@@ -64,7 +63,7 @@ func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, progre
 }
 
 // editFilters returns the group's filters after a change of its history.
-func (g Group) editFilters(change *store.HistoryChange) []store.FilterChange {
+func (g Group) editFilters(change *store.HistoryChange) []changes.FilterChange {
 	filters := g.listFilters()
 	if len(filters) == 0 {
 		return nil
@@ -74,9 +73,15 @@ func (g Group) editFilters(change *store.HistoryChange) []store.FilterChange {
 	if len(filters) > 1 { // otherwise no period has ended
 		last.Replayed = changes.WidenSpans(last.Replayed, change.Replayed)
 	}
+	for partition, after := range change.RestartedAfter {
+		moveBack(filters, partition, after)
+	}
+	if len(change.Passed) > 0 {
+		last.Passed = append(last.Passed, change.Passed)
+	}
 	for i := range filters {
 		entry := &filters[i]
-		if len(change.Reached) > 0 && entry.Number <= change.LastFilter && len(entry.Cursor) > 0 && len(entry.Reached) == 0 {
+		if len(change.Reached) > 0 && entry.Number <= change.LastFilter && entry.IsRecorded() && len(entry.Reached) == 0 {
 			entry.Reached = slices.Clone(change.Reached)
 		}
 		// If the filter has changed during the replay, the new one may have skipped some of the events again.
@@ -84,15 +89,12 @@ func (g Group) editFilters(change *store.HistoryChange) []store.FilterChange {
 			entry.ClearedWith = slices.Compact(append(entry.ClearedWith, last.Number))
 		}
 	}
-	for partition, after := range change.RestartedAfter {
-		moveBack(filters, partition, after)
-	}
 	return fitFilters(filters)
 }
 
 // moveBack adapts the entries to a seek. All later events will meet the latest filter, as if every change had been made
 // at the target of the seek. Those that the group had reached count as reopened, because it may have handled them.
-func moveBack(filters []store.FilterChange, partition int, after int64) {
+func moveBack(filters []changes.FilterChange, partition int, after int64) {
 	reopened := store.Span{First: after + 1}
 	for i := range filters {
 		entry := &filters[i]
@@ -103,6 +105,9 @@ func moveBack(filters []store.FilterChange, partition int, after int64) {
 			}
 		}
 		cutSpan(entry.Replayed, partition, after)
+		for _, spans := range entry.Passed {
+			cutSpan(spans, partition, after)
+		}
 	}
 	if reopened.First <= reopened.Last {
 		last := &filters[len(filters)-1]
@@ -112,22 +117,27 @@ func moveBack(filters []store.FilterChange, partition int, after int64) {
 
 // fitFilters limits the size of the list, because some stores read the whole document on every fetch. It merges the
 // oldest entries into one that has all their types, so that a returning type can still be told from a new one.
-func fitFilters(filters []store.FilterChange) []store.FilterChange {
+func fitFilters(filters []changes.FilterChange) []changes.FilterChange {
 	const (
 		baseBytes         = 8192
 		bytesPerPartition = 128 // enough for the positions of four changes
+		copiesOfFilter    = 8   // so that a long filter leaves room for a few changes
+		maxFilterBytes    = 56 << 10
 	)
 	partitions := 0
+	longest := 0
 	for i := range filters {
 		partitions = max(partitions, len(filters[i].Cursor))
+		longest = max(longest, len(filters[i].Filter))
 	}
-	for len(rheo.JSON(filters)) > baseBytes+partitions*bytesPerPartition {
+	maxBytes := baseBytes + partitions*bytesPerPartition + min(copiesOfFilter*longest, maxFilterBytes)
+	for len(encodeFilters(filters)) > maxBytes {
 		if len(filters) <= 2 {
 			return nil
 		}
-		merged := store.FilterChange{Number: filters[1].Number, Filter: uniteFilters(filters[0].Filter, filters[1].Filter)}
-		oldest := store.FilterChange{Number: filters[2].Number, Time: filters[2].Time, Filter: filters[2].Filter}
-		filters = slices.Concat([]store.FilterChange{merged, oldest}, filters[3:])
+		merged := changes.FilterChange{Number: filters[1].Number, Filter: uniteFilters(filters[0].Filter, filters[1].Filter)}
+		oldest := changes.FilterChange{Number: filters[2].Number, Time: filters[2].Time, Filter: filters[2].Filter}
+		filters = slices.Concat([]changes.FilterChange{merged, oldest}, filters[3:])
 	}
 	return filters
 }
@@ -160,16 +170,9 @@ func isFilter(encoded string, filter *rheo.Filter) bool {
 	return isSameFilter(&decoded, filter)
 }
 
-func cloneFilters(filters []store.FilterChange) []store.FilterChange {
-	filters = slices.Clone(filters)
-	for i := range filters {
-		entry := &filters[i]
-		entry.Frontier = slices.Clone(entry.Frontier)
-		entry.Cursor = slices.Clone(entry.Cursor)
-		entry.Reached = slices.Clone(entry.Reached)
-		entry.Reopened = maps.Clone(entry.Reopened)
-		entry.Replayed = maps.Clone(entry.Replayed)
-		entry.ClearedWith = slices.Clone(entry.ClearedWith)
+func encodeFilters(filters []changes.FilterChange) json.RawMessage {
+	if len(filters) == 0 {
+		return nil
 	}
-	return filters
+	return rheo.JSON(filters)
 }

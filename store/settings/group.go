@@ -128,7 +128,7 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 		return g.encode()
 	}
 	change := describeChange(trace, g.GroupConfig, config)
-	g.History.Filters = g.filtersAfter(&config.Filter, change, changes.FindProgress(ctx))
+	g.History.Filters = encodeFilters(g.filtersAfter(&config.Filter, change, changes.FindProgress(ctx)))
 	g.unnarrowed = g.unnarrowedAfter(&config)
 	g.FilterOrigin = g.originAfter(&config, wanted, change)
 	g.LastChange = change
@@ -157,7 +157,9 @@ func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	info.LastChange = cloneChange(g.LastChange)
 	info.FilterSetBy = g.filterRole()
 	info.History = cloneHistory(g.History)
-	info.History.Filters = g.listFilters()
+	filters := g.listFilters()
+	info.History.Filters = encodeFilters(filters)
+	info.History.LacksFilters = len(filters) == 0 || changes.HasGaps(filters)
 	info.HasLimits = g.hasLimits(now)
 	if g.Announced.WaitsUntil > now.UnixMicro() {
 		info.ThrottledUntil = time.UnixMicro(g.Announced.WaitsUntil).UTC()

@@ -30,7 +30,7 @@ func newHistory(ctx context.Context, filter *rheo.Filter) store.History {
 	}
 	history := store.History{IsComplete: isKnown, Start: start}
 	if isKnown {
-		history.Filters = fitFilters([]store.FilterChange{{Filter: encodeFilter(filter)}})
+		history.Filters = encodeFilters(fitFilters([]changes.FilterChange{{Filter: encodeFilter(filter)}}))
 	}
 	return history
 }
@@ -62,7 +62,10 @@ func ChangeHistory(change store.HistoryChange) GroupEdit {
 			cutSpan(h.Discarded, partition, after)
 		}
 		setSkips(&h, skips)
-		h.Filters = g.editFilters(&change)
+		filters := g.editFilters(&change)
+		if !reflect.DeepEqual(filters, changes.ListFilters(&h)) { // the database may have reformatted the JSON
+			h.Filters = encodeFilters(filters)
+		}
 		if reflect.DeepEqual(h, g.History) {
 			return g, nil
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store"
 )
 
 // This file implements "rheo replay --skipped", and the part of "rheo group info" that points to it.
@@ -47,7 +46,7 @@ func (a *app) replaySkipped(ctx context.Context, group *rheo.Group, confirmed bo
 	if at >= 0 {
 		result.Period = &periods[at]
 		result.OtherPeriods = slices.Concat(periods[:at], periods[at+1:])
-		isLatest := at == 0 && !hasGapAfter(info.History.Filters, result.Period.Ended)
+		isLatest := at == 0 && !result.Period.PrecedesGap
 		if err := a.confirmPeriod(ctx, result.Period, isLatest, confirmed); err != nil {
 			return err
 		}
@@ -81,7 +80,7 @@ func (a *app) notePeriods(info *rheo.GroupInfo, periods []rheo.SkippedPeriod, ch
 		}
 	}
 	hasUnrecorded := slices.ContainsFunc(periods, func(p rheo.SkippedPeriod) bool { return len(p.Unrecorded) > 0 })
-	if !hasUnrecorded && (len(info.History.Filters) == 0 || slices.ContainsFunc(info.History.Filters, isUnrecorded)) {
+	if !hasUnrecorded && info.History.LacksFilters {
 		a.printNote("The history lacks some of the filter's past, because it was full, the group was copied, or an older version of " +
 			"Rheo set the filter. For what the group skipped then, use --type and --since instead.")
 	}
@@ -99,16 +98,6 @@ func (a *app) confirmPeriod(ctx context.Context, p *rheo.SkippedPeriod, isLatest
 		return a.confirm(ctx, "this may repeat up to "+countOf(p.MayRepeat, "event"))
 	}
 	return nil
-}
-
-func isUnrecorded(change store.FilterChange) bool {
-	return change.Number > 0 && len(change.Cursor) == 0
-}
-
-// hasGapAfter reports whether the history lacks a change of the filter that followed the one at the given time.
-func hasGapAfter(filters []store.FilterChange, at time.Time) bool {
-	index := slices.IndexFunc(filters, func(c store.FilterChange) bool { return c.Time.Equal(at) && len(c.Cursor) > 0 })
-	return slices.ContainsFunc(filters[index+1:], isUnrecorded)
 }
 
 func describePeriod(p *rheo.SkippedPeriod) string {
@@ -160,7 +149,7 @@ func describeTypes(types []string) string {
 // readSkipped returns the periods that have events to replay. It gives up after a few seconds, because the rest of
 // "rheo group info" matters more in an incident. In that case the last period is incomplete.
 func readSkipped(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo) (periods []rheo.SkippedPeriod, isComplete bool) {
-	if len(info.History.Filters) < 3 { // a period needs a loss and a return
+	if len(info.History.Skipped) == 0 { // the filter has never gained anything
 		return nil, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
