@@ -5,17 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path"
-	"reflect"
-	"runtime"
 	"runtime/debug"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
-	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -24,8 +19,8 @@ import (
 // failure into RetryAfter, or into Reject if no attempt is left.
 //
 // OnLastFailure runs before that Reject is stored, while this process has the lease, so a crash repeats the call
-// instead of losing it. In return, the policy must call the function only if its Reject will stand. Each case in which
-// the consumer ignores a Reject therefore has a counterpart in policyCall (TestTypePolicyPromises).
+// instead of losing it. In return, the policy must call the function only if its Reject will stand. It therefore asks
+// consumer.IsExcused first (TestTypePolicyPromises).
 
 // Policy gives one event type its own attempts, timeout and retry delay, so that different kinds of job can share a
 // group. Attach it to a handler with [TypeHandler.With]. A field that you leave unset keeps the behaviour of the group
@@ -103,7 +98,7 @@ func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 		return c.giveUp(ctx, errors.New(c.delivery.LastError))
 	}
 	err := c.catchPanic(ctx, "handler", func() error { return c.callWithTimeout(ctx, handler) })
-	if !IsFailure(err) || c.isExcused(ctx, err) {
+	if !IsFailure(err) || consumer.IsExcused(ctx, err, c.delivery.held, c.settings.isStopping()) {
 		return err
 	}
 	var asked *consumer.OutcomeError
@@ -111,8 +106,6 @@ func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 	isRejected := hasAsked && asked.Kind == store.Reject
 	isRefused := errors.As(err, new(*refusalError))
 	switch {
-	case errors.Is(err, dbpool.ErrNotBegun) && !isRejected: // this failure uses up no attempt
-		return err
 	case c.settings.isStrict.Load(): // the group never gives up
 	case c.OnLastFailure != nil && (isRejected || c.isLastOfGroup()):
 		return c.giveUp(ctx, err)
@@ -123,22 +116,6 @@ func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 		return err
 	}
 	return RetryAfter(c.RetryDelay(c.attempt, err), err)
-}
-
-// isExcused reports whether the consumer will ignore the failure, or release the event without counting the attempt.
-func (c *policyCall) isExcused(ctx context.Context, err error) bool {
-	cause := context.Cause(ctx)
-	if errors.Is(cause, ErrClosed) || errors.Is(cause, ErrStaleLease) {
-		return true
-	}
-	l := c.delivery.held
-	if errors.Is(err, ErrStaleLease) && l != nil && l.HasBegunTx() { // AckTx can find out before the context is cancelled
-		return true
-	}
-	if errors.Is(err, context.Canceled) && c.settings.isStopping() {
-		return true
-	}
-	return l != nil && (l.IsDecided() || l.IsRepeated() || l.GivenUpError() != nil)
 }
 
 // groupAttempts returns the group's MaxAttempts, which is not positive if there is no limit or no group.
@@ -159,7 +136,7 @@ func (c *policyCall) isLastOfGroup() bool {
 // or without a handler for the type, may have used up the attempts.
 func (c *policyCall) hasMissedLastFailure() bool {
 	isOverLimit := c.MaxAttempts > 0 && c.attempt > c.MaxAttempts
-	return isOverLimit && !c.settings.isStrict.Load() && hasNeverReturned(c.delivery.LastError)
+	return isOverLimit && !c.settings.isStrict.Load() && consumer.NeverReturned(c.delivery.LastError)
 }
 
 // giveUp calls OnLastFailure and returns the rejection, unless the event turns out not to have failed for good.
@@ -319,8 +296,7 @@ func (c *policyCall) catchPanic(ctx context.Context, name string, call func() er
 		if v := recover(); v != nil {
 			message := fmt.Sprintf("%s panicked: %v", name, v)
 			c.log(ctx, slog.LevelError, message, slog.String("stack", string(debug.Stack())))
-			message = strings.ToValidUTF8(message[:min(len(message), store.MaxReasonBytes/2)], "") // leaves room for the stack
-			err = caughtPanicError(message + describeUserFrames())
+			err = caughtPanicError(consumer.PanicReason(message))
 		}
 	}()
 	return call()
@@ -349,46 +325,4 @@ func (o caughtPanicObserver) End(ctx context.Context, operation observe.Operatio
 		result.Reason = "panic"
 	}
 	o.Observer.End(ctx, operation, result)
-}
-
-// describeUserFrames returns the innermost frames outside Rheo and the standard library, each on a new line.
-func describeUserFrames() string {
-	const (
-		maxLines  = 5
-		maxFrames = 64
-	)
-	callers := make([]uintptr, maxFrames)
-	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
-	ofCallers, more := frames.Next()
-	libraryDir := path.Dir(path.Dir(ofCallers.File)) + "/"
-	module := reflect.TypeFor[Policy]().PkgPath()
-	var stack strings.Builder
-	for lines := 0; more && lines < maxLines; {
-		var f runtime.Frame
-		f, more = frames.Next()
-		isRheo := hasAnyPrefix(f.Function, module+".", module+"/internal/consumer.", module+"/internal/dbpool.", module+"/store/")
-		isLibrary := strings.HasPrefix(f.Function, "runtime.") || strings.HasPrefix(f.File, libraryDir)
-		if !isRheo && !isLibrary {
-			fmt.Fprintf(&stack, "\n%s %s:%d", path.Base(f.Function), path.Base(f.File), f.Line)
-			lines++
-		}
-	}
-	return stack.String()
-}
-
-// hasNeverReturned recognizes the reasons that the consumer stores for a handler that never returned. Only their text
-// reaches the next delivery (TestTypePolicyWithHandlerThatNeverReturns).
-func hasNeverReturned(reason string) bool {
-	duration, hasTimedOut := strings.CutPrefix(reason, "the handler has worked longer than its HandlerTimeout of ")
-	hasError := strings.Contains(duration, ":")
-	return hasTimedOut && !hasError || strings.HasPrefix(reason, "handler panicked: runtime.Goexit")
-}
-
-func hasAnyPrefix(s string, prefixes ...string) bool {
-	for _, prefix := range prefixes {
-		if strings.HasPrefix(s, prefix) {
-			return true
-		}
-	}
-	return false
 }

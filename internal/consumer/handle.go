@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -98,11 +100,9 @@ func (r *Consumer) chooseDecision(ctx context.Context, err error, l *lease.Lease
 	if errors.Is(cause, errInterrupted) {
 		return r.decideInterrupted(l, 0)
 	}
-	// A program that is shutting down may have cancelled something that the handler uses.
-	isProgramStopping := r.isStopping() && errors.Is(err, context.Canceled)
 	// Giving up one event of a batch cancels the context for all of them.
 	isOtherEventGivenUp := errors.Is(cause, store.ErrGivenUp) && l.GivenUpError() == nil
-	if isProgramStopping || isOtherEventGivenUp {
+	if isCausedByShutdown(err, r.isStopping()) || isOtherEventGivenUp {
 		return lease.Decision{Outcome: store.Release}
 	}
 	hasTimedOut := d.Outcome == store.Retry && errors.Is(cause, r.timeout)
@@ -110,6 +110,30 @@ func (r *Consumer) chooseDecision(ctx context.Context, err error, l *lease.Lease
 		d.Reason = StoredReason(cause.Error() + ": " + d.Reason)
 	}
 	return d
+}
+
+// isCausedByShutdown reports whether a program that is shutting down may have cancelled something that the handler uses.
+func isCausedByShutdown(err error, isStopping bool) bool {
+	return isStopping && errors.Is(err, context.Canceled)
+}
+
+// IsExcused reports whether a handler's failure will be ignored, or settled without counting the attempt. It lets
+// middleware predict what chooseDecision and the lease will do. l is nil if a test has constructed the delivery.
+func IsExcused(ctx context.Context, err error, l *lease.Lease, isStopping bool) bool {
+	cause := context.Cause(ctx)
+	if errors.Is(cause, errkind.ErrClosed) || errors.Is(cause, errkind.ErrStaleLease) || isCausedByShutdown(err, isStopping) {
+		return true
+	}
+	var asked *OutcomeError
+	isRejected := errors.As(err, &asked) && asked.Kind == store.Reject
+	if errors.Is(err, dbpool.ErrNotBegun) && !isRejected {
+		return true
+	}
+	if l == nil {
+		return false
+	}
+	isLostInTx := errors.Is(err, errkind.ErrStaleLease) && l.HasBegunTx() // AckTx can find out before the context is cancelled
+	return isLostInTx || l.IsDecided() || l.IsRepeated() || l.GivenUpError() != nil
 }
 
 // observeHandler runs call between the observer's Start and End. Call must set the outcome of each event whose lease it

@@ -2,8 +2,8 @@ package consumer
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/activity"
@@ -147,8 +147,16 @@ func (r *Consumer) retryHanging(ctx context.Context, leases []*lease.Lease) {
 // handlerTimeoutError cancels a handler's context when HandlerTimeout expires.
 type handlerTimeoutError struct{ after time.Duration }
 
-func (e *handlerTimeoutError) Error() string {
-	return fmt.Sprintf("the handler has worked longer than its HandlerTimeout of %v", e.after)
-}
+const handlerTimeoutPrefix = "the handler has worked longer than its HandlerTimeout of "
+
+func (e *handlerTimeoutError) Error() string { return handlerTimeoutPrefix + e.after.String() }
 
 func (e *handlerTimeoutError) Unwrap() error { return context.DeadlineExceeded }
+
+// NeverReturned reports whether a stored reason belongs to a handler that hung or called runtime.Goexit. It has to
+// recognize the text, because nothing else reaches the next delivery (TestTypePolicyWithHandlerThatNeverReturns).
+func NeverReturned(reason string) bool {
+	duration, hasTimedOut := strings.CutPrefix(reason, handlerTimeoutPrefix)
+	hasError := strings.Contains(duration, ":") // chooseDecision appends the error of a handler that has returned
+	return hasTimedOut && !hasError || strings.HasPrefix(reason, errExited.Error())
+}
