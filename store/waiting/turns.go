@@ -27,9 +27,9 @@ const unlimitedRoom = math.MaxInt64
 func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []dueLane, slots int64, err error) {
 	slots = int64(claim.Max) - f.ledger.NewShare(&claim)
 	busy := f.findBusyKeys(claim.Keys)
-	// Each slot may go to a different lane, so we need one head (first row) per slot. Busy keys and lanes that this
-	// fetch has parked events in may not fill a slot, so we read extra heads for them, plus one to learn when the next
-	// lane is due.
+	// To choose lanes, we read the head (the first row) of each. In the worst case, every slot goes to a different lane.
+	// Some heads may turn out to be useless, because their key is busy or this fetch has just parked events in their
+	// lane, so we read that many more. The last extra head tells us when the next lane is due.
 	wantedHeads := int(slots) + len(busy) + len(f.lanes) + 1
 	if err := f.readUsefulHeads(ctx, wantedHeads); err != nil {
 		return nil, 0, err

@@ -8,11 +8,14 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 )
 
-// The backlog consists of the deferred events, which were returned to the store with a delay because they are slow or
-// failing. They should be redelivered about as fast as the consumer can try them, so their delays are spread over a
-// period that grows with their number: in order if they succeed and there is only one process, and otherwise at random.
-// All processes share the backlog, so each polls the group for its size. A pass wakes the whole backlog, which means
-// ending all of its delays.
+// When the breaker has no room for a slow or failing event, it defers the event, which means returning it to the store
+// with a delay. The deferred events are called the backlog.
+//
+// If they all became due at once, the consumer would only defer them again. Their delays are therefore spread over a
+// period that grows with their number, so that they are redelivered about as fast as they can be tried. The delays are
+// normally random, but a process that runs alone keeps slow, successful events in order.
+//
+// All processes share the backlog, so each polls the group for its size. Ending all the delays at once is called a pass.
 
 const (
 	minDelay = time.Second

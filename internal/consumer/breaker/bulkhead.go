@@ -124,8 +124,9 @@ func (h *bulkhead) noteResult(call *circuits.Call, hasFailed bool, now time.Time
 	}
 }
 
-// hasBudget reports whether a failing event may be probed. A lane that has been idle may borrow one call, so that a
-// single healthy event does not have to wait for the budget (TestIdleLaneBorrowsOneCall).
+// hasBudget reports whether the retry budget allows a probe for an open circuit. Other lanes can use up the whole
+// budget, which would hold up a lone event that is likely to succeed. A lane that has not started a call for a while may
+// therefore overdraw the budget by one call (TestIdleLaneBorrowsOneCall).
 func (h *bulkhead) hasBudget(l lane, now time.Time) bool {
 	isIdle := now.Sub(h.turns[l]) > 2*probeInterval
 	return h.budget > 0 || isIdle && h.budget > -1
@@ -186,9 +187,9 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	for len(taken) < most {
 		best := -1
 		for i, p := range h.queue {
-			mayBegin := len(taken) < room.doubtful && room.failing > 0 && h.hasBudget(p.lane(), now)
+			mayBegin := len(taken) < room.afterFailure && room.whileOpen > 0 && h.hasBudget(p.lane(), now)
 			if p.state == circuits.Slow {
-				mayBegin = len(taken) < room.doubtful || len(taken) < room.slow && p.cause.CountFailures() == 0
+				mayBegin = len(taken) < room.afterFailure || len(taken) < room.afterSuccess && p.cause.CountFailures() == 0
 			}
 			if mayBegin && (best < 0 || h.compare(p, h.queue[best]) < 0) {
 				best = i
@@ -199,7 +200,7 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 		}
 		p := h.queue[best]
 		if p.state == circuits.Open {
-			room.failing--
+			room.whileOpen--
 			h.budget -= b.chooseCost(p.cause)
 		}
 		h.tries++

@@ -31,9 +31,12 @@ const (
 
 // room says how many more probes may start.
 type room struct {
-	slow     int // if their circuit is slow, and its last call succeeded
-	doubtful int // if its last call failed, whether it is slow or open
-	failing  int // how many of the doubtful ones may have an open circuit
+	// afterSuccess is how many more calls may start for slow circuits whose last call succeeded.
+	afterSuccess int
+	// afterFailure is how many more calls may start for slow or open circuits whose last call failed.
+	afterFailure int
+	// whileOpen is how many of the calls in afterFailure may be for open circuits.
+	whileOpen int
 }
 
 // countRoom returns the room for probes. TestCountRoom has an example of each case.
@@ -46,7 +49,7 @@ func countRoom(u handlerUse) room {
 		belowSlowLimit = max(u.ForSlow-u.slow, 0)
 	}
 	if u.isRecovering {
-		return room{slow: belowSlowLimit, doubtful: belowFailingLimit, failing: belowFailingLimit}
+		return room{afterSuccess: belowSlowLimit, afterFailure: belowFailingLimit, whileOpen: belowFailingLimit}
 	}
 
 	guaranteed := 0
@@ -55,7 +58,7 @@ func countRoom(u handlerUse) room {
 		guaranteed = min(max(share-u.probes, 0), belowFailingLimit)
 	}
 	if u.isHealthyWaiting {
-		return room{slow: guaranteed, doubtful: guaranteed, failing: guaranteed}
+		return room{afterSuccess: guaranteed, afterFailure: guaranteed, whileOpen: guaranteed}
 	}
 
 	// Work that succeeds may use any free handler. For work that fails, a handler that is free at this moment is not
@@ -65,8 +68,8 @@ func countRoom(u handlerUse) room {
 	spare := min(free, u.Handlers-keptForHealthy-u.slow, belowFailingLimit)
 	failingShare := (free + u.failingProbes) / sparePerFailingProbe
 	return room{
-		slow:     max(min(free, belowSlowLimit), guaranteed),
-		doubtful: max(spare, guaranteed),
-		failing:  max(min(spare, failingShare-u.failingProbes), guaranteed),
+		afterSuccess: max(min(free, belowSlowLimit), guaranteed),
+		afterFailure: max(spare, guaranteed),
+		whileOpen:    max(min(spare, failingShare-u.failingProbes), guaranteed),
 	}
 }

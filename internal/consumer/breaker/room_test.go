@@ -35,5 +35,5 @@ func TestCountRoom(t *testing.T) {
 	pair := handlerUse{Capacity: Capacity{Handlers: 2, ForSlow: 2, ForFailing: 1}, busy: 1, slow: 1, probes: 1}
 	expect(t, "the last of two handlers, before a fetch", countRoom(pair), room{})
 	pair.isCaughtUp = true
-	expect(t, "the last of two handlers, if nothing else is waiting", countRoom(pair), room{slow: 1})
+	expect(t, "the last of two handlers, if nothing else is waiting", countRoom(pair), room{afterSuccess: 1})
 }

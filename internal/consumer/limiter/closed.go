@@ -9,13 +9,14 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file makes the store skip keys that are waiting for a rate limit, throttle or pause. Stores can't interpret
-// limit records, so each fetch lists the waiting keys, and the store closes (skips) their queues for all processes.
+// A key that is waiting for a rate limit, throttle or pause should not be fetched, but stores can't interpret limit
+// records. Each fetch therefore lists the waiting keys, and the store closes their queues, so that no process gets their
+// events until the wait is over.
 //
-// Resuming a key reopens its queue, but a fetch that still lists the key would close it again. For long waits, the
-// limiter therefore rereads the key's record before each such fetch. Because a resume can race with the fetch, it reads
-// again within a second afterwards, or at shutdown. If the wait has become shorter, it reopens the queue
-// (TestResumeKeyOvertakesFetch).
+// An operator can end a wait early by resuming the key, which reopens its queue. A fetch that still lists the key would
+// then close the queue again. To prevent that, the limiter rereads the record of a long wait before each fetch that lists
+// the key. A resume can still slip in between that read and the fetch, so the limiter reads the record once more within
+// a second, or at shutdown, and reopens the queue if the wait has become shorter (TestResumeKeyOvertakesFetch).
 
 const (
 	// Waits up to shortWait need no rereading, because they end within the 5 seconds that a resume may take.
