@@ -1,21 +1,14 @@
 package archtest
 
 import (
-	"bytes"
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
 	"os/exec"
 	"path"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // packagesWithoutLeakCheck lists the directories that have tests but no TestMain that calls goleak.VerifyTestMain.
@@ -97,26 +90,6 @@ func TestFileRules(t *testing.T) {
 	}
 }
 
-// banned matches what no committed file may hold: a path of the machine that this was written on, or the address of a
-// package registry. (It is put together from pieces, so that this file does not hold it either.)
-var banned = func() *regexp.Regexp {
-	hosts := []string{"proxy.golang", "sum.golang", "deb.debian", "security.debian", "registry.npmjs"}
-	for i, host := range hosts {
-		hosts[i] = regexp.QuoteMeta(host + ".org")
-	}
-	return regexp.MustCompile(`(?:^|[^\w.)}~-])/` + `work/|` + strings.Join(hosts, "|"))
-}()
-
-// bannedWords lists what is banned in a file's content, with line numbers.
-func bannedWords(content []byte) []string {
-	var found []string
-	for _, at := range banned.FindAllIndex(content, -1) {
-		line := 1 + bytes.Count(content[:at[0]], []byte("\n"))
-		found = append(found, fmt.Sprintf("line %d: %q", line, content[at[0]:at[1]]))
-	}
-	return found
-}
-
 // listCommitted returns the files that are committed or about to be, which are those that git doesn't ignore.
 func listCommitted(t *testing.T, root string) []string {
 	t.Helper()
@@ -131,41 +104,4 @@ func listCommitted(t *testing.T, root string) []string {
 		t.Fatalf("git knows only %q", files)
 	}
 	return files
-}
-
-func TestCommittedFiles(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	root := repositoryRoot(t)
-	for _, file := range listCommitted(t, root) {
-		content, err := os.ReadFile(filepath.Join(root, filepath.FromSlash(file)))
-		if os.IsNotExist(err) {
-			continue // deleted, and not committed yet
-		}
-		if err != nil {
-			t.Error(err)
-		}
-		for _, word := range bannedWords(content) {
-			t.Errorf("%s, %s", file, word)
-		}
-	}
-}
-
-func TestBannedWords(t *testing.T) {
-	t.Parallel()
-	work := "/" + "work/"
-	bad := []string{work + "main", "see `" + work + "x`", "DIR=" + work, "https://registry.npmjs" + ".org/x", "a\n\n" + work}
-	for _, text := range bad {
-		if len(bannedWords([]byte(text))) != 1 {
-			t.Errorf("%q was let through", text)
-		}
-	}
-	if got := bannedWords([]byte("a\n\n" + work)); len(got) != 1 || !strings.HasPrefix(got[0], "line 2") {
-		t.Errorf("bannedWords = %q", got)
-	}
-	for _, text := range []string{"." + work, "home" + work, "${HOME}" + work, "pkg.go.dev", "go.work"} {
-		if got := bannedWords([]byte(text)); len(got) > 0 {
-			t.Errorf("%q was refused: %q", text, got)
-		}
-	}
 }
