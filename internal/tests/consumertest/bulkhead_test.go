@@ -396,6 +396,9 @@ func TestRetryBudgetGrowsAfterAnHour(t *testing.T) {
 		b.pass(59 * time.Minute)
 		early := countFailures("early", 20)
 		b.pass(time.Minute)
+		// Probes become cheap only with the first success after the hour. Until then, they overdraw the budget at the full
+		// price, which takes a few seconds to pay back.
+		countFailures("first", 5)
 		late := countFailures("late", 20)
 		run.stop()
 		if early > 2*20 || late < 6*20 || late > 8*20 {
