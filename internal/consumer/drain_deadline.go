@@ -23,7 +23,8 @@ import (
 //   - It postpones overruns until its other work is done, and then starts with those that have the fewest attempts.
 //     Every further interruption counts as a failure, so they eventually become dead letters.
 //
-// Backoff can't replace the third rule, because it has always expired by the time a nightly job runs again.
+// Backoff can't replace the third rule, because it has always expired by the time a nightly job runs again. A
+// shorter HandlerTimeout is no solution either, because it would fail jobs that do fit within the deadline.
 
 // reasonOverrun must not change, because later runs look for it in stored errors.
 const reasonOverrun = "the handler has worked past the deadline of Drain"

@@ -27,7 +27,8 @@ import (
 )
 
 const (
-	// emptyingTime is how long a process waits for its handlers to finish before it starts a suspect anyway.
+	// emptyingTime is how long a process waits for its handlers to finish before it starts a suspect anyway,
+	// because one of them might hang forever.
 	emptyingTime = 10 * time.Second
 	// maxAloneTime is how long a suspect may keep its process from other work.
 	maxAloneTime = time.Minute
