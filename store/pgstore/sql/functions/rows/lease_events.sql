@@ -1,4 +1,4 @@
--- lease_events is the entry point of a fetch; docs/design/postgres.md defines the terms. It visits the partitions in
+-- lease_events is the entry point of a fetch; pgstore.go defines the terms. It visits the partitions in
 -- the given order, locks the cursor of each that has work, and adds up the results of lease_live or lease_in_partition.
 -- Leases last for duration microseconds. After the commit, fetched_events returns the events.
 --
