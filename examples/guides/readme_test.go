@@ -34,8 +34,8 @@ func billInOrder(ctx context.Context, txs rheo.Transactor[pgx.Tx], orders *rheo.
 		return err
 	}
 	bill := func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error {
-		const charge = "UPDATE accounts SET owed = owed + $1 WHERE id = $2"
-		_, err := tx.Exec(ctx, charge, order.Total, d.Key)
+		const invoice = "INSERT INTO invoices VALUES ($1, $2) ON CONFLICT DO NOTHING"
+		_, err := tx.Exec(ctx, invoice, order.ID, order.Total)
 		return err // an error is retried, and only this customer's events wait
 	}
 	handler := rheo.HandleJSON(rheo.InTx(txs, bill))
@@ -49,7 +49,7 @@ func TestReasonForRheo(t *testing.T) {
 	defer running.Wait()
 	defer stop()
 	_, err := pool.Exec(ctx, `CREATE TABLE orders (id text PRIMARY KEY, total int);
-		CREATE TABLE accounts AS SELECT 'alice' AS id, 0 AS owed`)
+		CREATE TABLE invoices (order_id text PRIMARY KEY, due int)`)
 	must(t, err)
 	orders, err := client.EnsureStream(ctx, "orders", nil)
 	must(t, err)
@@ -64,6 +64,15 @@ func TestReasonForRheo(t *testing.T) {
 	}
 	must(t, billing.WaitFor(ctx, rheo.End))
 	var owed int
-	must(t, pool.QueryRow(ctx, "SELECT owed FROM accounts").Scan(&owed))
+	must(t, pool.QueryRow(ctx, "SELECT sum(due) FROM invoices").Scan(&owed))
+	expect(t, owed, "42")
+
+	// The README invites a replay, which must restore a missing invoice without repeating the other.
+	_, err = pool.Exec(ctx, "DELETE FROM invoices WHERE order_id = 'o-2'")
+	must(t, err)
+	_, err = billing.Replay(ctx, rheo.Filter{Keys: []string{"alice"}})
+	must(t, err)
+	must(t, billing.WaitFor(ctx, rheo.End))
+	must(t, pool.QueryRow(ctx, "SELECT sum(due) FROM invoices").Scan(&owed))
 	expect(t, owed, "42")
 }
