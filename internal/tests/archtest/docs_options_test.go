@@ -21,7 +21,9 @@ import (
 //
 //	| `Timeout` | 30s | Limits each request. |
 //
-// Only a comment's first paragraph is used. The page's headings and prose are edited in the page itself.
+// Only a comment's first paragraph is used. The page's headings and prose are edited in the page itself. A struct gets a
+// table if the page has a heading with its name. Every other struct gets a row in the index, which names its fields and
+// links to their comments.
 
 const (
 	optionsPage    = "docs/options.md"
@@ -33,21 +35,29 @@ var updateOptions = flag.Bool("update-options", false, "regenerate the tables in
 var (
 	optionsSection  = regexp.MustCompile(`(?m)^### .*\n(?:[^#\n].*\n|\n)*`)
 	tableRows       = regexp.MustCompile(`(?m)(?:^\|.*\n)+`)
+	optionsIndex    = regexp.MustCompile(`(?m)^\| Struct \| Options \|\n(?:^\|.*\n)+`)
 	defaultSentence = regexp.MustCompile(` (?:Default: (.+?)|(Optional|Required))\.( |$)`)
 	// codeInComment matches a doc link, a string or a name in camel case.
 	codeInComment = regexp.MustCompile(`\[[\w.]+\](?:\.\w+)?|"[^"]*"|\b[A-Z][a-z]+[A-Z]\w*`)
 )
 
-// checkOptions checks that the page has the current table for each struct of options.
+// optionStruct is an exported struct whose name ends in Options or Config.
+type optionStruct struct {
+	file   string
+	fields []*ast.Field
+}
+
+// checkOptions checks that the page has the current table or index row for each struct of options.
 func (d *docs) checkOptions(t *testing.T) {
-	tables := d.renderOptionTables(t)
+	structs := d.listOptionStructs()
+	tables := d.renderOptionTables(t, structs)
 	page := optionsSection.ReplaceAllStringFunc(d.readFile(t, optionsPage), func(section string) string {
 		name, _, _ := strings.Cut(strings.TrimPrefix(section, "### "), "\n")
 		table, ok := tables[name]
 		if !ok {
 			t.Fatalf("%s has a section for %s, which does not exist", optionsPage, name)
 		}
-		delete(tables, name)
+		delete(structs, name)
 		intro := strings.TrimSpace(tableRows.ReplaceAllString(section, ""))
 		current := intro + "\n\n" + table + "\n"
 		if current != section && !*updateOptions {
@@ -55,9 +65,11 @@ func (d *docs) checkOptions(t *testing.T) {
 		}
 		return current
 	})
-	for name := range tables {
-		t.Errorf("add the heading \"### %s\" to %s, and run:\n%s", name, optionsPage, optionsCommand)
+	index := renderOptionIndex(structs)
+	if optionsIndex.FindString(page) != index && !*updateOptions {
+		t.Errorf("the index in %s differs from the structs. To regenerate it, run:\n%s", optionsPage, optionsCommand)
 	}
+	page = optionsIndex.ReplaceAllLiteralString(page, index)
 	if *updateOptions && !t.Failed() {
 		if err := os.WriteFile(filepath.Join(d.root, optionsPage), []byte(page), 0o644); err != nil {
 			t.Fatal(err)
@@ -65,14 +77,32 @@ func (d *docs) checkOptions(t *testing.T) {
 	}
 }
 
+// renderOptionIndex returns a Markdown table with a row for each struct.
+func renderOptionIndex(structs map[string]optionStruct) string {
+	rows := []string{"| Struct | Options |", "| --- | --- |"}
+	for _, name := range slices.Sorted(maps.Keys(structs)) {
+		var options []string
+		for _, field := range structs[name].fields {
+			for _, option := range field.Names {
+				if option.IsExported() {
+					options = append(options, "`"+option.Name+"`")
+				}
+			}
+		}
+		rows = append(rows, fmt.Sprintf("| [%s](../%s) | %s |", name, structs[name].file, strings.Join(options, ", ")))
+	}
+	return strings.Join(rows, "\n") + "\n"
+}
+
 // renderOptionTables returns a Markdown table for each struct of options, under a name such as "rheo.GroupConfig".
-func (d *docs) renderOptionTables(t *testing.T) map[string]string {
+// It also renders the tables that the page leaves out, to check that every comment states its default.
+func (d *docs) renderOptionTables(t *testing.T, structs map[string]optionStruct) map[string]string {
 	t.Helper()
 	apiNames := slices.Concat(slices.Collect(maps.Values(d.listNames()))...)
 	tables := map[string]string{}
-	for name, fields := range d.listOptionStructs() {
+	for name, s := range structs {
 		rows := []string{"| Option | Default | Description |", "| --- | --- | --- |"}
-		for _, field := range fields {
+		for _, field := range s.fields {
 			for _, option := range field.Names {
 				if !option.IsExported() {
 					continue
@@ -89,8 +119,8 @@ func (d *docs) renderOptionTables(t *testing.T) map[string]string {
 	return tables
 }
 
-func (d *docs) listOptionStructs() map[string][]*ast.Field {
-	structs := map[string][]*ast.Field{}
+func (d *docs) listOptionStructs() map[string]optionStruct {
+	structs := map[string]optionStruct{}
 	for _, source := range d.listLibrary() {
 		if _, l := layerOf(path.Dir(source.Path)); l == suite || l == kit || l == ledger {
 			continue // only for people who write stores
@@ -101,7 +131,7 @@ func (d *docs) listOptionStructs() map[string][]*ast.Field {
 				continue
 			}
 			if name := spec.Name.Name; strings.HasSuffix(name, "Options") || strings.HasSuffix(name, "Config") {
-				structs[source.Syntax.Name.Name+"."+name] = listFields(spec)
+				structs[source.Syntax.Name.Name+"."+name] = optionStruct{file: source.Path, fields: listFields(spec)}
 			}
 		}
 	}
