@@ -148,6 +148,9 @@ func (d *docs) checkTools(t *testing.T) {
 		for _, match := range goCommand.FindAllStringSubmatch(commands, -1) {
 			dirs = append(dirs, path.Join(match[1], match[2]))
 		}
+		for _, dir := range findAll(`(?m)^measure (\./\S+)`, commands) { // docs/benchmarks.md defines measure
+			dirs = append(dirs, path.Join("bench", dir))
+		}
 		for _, dir := range dirs {
 			if !d.hasFile(dir) {
 				t.Errorf("%s: there is no package %s; commands begin in the root of the repository", page.Path, dir)

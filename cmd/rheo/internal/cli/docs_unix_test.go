@@ -31,6 +31,7 @@ var docCommandsNotRun = regexp.MustCompile(strings.Join([]string{
 	`^(cd \S+ && )?(\w+=\S+ )*(go|make|git|bash) `,  // build or change a project
 	`\brheo .*(\bdashboard|\btail|--watch|--web)\b`, // run until Ctrl-C
 	`\brheo .*\b(bench|prove)\b`,                    // take long
+	`^(measure|compare)\b`,                          // run the benchmarks
 	`^rheo switch (staged|direct)\b`,                // need MongoDB; see TestSwitchOnMongo
 	`^docker `,                                      // needs a container engine
 	`^goose `,                                       // is not a dependency of this project
