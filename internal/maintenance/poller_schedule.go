@@ -19,6 +19,8 @@ import (
 // Retries and expired leases are found at these times too, so no planned gap is longer than the interval. The times must
 // not depend on what the polls find, or a group's processes would influence each other and fetch closer together
 // (TestSpreadDelaysNoExpiredLease). A turn doesn't ask the store first, because one stalled call would delay all groups.
+// A turn therefore costs an empty fetch if the group is paused, or if another process has just skipped the events, which
+// is common only with at least as many processes as appends per interval.
 
 const (
 	turnsPerInterval = 20 // further groups share these turns

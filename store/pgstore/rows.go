@@ -21,6 +21,18 @@ import (
 // A process caches the layout, but a switch can happen at any time, so every call that depends on the layout should go
 // through withProgress. The exceptions are txStore.Settle and commitStatements, which run in the user's transaction and
 // can't be retried, and SetOrdering, which has nothing to do for rows.
+//
+// In the row layout, a few costs grow with a group's leases. A fetch skips one row for each busy key that has events
+// queued. It scans the expired leases for a suspect, which no index singles out, and with OrderingPartition it scans an
+// expired batch for its first event. Group.Info scans all leases, as does a cleanup once per LeaseDuration.
+//
+// Beside an old snapshot, four situations cost up to one page for each dead row that they step over:
+//
+//   - A retry or a renewal steps over the event's earlier ones, because they share a primary key.
+//   - Until a slow event's lease is first renewed, each fetch steps over the events that were fetched after it.
+//   - A fetch for a suspect steps over earlier suspects, because their index has no low-water mark.
+//   - When the circuit breaker or RetryNow makes events due early, retries step over the old rows until the original
+//     due times have passed.
 
 // errSwitched means that a group is gone or no longer has the cached layout. The call changed nothing.
 var errSwitched = fmt.Errorf("%w: the group is being switched between ledgers and rows; try again", rheo.ErrUnavailable)
