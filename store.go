@@ -153,7 +153,8 @@ type ErasedReader interface {
 
 // Scheduler is an optional interface for a [Store] that supports scheduled events. The store only keeps the events,
 // while Rheo decides which are due and when to poll. The rules for Store's methods apply, and DeleteStream must also
-// remove the stream's scheduled events.
+// remove the stream's scheduled events. Without a Scheduler, Schedule and Repeat return [ErrUnsupported], and Wait can
+// find an erased event only by its sequence number.
 //
 // Within a stream, a scheduled event is identified by its key and name, which always map to the same partition. No call
 // contains the same key and name twice. A call that specifies a Version takes effect only if the stored event still has
@@ -186,7 +187,7 @@ type Scheduler interface {
 }
 
 // Reorderer is an optional interface for a [Store] that can change the ordering of a group. Its fetches must set
-// [store.FetchReport].Ordering.
+// [store.FetchReport].Ordering. Without it, [Group.SetOrdering] returns [ErrUnsupported].
 type Reorderer interface {
 	// SetOrdering changes the group's ordering; see storekit.WithOrdering. Every fetch that starts afterwards, in
 	// any process, uses the new ordering. Existing leases remain valid.

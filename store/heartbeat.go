@@ -7,7 +7,8 @@ import (
 
 // HeartbeatKeeper is an optional interface for a store that keeps one record per consumer process, so that
 // rheo.GroupInfo can list the processes. Without it, a store knows only when KeepAlive was last called for each
-// group. The rules for rheo.Store's methods apply.
+// group, so a missing consumer is noticed after two minutes instead of 45 seconds. The rules for rheo.Store's methods
+// apply.
 type HeartbeatKeeper interface {
 	// SaveHeartbeat inserts or replaces the record with the given positive ID. The value is at most [MaxHeartbeatBytes]
 	// long. SaveHeartbeat also removes records older than [HeartbeatRetention], but may stop after removing 100.

@@ -63,7 +63,7 @@ type HistoryChange struct {
 }
 
 // HistoryKeeper is an optional interface for a store that keeps the [History] of each group. Without it, a
-// discarded or skipped event looks like a handled one.
+// discarded or skipped event looks like a handled one, and rheo replay --skipped fails.
 type HistoryKeeper interface {
 	// ChangeHistory updates the history atomically; see settings.ChangeHistory. The rules for rheo.Store's methods
 	// apply.
