@@ -35,7 +35,7 @@ var updateOptions = flag.Bool("update-options", false, "regenerate the tables in
 var (
 	optionsSection  = regexp.MustCompile(`(?m)^### .*\n(?:[^#\n].*\n|\n)*`)
 	tableRows       = regexp.MustCompile(`(?m)(?:^\|.*\n)+`)
-	optionsIndex    = regexp.MustCompile(`(?m)^\| Struct \| Options \|\n(?:^\|.*\n)+`)
+	optionsIndex    = regexp.MustCompile(`(?m)^\| Struct \| Options \|\n(?:\|.*\n)+`)
 	defaultSentence = regexp.MustCompile(` (?:Default: (.+?)|(Optional|Required))\.( |$)`)
 	// codeInComment matches a doc link, a string or a name in camel case.
 	codeInComment = regexp.MustCompile(`\[[\w.]+\](?:\.\w+)?|"[^"]*"|\b[A-Z][a-z]+[A-Z]\w*`)
