@@ -88,7 +88,8 @@ func (d *diagnosis) findMassRejection() []rheo.DeadLetter {
 
 // listRejectedSince returns the dead letters that handlers have caused since the given time. It leaves out events that
 // an operator gave up on, which can carry a handler's error as their reason. We recognize those by timing: either no
-// handler was rejecting events then, or the number of waiting events dropped by a similar amount.
+// handler was rejecting events then, or the number of waiting events fell by at least one for every two new dead
+// letters.
 func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 	perSample := make(map[int]int64)
 	for i := range d.DeadLetters {
