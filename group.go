@@ -172,10 +172,10 @@ type GroupInfo struct {
 	// counted by Behind and PutOff, which have never failed. The remainder either failed or had their lease expire.
 	Retrying int64 `json:"retrying"`
 	// Behind is the number of events that have not failed and are waiting their turn, either behind events with the
-	// same key or because a consumer released them.
+	// same key, because of a rate limit, or because a consumer released them.
 	Behind int64 `json:"behind,omitempty"`
-	// PutOff is the number of events that have not failed but were postponed, for example by [Release]. It can also
-	// include redriven events.
+	// PutOff is the number of events that have not failed but were postponed by [Release] or the circuit breaker. It can
+	// also include redriven events.
 	PutOff int64 `json:"put_off,omitempty"`
 	// DeadLetters is the number of events that the group has given up on.
 	DeadLetters int64 `json:"dead_letters"`

@@ -11,7 +11,7 @@ import (
 // inside this process, by wrapping its own connections and closing them in the middle of a request.
 
 const (
-	// wantedCuts is how many connections the campaign cuts.
+	// wantedCuts is how many connections the campaign cuts. A third lose a request, and the others a reply.
 	wantedCuts = 30
 	// loginWrites is how many initial writes of a connection are never cut, which is enough for TLS and authentication.
 	// Logins must succeed, because a server may block a host after failed logins.
