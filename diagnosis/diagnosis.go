@@ -80,8 +80,8 @@ type Report struct {
 	// Findings is sorted with the most severe first. It is empty for a healthy group.
 	Findings []Finding `json:"findings,omitempty"`
 	// KeepsUp is true only if there is evidence that the group is keeping up: no event is waiting for a consumer,
-	// the oldest one has only just arrived, or the backlog is not growing. If it is false and there are no
-	// findings, it is too early to tell.
+	// the oldest one has only just arrived, the backlog is not growing, or the last Drain run left only a few
+	// events. If it is false and there are no findings, it is too early to tell.
 	KeepsUp bool `json:"keeps_up"`
 	// Outlook is nil unless the group has a backlog and a trend.
 	Outlook *Outlook `json:"outlook,omitempty"`
