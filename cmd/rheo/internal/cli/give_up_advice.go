@@ -42,6 +42,7 @@ func (p *purgeAdvice) print() {
 	if p.left.Scheduled > 0 {
 		p.app.printNote("Scheduled events are delivered when they are due. To cancel them for all groups, erase what is dated from now on:\n  %s",
 			p.formatErase("now"))
+		p.app.printNote(`That misses any with an earlier timestamp. List those with "rheo scheduled", and remove each with "rheo cancel".`)
 	}
 }
 

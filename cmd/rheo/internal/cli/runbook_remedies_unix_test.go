@@ -39,7 +39,7 @@ var remedies = []remedy{
 	{"Skip a type", "beside another group", purgeTypeByFilter},
 	{"Skip a type", "with a filter", purgeTypeOfFilteredGroup},
 	{"Erase a backlog", "key", purgeKeyByErasure},
-	{"Erase a backlog", "scheduled events", cancelScheduledOfType},
+	{"Purge scheduled events", "key and type", cancelScheduled},
 	{"The disk is filling up", "no retention", findStreamWithoutLimit},
 	{"RheoVerdictMissing", "ask the command", askForVerdict},
 	{"Who runs a group", "two processes", listProcesses},
@@ -389,8 +389,11 @@ func purgeKeyByPause(r *reader) {
 	r.run("rheo group resume")
 	r.checkPurged()
 	r.awaitDeadLetters(202)
+	r.fail("real", rheo.Reject(errCardService))
+	r.add("real", 1, acme, placed)
+	r.awaitDeadLetters(203)
 	r.run("rheo discard")
-	r.awaitDeadLetters(0)
+	r.awaitDeadLetters(1)
 	if n := r.countForAudit(); n != 202 {
 		r.t.Errorf("the other group gets %d of the 202 events", n)
 	}
@@ -402,6 +405,9 @@ func purgeTypeByFilter(r *reader) {
 	contains(r.t, r.run("rheo give-up"), "gave up 2 events")
 	release() // a process that is already running must skip the events, too
 	r.run("rheo wait")
+	if output := r.run("rheo group info"); strings.Contains(output, "200 not reached") {
+		r.t.Errorf("the group has not passed the backlog:\n%s", output)
+	}
 	r.run("rheo group set orders billing --where 'sequence")
 	r.checkPurged()
 	if n := r.countForAudit(); n != 202 {
@@ -436,14 +442,23 @@ func purgeKeyByErasure(r *reader) {
 	}
 }
 
-func cancelScheduledOfType(r *reader) {
+func cancelScheduled(r *reader) {
 	r.start()
 	r.awaitHandled(r.add("sent", 1, acme, reminder)...)
 	r.schedule("bad-tomorrow", acme, reminder)
-	r.schedule("good-tomorrow", acme, placed)
-	contains(r.t, r.run("rheo erase orders --type"), "erased 1 event")
+	r.schedule("good-type", acme, placed)
+	r.schedule("good-key", "other", reminder)
+	dated := rheo.Event{ID: "bad-dated", Key: acme, Type: reminder, Timestamp: time.Now().Add(-day)}
+	_, err := r.orders.Schedule(r.t.Context(), rheo.ScheduledEvent{Event: dated, At: time.Now().Add(day)})
+	must(r.t, err)
+
+	contains(r.t, r.run("rheo erase"), "erased 1 event")
+	contains(r.t, r.run("rheo scheduled"), dated.ID)
+	contains(r.t, r.rheo("give-up", "orders", "billing", "--key", acme), "rheo cancel")
+	r.values["NAME"] = dated.ID
+	r.run("rheo cancel")
 	contains(r.t, r.run("rheo scheduled"), "no scheduled events")
-	contains(r.t, r.rheo("scheduled", "orders"), "good-tomorrow")
+	contains(r.t, r.rheo("scheduled", "orders"), "good-type", "good-key")
 	contains(r.t, r.rheo("query", "orders", "--type", reminder), "sent-1")
 }
 
