@@ -18,7 +18,7 @@ func TestTrialRedriveDoesNotWaitForDueRetries(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	clock := storetest.NewClock()
-	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{Clock: clock})
+	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{Clock: clock}, nil)
 	orders := d.createStream(t, "orders", 1)
 	group, err := orders.EnsureGroup(ctx, "g", nil)
 	failOn(t, err)

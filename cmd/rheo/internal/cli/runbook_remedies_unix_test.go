@@ -393,7 +393,7 @@ func purgeKeyByPause(r *reader) {
 	r.add("real", 1, acme, placed)
 	r.awaitDeadLetters(203)
 	r.run("rheo discard")
-	r.awaitDeadLetters(1)
+	r.awaitDeadLetters(3) // two of the purged events had failed, too
 	if n := r.countForAudit(); n != 202 {
 		r.t.Errorf("the other group gets %d of the 202 events", n)
 	}
