@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/sqlitestore"
@@ -83,14 +84,23 @@ type scene struct {
 // statements.
 func (s *scene) disturbChange(n int, fault fault, change func(context.Context, *scene) error) bool {
 	s.Helper()
+	s.awaitWriter()
 	before := s.dump(s.clean)
 	query, err := s.disturb(n, fault, func(ctx context.Context) error { return change(ctx, s) })
+	s.awaitWriter()
 	changed := s.dump(s.clean) != before
 	if !errors.Is(err, rheo.ErrAmbiguous) && changed != (err == nil) || query == "" && err != nil {
 		s.Fatalf("%s %q, the error is %v, changed: %t", fault, query, err, changed)
 	}
 	s.spent = changed
 	return query != ""
+}
+
+// awaitWriter waits until the store's writer has returned its connection. A cancelled call can return before that, and
+// the next call would then join a transaction that has already begun, and so have fewer statements.
+func (s *scene) awaitWriter() {
+	s.Helper()
+	await.Until(s.T, "the writer is idle", func() bool { return s.faulty.Stats().InUse == 0 })
 }
 
 // TestFailedCallInTx is the same in your transaction. There, each error means that the transaction is as before.
