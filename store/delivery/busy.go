@@ -60,11 +60,11 @@ func (g *Group) noteVersions(rows []Row) {
 	}
 }
 
-// watchLedgers polls the ledgers during a slow call, because a call that is waiting for a lock can't see other
-// processes' writes. It reads every partition, since the call's own partitions may stay unchanged while their lock
-// holder is queueing for a different partition.
+// watchLedgers polls the ledgers during a slow call, because a call that is waiting for a lock, or for its swap's turn,
+// can't see other processes' writes. It reads every partition, since the call's own partitions may stay unchanged while
+// their lock holder is queueing for a different partition.
 func (g *Group) watchLedgers(ctx context.Context) (stop func()) {
-	if g.swapper == nil || g.locker == nil {
+	if g.swapper == nil {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -196,6 +196,32 @@ func TestWritesInOtherPartitionsShowThatTheStoreIsBusy(t *testing.T) {
 	}
 }
 
+// A storage without locks can make a swap wait too, while other processes' writes are committing.
+func TestWaitingSwapSeesThatTheStoreIsBusy(t *testing.T) {
+	for _, otherWrites := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDatabase(rheo.GroupConfig{})
+			hangs := false
+			p := newProcessOn(d, hangingStorage{swapper{d}, &hangs}, delivery.Options{})
+			d.appendEvents(0, "ab")
+			deliveries, _ := mustFetch(t, p, 1, 1)
+			hangs = true
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			result := make(chan error, 1)
+			go func() { result <- p.settle(ctx, store.Acknowledge, deliveries) }()
+			synctest.Wait()
+			if otherWrites {
+				mustFetch(t, newProcess(d, "swapper"), 1, 1)
+			}
+			err := <-result
+			if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errkind.ErrBusy) != otherWrites {
+				t.Errorf("another process writes: %v; the settlement returns %v", otherWrites, err)
+			}
+		})
+	}
+}
+
 // The leases of five processes have just expired when a sixth gets the ledger, after a wait of two seconds.
 func TestGracePeriodEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
