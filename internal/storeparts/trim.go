@@ -1,6 +1,7 @@
 package storeparts
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -44,4 +45,21 @@ func LimitTrim(r store.TrimRequest, config rheo.StreamConfig, cursors []GroupCur
 		}
 	}
 	return r
+}
+
+// WithNotesTimeout limits how long a trim spends on applying notes (see notes.go in package delivery).
+//
+// If a process dies between its commit and FinishTx, its event stays leased in the ledger until the group's next fetch,
+// which may never come. A trim therefore applies the notes of leased events that have retained copies, and then checks
+// those copies again. Merely reading a note isn't enough, because a concurrent settlement could still turn the event
+// into a retry or a dead letter, which needs its copy.
+//
+// Applying a note may have to wait for a ledger. The next trim can do it just as well, so it gets at most half of the
+// caller's remaining time, and its errors are ignored.
+func WithNotesTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	timeout := 5 * time.Second
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	return context.WithTimeout(ctx, timeout)
 }

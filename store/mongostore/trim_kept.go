@@ -10,7 +10,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -86,14 +88,30 @@ func (m *mongoStore) deleteErasedCopies(ctx context.Context, s *stream, copied [
 	return m.readError(ctx, err)
 }
 
-// deleteKept deletes retained copies that are neither dead letters nor unfinished in any group. It spares copies whose
-// originals are still in the log, because a concurrent Trim may be about to remove those originals. Each call checks
-// only the next batch of copies.
+// deleteKept checks the next batch of retained copies, and deletes those that no group needs. A leased event may have
+// been acknowledged in a transaction; see [storeparts.WithNotesTimeout].
 func (m *mongoStore) deleteKept(ctx context.Context, s *stream) error {
 	kept, err := m.findSomeKept(ctx, s)
 	if err != nil || len(kept) == 0 {
 		return err
 	}
+	leasedIn, err := m.deleteUnneeded(ctx, s, kept)
+	if err != nil || len(leasedIn) == 0 {
+		return err
+	}
+	ctx, cancel := storeparts.WithNotesTimeout(ctx)
+	defer cancel()
+	for group, partitions := range leasedIn {
+		_ = m.FinishNotes(ctx, s.name, group, partitions) // the next Trim tries again
+	}
+	_, _ = m.deleteUnneeded(ctx, s, kept)
+	return nil
+}
+
+// deleteUnneeded deletes the copies that are neither dead letters nor unfinished in any group. It spares copies whose
+// originals are still in the log, because a concurrent Trim may be about to remove those originals. It returns, by
+// group name, the partitions in which a copy's event is leased. Both kept and the result are sorted by partition.
+func (m *mongoStore) deleteUnneeded(ctx context.Context, s *stream, kept []keptCommit) (leasedIn map[string][]int, err error) {
 	from := slices.Repeat([]int64{math.MaxInt64}, len(s.firsts))
 	to := make([]int64, len(s.firsts))
 	for _, k := range kept {
@@ -104,17 +122,22 @@ func (m *mongoStore) deleteKept(ctx context.Context, s *stream) error {
 	// Read the groups after firsts, so that the list includes every group for which those copies were made.
 	groups, err := m.findGroups(ctx, s, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	needed := make(map[string]bool) // by commit ID
+	leasedIn = make(map[string][]int)
 	for _, g := range groups {
 		progress, err := m.readProgress(ctx, g, from, to)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, k := range kept {
-			if p := progress[k.Partition]; storekit.InRanges(p.dead, k.Last) || storekit.InRanges(p.open, k.Last) {
+			p := progress[k.Partition]
+			if storekit.InRanges(p.dead, k.Last) || storekit.InRanges(p.open, k.Last) {
 				needed[k.ID] = true
+			}
+			if storekit.InRanges(p.leased, k.Last) && !slices.Contains(leasedIn[g.name], k.Partition) {
+				leasedIn[g.name] = append(leasedIn[g.name], k.Partition)
 			}
 		}
 	}
@@ -125,10 +148,10 @@ func (m *mongoStore) deleteKept(ctx context.Context, s *stream) error {
 		}
 	}
 	if len(unneeded) == 0 {
-		return nil
+		return leasedIn, nil
 	}
 	_, err = m.collections.log.DeleteMany(ctx, withID(unneeded))
-	return m.writeError(ctx, err)
+	return leasedIn, m.writeError(ctx, err)
 }
 
 // keptCommit identifies a retained copy.
@@ -176,6 +199,7 @@ func (m *mongoStore) CountKept(ctx context.Context, name string) (int64, error) 
 type groupProgress struct {
 	partition  int
 	dead, open []store.Range // sorted
+	leased     []store.Range // sorted; covers the whole partition
 }
 
 // readProgress returns a group's progress in each partition p, between from[p] and to[p].
@@ -191,6 +215,11 @@ func (m *mongoStore) readProgress(ctx context.Context, g *group, from, to []int6
 			p.dead = u.deadIn(wanted)
 			if p.open, err = m.findOpen(ctx, u, wanted[0]); err != nil {
 				return false, err
+			}
+			for run := range u.ledger.All() {
+				if run.State == ledger.Leased {
+					p.leased = append(p.leased, store.Range{From: run.From, To: run.To})
+				}
 			}
 		}
 		progress[u.partition] = p

@@ -62,3 +62,34 @@ func TestCleanupSparesCopyOfEventInLog(t *testing.T) {
 		t.Errorf("fetched %d events, want the replayed one", len(replayed))
 	}
 }
+
+// A slow trim can insert its copy after another process has trimmed the event and seen it finished.
+func TestLateCopyIsDeleted(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	s := newProcessAt(t, newProxy(t), nil, mongostore.Options{})
+	other := s.newNeighbor(t)
+	s.create(t, "s", 1, "g")
+	s.append(t, "s", eventsFor(0, "a", "b")...)
+	deliveries := s.fetch(t, "s")
+	trimFirst := store.TrimRequest{Stream: "s", Through: []int64{1}, Limit: 10}
+
+	overtake := sync.OnceValue(func() error {
+		ackErr := other.tryAcknowledge(ctx, "s", deliveries...)
+		_, trimErr := other.Trim(ctx, trimFirst)
+		return errors.Join(ackErr, trimErr)
+	})
+	s.proxy.watchRequests(func(command string, _ bson.Raw) {
+		if command == "insert" {
+			_ = overtake() // the call below returns the same error
+		}
+	})
+	removed, err := s.Trim(ctx, trimFirst)
+	if err := errors.Join(err, overtake()); err != nil || removed != 0 {
+		t.Fatalf("the slow trim removed %d events, %v; want 0", removed, err)
+	}
+	copies, err := other.CountKept(ctx, "s")
+	if err != nil || copies != 0 {
+		t.Errorf("the slow trim left %d copies, %v; want 0", copies, err)
+	}
+}

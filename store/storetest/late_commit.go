@@ -17,6 +17,7 @@ func lateCommitCases() []testCase {
 	return addNeed(transactions, []testCase{
 		{name: "a late commit has one effect if its event waits for a retry", run: func(s *subject) { commitLate(s, store.Retry) }},
 		{name: "a late commit has one effect if its event is redriven", run: func(s *subject) { commitLate(s, store.Reject) }},
+		{name: "retention removes an event whose process died right after the commit", run: trimAfterLastCommit},
 	})
 }
 
@@ -72,4 +73,21 @@ func (s *subject) commitAck(d *rheo.Delivery) bool {
 	}
 	s.noError(errors.Join(err, tx.Commit()))
 	return true
+}
+
+// A process that dies after its commit never calls FinishTx, and an idle group may not fetch again for a long time.
+func trimAfterLastCommit(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 3)
+	held := s.fetchNext("g", 1, 2, 3)
+	s.ack(held[1:]...)
+	s.trimAll(2)
+	tx := s.beginTx()
+	s.noError(s.settleTx(tx, store.Acknowledge, held[0])[0])
+	s.noError(tx.Commit())
+	equal(s, "lag", s.groupLag("g"), 0)
+	s.trimAll(2)
+	events, err := s.tryRead(s.store, 0, 0, 3)
+	s.noError(err)
+	equalList(s, "events that can be read", idsOf(events), []string{idAt(0, 3)})
 }

@@ -9,20 +9,23 @@
 -- name: group-ids
 SELECT id FROM {groups} WHERE stream_id = $1;
 
+-- name: group-name
+SELECT name FROM {groups} WHERE id = $1;
+
 -- name: group-cursors
 SELECT l.part, l.cursor_seq, $2 - g.seen_at FROM {groups} g STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id WHERE g.stream_id = $1;
 
 -- name: needed-events
 -- $1 lists the group IDs. A join with the groups table would use only the index's first column, and read every dead
 -- letter.
-SELECT part, seq, seq, NULL FROM {rejected} FORCE INDEX (PRIMARY) WHERE group_id IN ($1) AND ($2)
+SELECT part, seq, seq, 0, NULL FROM {rejected} FORCE INDEX (PRIMARY) WHERE group_id IN ($1) AND ($2)
 UNION ALL
-SELECT part, 0, 0, ledger FROM {ledgers} FORCE INDEX (PRIMARY)
+SELECT part, 0, 0, group_id, ledger FROM {ledgers} FORCE INDEX (PRIMARY)
 WHERE group_id IN ($1) AND part IN ($3) AND frontier < $4 AND frontier < cursor_seq
 $5;
 
 -- name: and-waiting-events
-UNION ALL (SELECT $4, first_seq, last_seq, NULL FROM {waiting} FORCE INDEX (PRIMARY) WHERE set_id = $1 AND last_seq >= $2 ORDER BY last_seq LIMIT $3);
+UNION ALL (SELECT $4, first_seq, last_seq, 0, NULL FROM {waiting} FORCE INDEX (PRIMARY) WHERE set_id = $1 AND last_seq >= $2 ORDER BY last_seq LIMIT $3);
 
 -- name: keep-events
 REPLACE INTO {kept} (stream_id, part, seq, ts, id, event_key, type, metadata, payload)
