@@ -51,6 +51,9 @@ type Options struct {
 	// Interruption cancels the handler's context before it starts, with the same cause that a consumer would use.
 	// Optional.
 	Interruption Interruption
+	// HandlerTimeout is the consumer's HandlerTimeout. Raise it to test a [rheo.Policy] with a longer Timeout. Default:
+	// 15m.
+	HandlerTimeout time.Duration
 }
 
 // HandleWith is like [Handle], with options. Use it to test, for example, how a handler reacts to cancellation, or
@@ -88,7 +91,7 @@ func HandleWith(tb testing.TB, handler rheo.Handler, event rheo.Event, options *
 			err = recorded(ctx, d)
 		})
 		return err
-	}, nil).Run(ctx))
+	}, &rheo.ConsumerOptions{HandlerTimeout: o.HandlerTimeout}).Run(ctx))
 	requireNoError(tb, setupErr)
 	if errors.Is(result.Err, errExited) {
 		requireNoError(tb, result.Err)
@@ -191,6 +194,18 @@ const maxCalls = 10_000
 // has failed on it 25 times. That event and those behind it stay unfinished, and the next Consume retries them.
 func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 	tb.Helper()
+	return ConsumeWith(tb, group, handler, nil)
+}
+
+// ConsumeWith is like [Consume], with the consumer's options, such as a HandlerTimeout for long jobs. Concurrency is 1
+// unless you set it.
+func ConsumeWith(tb testing.TB, group *rheo.Group, handler rheo.Handler, options *rheo.ConsumerOptions) []Result {
+	tb.Helper()
+	var o rheo.ConsumerOptions
+	if options != nil {
+		o = *options
+	}
+	o.Concurrency = cmp.Or(o.Concurrency, 1)
 	appendDue(tb, group.Stream())
 	ctx, stop := context.WithCancel(tb.Context())
 	defer stop()
@@ -201,7 +216,7 @@ func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 		case results <- r:
 		case <-ended:
 		}
-	}), &rheo.ConsumerOptions{Concurrency: 1})
+	}), &o)
 	var runErr error
 	go func() {
 		defer close(ended)
