@@ -67,6 +67,7 @@ var layers = map[string]layer{
 	"rheohttp":      integration,
 	"rheocopy":      integration,
 	"inbox":         integration,
+	"jobs":          integration,
 	"dashboard":     integration,
 
 	"rheotest":                          testkit,

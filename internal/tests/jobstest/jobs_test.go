@@ -1,4 +1,4 @@
-package jobs_test
+package jobstest_test
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/examples/jobs"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 var errBusy = errors.New("the server is busy")
@@ -23,10 +23,10 @@ func (b *testbed) retryNow() {
 	})
 }
 
-// awaitConnections waits until that many of PostgreSQL's connections meet the condition. SQLite has no such list.
+// awaitConnections waits until that many of PostgreSQL's connections meet the condition.
 func (b *testbed) awaitConnections(want, condition string) {
 	b.t.Helper()
-	if isSQLite(b.url) {
+	if !isPostgres(b.url) {
 		return
 	}
 	query := "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND " + condition
@@ -74,12 +74,12 @@ func TestOnlyTheSameTypeAndKeyIsADuplicate(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
-		expect(t, b.insertInTx(ctx, Export.New("alice", ""), func() error { return errBusy }), errBusy)
+		expect(t, b.insertInTx(ctx, unique("alice"), func() error { return errBusy }), errBusy)
 		const callers = 8
 		ids := make(chan string, callers)
 		for range callers {
 			go func() {
-				id, _, err := b.Insert(ctx, Export.New("alice", ""), 0)
+				id, _, err := b.Insert(ctx, unique("alice"), 0)
 				expect(t, err, nil)
 				ids <- id
 			}()
@@ -89,9 +89,9 @@ func TestOnlyTheSameTypeAndKeyIsADuplicate(t *testing.T) {
 			expect(t, <-ids, first)
 		}
 		b.insertNew("bob")
-		b.insertNew("")
-		b.insertNew("")
-		last, _, err := b.Insert(ctx, Import.New("alice", ""), 0)
+		b.insert(Export.New("", ""), 0)
+		b.insert(Export.New("", ""), 0)
+		last, _, err := b.Insert(ctx, jobs.Unique(Import.New("alice", "")), 0)
 		must(t, err)
 		b.awaitGroup("5 unfinished, 0 dead")
 
@@ -116,9 +116,9 @@ func TestJobWaitsForTheTransactionOfADuplicate(t *testing.T) {
 		t := b.t
 		id := b.insertNew("alice")
 		worker := b.openApp()
-		must(t, b.insertInTx(t.Context(), Export.New("alice", ""), func() error {
+		must(t, b.insertInTx(t.Context(), unique("alice"), func() error {
 			b.run(worker, b.newHandler(worker, rheo.Policy{}), nil)
-			b.awaitConnections("1", "wait_event = 'transactionid' AND query LIKE 'UPDATE jobs%'")
+			b.awaitConnections("1", "wait_event = 'transactionid' AND query LIKE 'UPDATE \"rheo_jobs%'")
 			expect(t, b.describe(id), "queued/0")
 			return nil
 		}))
@@ -164,7 +164,7 @@ func TestDelayedJob(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{}, nil)
-		later, _, err := b.Insert(t.Context(), Export.New("alice", ""), time.Hour)
+		later, _, err := b.Insert(t.Context(), unique("alice"), time.Hour)
 		must(t, err)
 		soon, _, err := b.Insert(t.Context(), Export.New("bob", ""), time.Millisecond)
 		must(t, err)
@@ -293,7 +293,6 @@ func TestRedrive(t *testing.T) {
 
 		b.redrive()
 		c = b.nextCall(failed)
-		must(t, b.RecordDeadLetter(t.Context(), letters[0])) // a slow process has only now reached the letter
 		b.expectKeyTaken("alice", failed)
 		c.end(nil)
 		b.awaitJob(failed, "succeeded/1")
@@ -355,11 +354,11 @@ func TestHandlerThatStartsAfterLosingItsLease(t *testing.T) {
 		stalled := rheo.Route(b.handle(Export, func(context.Context, *rheo.Delivery, string) error { return errBusy }, rheo.Policy{}))
 		id := b.insertNew("alice")
 		c := b.nextCall(id)
-		stale := &rheo.Delivery{Event: c.Event, Attempt: 1}
+		stale := &rheo.Delivery{Event: c.Event, Group: c.Group, Attempt: 1}
 
 		_ = stalled(t.Context(), stale)
-		c.end(nil) // the row has changed, so acknowledging now would leave it unfinished
-		b.nextCall(id).end(rheo.Reject(errBusy))
+		expect(t, b.describe(id), "running/1")
+		c.end(rheo.Reject(errBusy))
 		b.awaitGroup("0 unfinished, 1 dead")
 
 		_ = stalled(t.Context(), stale)
@@ -385,15 +384,15 @@ func TestEventWithoutARow(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{}, nil)
-		events, err := b.group.Stream().Append(t.Context(), Export.New("nightly", ""))
-		must(t, err)
-		c := b.nextCall(events[0].ID)
-		expect(t, b.describe("jobs/"+c.ID), "running/1") // another queue may use the same event ID
-		_, err = b.group.Stream().Append(t.Context(), Export.New("nightly", ""))
-		must(t, err)
-		b.awaitGroup("1 unfinished, 0 dead") // the duplicate is dropped
+		c := b.nextCall(b.append(unique("nightly"))[0].ID)
+		id := "jobs/" + c.ID // another queue may use the same event ID
+		expect(t, b.describe(id), "running/1")
+		b.expectKeyTaken("nightly", id)
+		duplicate := b.append(unique("nightly"))[0]
+		b.awaitGroup("1 unfinished, 0 dead")
+		expectText(t, b.awaitJob("jobs/"+duplicate.ID, "cancelled/1").Error, id+" has the same key")
 		c.end(nil)
-		b.awaitJob("jobs/"+c.ID, "succeeded/1")
+		b.awaitJob(id, "succeeded/1")
 	})
 }
 

@@ -1,4 +1,4 @@
-package jobs_test
+package jobstest_test
 
 import (
 	"bufio"
@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/examples/jobs"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // The tests in this file start their own binary as a worker process, with these environment variables.
@@ -28,11 +28,14 @@ func runProcess(role, url string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		stop()
 	}()
-	a, err := openSQL(ctx, url)
+	a, err := openSQL(ctx, url, "", nil)
 	if err != nil {
 		return err
 	}
 	defer a.close()
+	if role == "random" {
+		return runRandomWorker(ctx, a)
+	}
 	export := func(ctx context.Context, d *rheo.Delivery, args string) error {
 		if role == "commits" {
 			if err := a.completeInTx(ctx, d, args); err != nil {
@@ -60,21 +63,26 @@ func runProcess(role, url string) error {
 }
 
 type process struct {
-	started    chan string // the IDs of the jobs that it has started
+	started    chan string // its output, which is usually the IDs of the jobs that it has started
 	kill, stop func()
 }
 
 func (b *testbed) startProcess(role string) *process {
 	b.t.Helper()
+	return b.startProcessOn(role, b.url)
+}
+
+func (b *testbed) startProcessOn(role, url string) *process {
+	b.t.Helper()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), roleVariable+"="+role, urlVariable+"="+b.url)
+	cmd.Env = append(os.Environ(), roleVariable+"="+role, urlVariable+"="+url)
 	cmd.Stderr = b.t.Output()
 	input, err := cmd.StdinPipe()
 	must(b.t, err)
 	output, err := cmd.StdoutPipe()
 	must(b.t, err)
 	must(b.t, cmd.Start())
-	p := &process{started: make(chan string, 100)}
+	p := &process{started: make(chan string, 100_000)}
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		for lines := bufio.NewScanner(output); lines.Scan(); {
@@ -103,10 +111,8 @@ func TestCancelFromAnotherProcess(t *testing.T) {
 		p := b.startProcess("old version")
 		id := b.insertNew("alice")
 		expect(t, receive(t, p.started), id)
-		start := time.Now()
 		b.cancel(id)
 		b.awaitJob(id, "cancelled/1")
-		t.Log("cancelled after", time.Since(start))
 		b.awaitGroup("0 unfinished, 0 dead")
 	})
 }

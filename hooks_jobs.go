@@ -1,0 +1,56 @@
+package rheo
+
+import (
+	"context"
+	"database/sql"
+	"log/slog"
+	"sync"
+
+	"github.com/rheo-go/rheo/internal/storehook"
+)
+
+// This file exposes unexported functions to package jobs, which calls them through package rheohook.
+
+func init() {
+	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Consumer, Event, Delivery, Filter, Tx, SQLExecutor]{
+		Describe:     func(c *Client) (*slog.Logger, string) { return c.logger, c.process },
+		OpenTx:       openSQLTx,
+		PrepareEvent: func(s *Stream, e *Event) error { return s.prepareEvent(e, 0, 1, nil) },
+		ParseErasure: parseErasure,
+		IsStrict:     func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
+		IsAckedTx:    func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
+		SetCompanion: func(c *Consumer, task func(context.Context)) { c.companion = task },
+	}
+}
+
+func openSQLTx(tx Tx) (SQLExecutor, *sql.DB, error) {
+	own, ok := tx.(sqlTx)
+	if !ok {
+		return nil, nil, nil
+	}
+	_, err := checkUnwrapped(own.executor)
+	return own.executor, own.pool, err
+}
+
+func parseErasure(filter Filter) (matches func(*Event) bool, err error) {
+	if err := filter.checkSelection("name the keys or conditions to erase"); err != nil {
+		return nil, err
+	}
+	where, err := filter.parse()
+	return func(e *Event) bool { return meetsAll(where, e) }, err
+}
+
+// startCompanion runs the task that package jobs has attached to the consumer, so that a job table's consumer is an
+// ordinary one for RunAll, Drain and supervisors. The task has no influence on delivery.
+func (c *Consumer) startCompanion(ctx context.Context) (stop func()) {
+	if c.companion == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { c.companion(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}

@@ -1,0 +1,198 @@
+package jobstest_test
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/jobs"
+)
+
+// statementLog records every statement of a pgx pool.
+type statementLog struct {
+	mu    sync.Mutex
+	texts []string
+}
+
+func (l *statementLog) add(text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.texts = append(l.texts, text)
+}
+
+func (l *statementLog) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.texts = nil
+}
+
+func (l *statementLog) count(pattern string) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	matcher := regexp.MustCompile(pattern)
+	for _, text := range l.texts {
+		if matcher.MatchString(text) {
+			n++
+		}
+	}
+	return n
+}
+
+func (l *statementLog) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	l.add(data.SQL)
+	return ctx
+}
+
+func (l *statementLog) TraceBatchQuery(_ context.Context, _ *pgx.Conn, data pgx.TraceBatchQueryData) {
+	l.add(data.SQL)
+}
+
+func (*statementLog) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+	return ctx
+}
+func (*statementLog) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+func (*statementLog) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
+
+func onTracedPostgres(t *testing.T, test func(*testbed, *statementLog)) {
+	t.Helper()
+	onDatabases(t, []string{"postgres"}, func(b *testbed) {
+		config, err := pgxpool.ParseConfig(b.url)
+		must(b.t, err)
+		log := new(statementLog)
+		config.ConnConfig.Tracer = log
+		b.app = b.keep(openPgx(b.t.Context(), config, nil))
+		test(b, log)
+	})
+}
+
+const pollForCancel = `cancel_requested = TRUE AND status = 'running'`
+
+// A slow machine can only lower the rate, because all of these statements follow timers.
+func TestRunningJobsShareOnePoll(t *testing.T) {
+	onTracedPostgres(t, func(b *testbed, log *statementLog) {
+		b.append(slices.Repeat([]rheo.Event{Export.New("", "")}, 100)...)
+		var running atomic.Int64
+		b.runWork(func(ctx context.Context, _ *rheo.Delivery, _ string) error {
+			running.Add(1)
+			<-ctx.Done()
+			return ctx.Err()
+		}, &rheo.ConsumerOptions{Concurrency: 100, StopTimeout: time.Millisecond})
+		waitFor(b.t, "100", func() string { return fmt.Sprint(running.Load()) })
+
+		start := time.Now()
+		log.reset()
+		waitFor(b.t, "true", func() string { return fmt.Sprint(log.count(pollForCancel) >= 15) })
+		perSecond := float64(log.count("")) / time.Since(start).Seconds()
+		b.t.Logf("%.1f statements per second", perSecond)
+		if perSecond >= 20 {
+			b.t.Errorf("100 running jobs cost %.1f statements per second, want fewer than 20", perSecond)
+		}
+	})
+}
+
+func TestCancellationArrivesWithinASecond(t *testing.T) {
+	tier.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		b := newTestbed(t, "sqlite")
+		var ids []string
+		for range 100 {
+			ids = append(ids, b.insert(Export.New("", ""), 0))
+		}
+		cancelled := make(chan string, len(ids))
+		worker := b.openApp()
+		b.run(worker, rheo.Route(worker.handle(Export, func(ctx context.Context, d *rheo.Delivery, _ string) error {
+			<-ctx.Done()
+			cancelled <- fmt.Sprint(d.ID, ": ", context.Cause(ctx))
+			return ctx.Err()
+		}, rheo.Policy{})), &rheo.ConsumerOptions{Concurrency: len(ids)})
+		waitFor(t, "100", func() string { return fmt.Sprint(b.count("rheo_jobs WHERE status = 'running'")) })
+		for _, id := range ids[:5] {
+			b.cancel(id)
+			time.Sleep(time.Second)
+			if len(cancelled) != 1 {
+				t.Fatalf("%d jobs were cancelled after a second, want 1", len(cancelled))
+			}
+			expect(t, <-cancelled, fmt.Sprint(id, ": ", jobs.ErrCancelled))
+		}
+	})
+}
+
+func TestJobCostsNoMoreStatementsThanWithTheCopy(t *testing.T) {
+	onTracedPostgres(t, func(b *testbed, log *statementLog) {
+		const count = 10
+		old, oldGroup := b.openCopy("old")
+		// Leave out the polls and sweeps, which don't depend on the number of jobs.
+		countTableStatements := func() int {
+			return log.count(`\bjobs\b|rheo_jobs|SAVEPOINT`) - log.count(`SELECT cancel_requested|ORDER BY run_at, id|`+pollForCancel)
+		}
+		retryOnce := func(_ context.Context, d *rheo.Delivery, args string) error {
+			if args == "retried" && d.Attempt == 1 {
+				return errBusy
+			}
+			return nil
+		}
+		b.runWork(retryOnce, nil)
+		b.runCopy(old, retryOnce)
+		for _, kind := range []string{"inserted", "unique", "retried", "appended", "appended unique"} {
+			measure := func(group *rheo.Group, insert func(context.Context, rheo.Event, time.Duration) (string, bool, error)) int {
+				log.reset()
+				for i := range count {
+					event := Export.New("", kind)
+					if strings.Contains(kind, "unique") {
+						event = jobs.Unique(Export.New(fmt.Sprint(i), kind))
+					}
+					var err error
+					if strings.Contains(kind, "appended") {
+						_, err = group.Stream().Append(b.t.Context(), event)
+					} else {
+						_, _, err = insert(b.t.Context(), event, 0)
+					}
+					must(b.t, err)
+				}
+				must(b.t, group.WaitFor(b.t.Context(), rheo.End))
+				return countTableStatements()
+			}
+			got := measure(b.group, b.Insert)
+			limit := measure(oldGroup, old.Insert)
+			b.t.Logf("%d %s jobs: %d statements, and %d with the copy", count, kind, got, limit)
+			if got < 3*count || got > limit {
+				b.t.Errorf("%d %s jobs cost %d statements, and %d with the copy", count, kind, got, limit)
+			}
+		}
+	})
+}
+
+func TestStartLooksUpDeadLettersTogether(t *testing.T) {
+	onTracedPostgres(t, func(b *testbed, log *statementLog) {
+		const letters = 1000
+		b.append(slices.Repeat([]rheo.Event{Export.New("", "")}, letters-1)...)
+		stop := b.runWork(func(context.Context, *rheo.Delivery, string) error { return rheo.Reject(errBusy) }, nil)
+		last := b.insertNew("last")
+		b.awaitGroup(fmt.Sprintf("0 unfinished, %d dead", letters))
+		stop()
+		b.exec("UPDATE rheo_jobs SET status = 'running', run_at = 9000000000000000 WHERE job_key = 'last'")
+
+		worker := b.app
+		b.app = b.openApp()
+		log.reset()
+		b.run(worker, rheo.Route(worker.handle(Export, succeed, rheo.Policy{})), nil)
+		b.awaitJob(last, "failed/1")
+		b.t.Log(log.count(""), "statements")
+		got := log.count("rheo_jobs")
+		if got > letters/20 {
+			b.t.Errorf("a start with %d dead letters has sent %d statements to the table", letters, got)
+		}
+	})
+}
