@@ -86,7 +86,9 @@ type database struct {
 	name     string
 	names    *strings.Replacer // fills in the placeholders of the sql directory
 	compiled sync.Map          // a *statement for each statementKey
-	writer   *sqliteWriter     // nil on the other databases
+
+	writer            *combiner[writeFunc]  // for SQLite
+	starts, successes *combiner[*rowUpdate] // for PostgreSQL
 }
 
 func openDatabase(ctx context.Context, p pool, name string) (*database, error) {
@@ -101,9 +103,9 @@ func openDatabase(ctx context.Context, p pool, name string) (*database, error) {
 func newDatabase(p pool, d dialect, name string) (*database, error) {
 	names, err := parseName(d, name)
 	db := &database{pool: p, dialect: d, name: name, names: names}
-	if d == sqlite {
-		db.writer = &sqliteWriter{db: db, turn: make(chan struct{}, 1)}
-	}
+	db.writer = newCombiner(db.commitOnSQLite)
+	db.starts = db.newShortcut("start_many")
+	db.successes = db.newShortcut("succeed_many")
 	return db, err
 }
 
@@ -116,7 +118,7 @@ type session struct {
 func (db *database) direct() session { return session{db, db.pool} }
 
 // write runs a change whose statements needn't be atomic. It may call change again.
-func (db *database) write(ctx context.Context, change func(context.Context, session) error) error {
+func (db *database) write(ctx context.Context, change writeFunc) error {
 	return retryContention(ctx, func() error {
 		if db.dialect == sqlite {
 			return db.writer.write(ctx, change)
@@ -127,7 +129,7 @@ func (db *database) write(ctx context.Context, change func(context.Context, sess
 
 // writeLocking is like write, for a change that takes a unique key or touches several rows. On MySQL such a change needs
 // a transaction, at a level that locks no gaps.
-func (db *database) writeLocking(ctx context.Context, change func(context.Context, session) error) error {
+func (db *database) writeLocking(ctx context.Context, change writeFunc) error {
 	if db.dialect != mysql {
 		return db.write(ctx, change)
 	}

@@ -23,6 +23,9 @@ func (db *database) removeOld(ctx context.Context, age time.Duration) (removed i
 		return 0, errkind.Invalidf("age", "is %v, must not be negative", age)
 	}
 	before := time.Now().Add(-age).UnixMicro()
+	if err := db.removeFreeKeys(ctx); err != nil { // first, so that no key names a missing job
+		return 0, err
+	}
 	for _, status := range []Status{Succeeded, Failed, Cancelled} {
 		for hasMore := true; hasMore; {
 			ids, err := db.direct().readStrings(ctx, "list_old", string(status), before, listSize)
@@ -37,5 +40,5 @@ func (db *database) removeOld(ctx context.Context, age time.Duration) (removed i
 			hasMore = len(ids) == listSize
 		}
 	}
-	return removed, db.removeFreeKeys(ctx)
+	return removed, nil
 }

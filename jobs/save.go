@@ -55,6 +55,9 @@ func (r *run) saveUntilEnd(ctx context.Context, status Status, failure error) (S
 	if failure != nil {
 		c.setFailure(failure.Error())
 	}
+	if r.queue.db.saveWithOthers(saving, c) {
+		return status, nil
+	}
 	for failures := 1; ; failures++ {
 		saved, err := r.queue.db.saveOrCancel(saving, c)
 		if err == nil || errors.Is(err, errTakenOver) || saving.Err() != nil {

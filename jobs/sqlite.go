@@ -3,78 +3,20 @@ package jobs
 import (
 	"context"
 	"database/sql"
-	"slices"
-	"sync"
 
 	"github.com/rheo-go/rheo/internal/dbpool"
 )
 
-// SQLite has one writer, and each commit waits for the disk. If every job started and saved on its own, a hundred
-// workers would sleep and retry until their busy timeouts ran out. Instead, one of the waiting callers takes a turn in
-// the pool's queue for the write lock, and commits the changes of all the others along with its own (group commit).
+// SQLite has one writer, and workers that asked for its lock separately would sleep and retry until their busy timeouts
+// ran out. All of the table's own writes therefore share transactions, which take turns in the pool's queue for the lock.
 
-type sqliteWriter struct {
-	db   *database
-	turn chan struct{} // full while a caller is writing for the others
+// writeFunc is a change to the table.
+type writeFunc func(context.Context, session) error
 
-	mu      sync.Mutex
-	waiting []*writeCall
-}
-
-type writeCall struct {
-	change func(context.Context, session) error
-	result chan error
-}
-
-// write returns after the commit. If one change fails, so do all in its transaction.
-func (w *sqliteWriter) write(ctx context.Context, change func(context.Context, session) error) error {
-	call := &writeCall{change: change, result: make(chan error, 1)}
-	w.mu.Lock()
-	w.waiting = append(w.waiting, call)
-	w.mu.Unlock()
-
-	var err error
-	select {
-	case err = <-call.result:
-		return err
-	case <-ctx.Done():
-		err = ctx.Err()
-	case w.turn <- struct{}{}:
-		if len(call.result) == 0 {
-			err = w.commitWaiting(ctx)
-		}
-		<-w.turn
-	}
-	if w.withdraw(call) {
-		return err
-	}
-	return <-call.result
-}
-
-// withdraw reports whether the call was still waiting for a transaction.
-func (w *sqliteWriter) withdraw(call *writeCall) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	i := slices.Index(w.waiting, call)
-	if i >= 0 {
-		w.waiting = slices.Delete(w.waiting, i, i+1)
-	}
-	return i >= 0
-}
-
-func (w *sqliteWriter) takeWaiting() []*writeCall {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	calls := w.waiting
-	w.waiting = nil
-	return calls
-}
-
-// commitWaiting takes the waiting calls only once it has the lock, so that ctx limits nothing but the caller's own wait.
-func (w *sqliteWriter) commitWaiting(ctx context.Context) error {
-	pool := w.db.pool.db
-	var calls []*writeCall
-	err := dbpool.RunRequest(ctx, pool, func(noteBegun func()) error {
+// commitOnSQLite takes the changes only once it has the lock. If one of them fails, so do all.
+func (db *database) commitOnSQLite(ctx context.Context, take func() []writeFunc) error {
+	pool := db.pool.db
+	return dbpool.RunRequest(ctx, pool, func(noteBegun func()) error {
 		conn, err := pool.Conn(ctx)
 		if err != nil {
 			return err
@@ -86,18 +28,36 @@ func (w *sqliteWriter) commitWaiting(ctx context.Context) error {
 			return err
 		}
 		noteBegun()
-		calls = w.takeWaiting()
 		return dbpool.RunAndCommit(dbpool.Own(ctx, pool, tx, tx), func(tx dbpool.OwnedTx[*sql.Tx]) error {
-			for _, call := range calls {
-				if err := call.change(ctx, session{w.db, sqlQuerier{tx.Value}}); err != nil {
+			s := session{db, &preparingQuerier{sqlQuerier{tx.Value}, make(map[string]*sql.Stmt)}}
+			for _, change := range take() {
+				if err := change(ctx, s); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	})
-	for _, call := range calls {
-		call.result <- err
+}
+
+// preparingQuerier prepares each statement once per transaction, because SQLite takes longer to parse an update than
+// to run it. The end of the transaction closes the statements.
+type preparingQuerier struct {
+	sqlQuerier
+	prepared map[string]*sql.Stmt
+}
+
+func (q *preparingQuerier) Exec(ctx context.Context, statement string, parameters []any) (int64, error) {
+	if q.prepared[statement] == nil {
+		prepared, err := q.executor.PrepareContext(ctx, statement)
+		if err != nil {
+			return 0, err
+		}
+		q.prepared[statement] = prepared
 	}
-	return err
+	result, err := q.prepared[statement].ExecContext(ctx, parameters...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }

@@ -29,7 +29,7 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (id string, vers
 	version = rand.Int64()
 	q.running.awaitSave(ctx, id)
 	if id == d.ID {
-		isStarted, err := q.db.update(ctx, "start", id, version, d.Attempt, d.Partition, d.Sequence, time.Now().UnixMicro(), d.Group)
+		isStarted, err := q.db.startWaiting(ctx, d, version)
 		if err != nil || isStarted {
 			return id, version, err
 		}
@@ -39,6 +39,7 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (id string, vers
 	case err != nil:
 	case r == nil:
 		err = q.addRunning(ctx, d, id, version)
+	case r.version == version: // the first statement has worked, but its reply was lost
 	default:
 		err = q.takeOver(ctx, d, r, version)
 	}

@@ -85,11 +85,18 @@ func (s session) takeKey(ctx context.Context, r *record) (twin string, err error
 	if _, err := s.exec(ctx, "lock_key", r.heldKey()); err != nil {
 		return "", err
 	}
-	twin, err = s.findTwin(ctx, r)
-	if err == nil && twin == "" {
-		_, err = s.exec(ctx, "take_key", r.heldKey(), r.ID)
+	holders, err := s.readStrings(ctx, "read_key", r.heldKey())
+	if err == nil && len(holders) > 0 {
+		holders, err = s.readStrings(ctx, "check_holder", holders[0])
 	}
-	return twin, err
+	if err != nil {
+		return "", err
+	}
+	if len(holders) > 0 && holders[0] != r.ID {
+		return holders[0], nil
+	}
+	_, err = s.exec(ctx, "take_key", r.heldKey(), r.ID)
+	return "", err
 }
 
 // insertForUser adds a row with a new ID in the user's transaction, and returns that ID or the twin's.

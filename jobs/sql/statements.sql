@@ -61,10 +61,13 @@ RELEASE SAVEPOINT rheo_job
 -- name: find_holder
 SELECT id FROM {table} WHERE unique_key = $1
 
--- name: find_holder_mysql
--- A locking read sees past the snapshot of a REPEATABLE READ transaction.
-SELECT j.id FROM {keys} k STRAIGHT_JOIN {table} j FORCE INDEX (PRIMARY) ON j.id = k.job_id
-WHERE k.unique_key = $1 AND j.unique_key IS NOT NULL FOR UPDATE
+-- name: read_key
+-- This and check_holder are locking reads, which see past the snapshot of a REPEATABLE READ transaction. They aren't
+-- one join, because looking up a job that doesn't exist would lock a gap.
+SELECT job_id FROM {keys} WHERE unique_key = $1 AND job_id IS NOT NULL FOR UPDATE
+
+-- name: check_holder
+SELECT id FROM {by_id} WHERE id = $1 AND unique_key IS NOT NULL FOR UPDATE
 
 -- name: lock_key
 INSERT INTO {keys} (unique_key) VALUES ($1) ON DUPLICATE KEY UPDATE job_id = job_id
@@ -84,6 +87,35 @@ WHERE {keys}.unique_key IN ({list}) AND j.unique_key IS NULL
 UPDATE {by_id} SET status = 'running', version = $2, attempt = $3, event_partition = $4, event_sequence = $5, updated_at = $6
 WHERE id = $1 AND consumer_group = $7 AND status NOT IN ('running', {finished})
   AND (event_sequence = 0 OR event_partition = $4 AND event_sequence = $5)
+
+-- name: start_many
+-- Like start, for the JSON array $1. The condition on new_version is always true, and makes the planner expect one row,
+-- so that it uses the primary key even if the table was empty when it last looked.
+WITH locked AS (
+    SELECT u.* FROM json_to_recordset($1::text::json)
+        AS u (id text, new_version bigint, consumer_group text, attempt integer, part integer, seq bigint),
+    LATERAL (
+        SELECT FROM {table} j
+        WHERE j.id = u.id AND j.consumer_group = u.consumer_group AND j.status NOT IN ('running', {finished})
+          AND (j.event_sequence = 0 OR j.event_partition = u.part AND j.event_sequence = u.seq)
+        FOR UPDATE SKIP LOCKED
+    ) waiting
+    WHERE u.new_version + 0 = u.new_version
+)
+UPDATE {table} j SET status = 'running', version = u.new_version, attempt = u.attempt,
+    event_partition = u.part, event_sequence = u.seq, updated_at = $2
+FROM locked u WHERE j.id = u.id RETURNING j.version
+
+-- name: succeed_many
+-- Like save with the status succeeded, in the manner of start_many.
+WITH locked AS (
+    SELECT u.* FROM json_to_recordset($1::text::json) AS u (id text, new_version bigint, old_version bigint, result text),
+    LATERAL (SELECT FROM {table} j WHERE j.id = u.id AND j.version = u.old_version FOR UPDATE SKIP LOCKED) unchanged
+    WHERE u.new_version + 0 = u.new_version
+)
+UPDATE {table} j SET status = 'succeeded', version = u.new_version, cancel_requested = FALSE, unique_key = NULL, updated_at = $2,
+    result = CASE WHEN j.args = '' THEN '' ELSE COALESCE(u.result, j.result) END
+FROM locked u WHERE j.id = u.id RETURNING j.version
 
 -- name: take_over
 UPDATE {by_id} SET status = 'running', version = $2, attempt = $3, event_partition = $4, event_sequence = $5, updated_at = $6,

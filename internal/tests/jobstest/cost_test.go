@@ -167,7 +167,7 @@ func TestJobCostsNoMoreStatementsThanWithTheCopy(t *testing.T) {
 			got := measure(b.group, b.Insert)
 			limit := measure(oldGroup, old.Insert)
 			b.t.Logf("%d %s jobs: %d statements, and %d with the copy", count, kind, got, limit)
-			if got < 3*count || got > limit {
+			if got < count || got > limit {
 				b.t.Errorf("%d %s jobs cost %d statements, and %d with the copy", count, kind, got, limit)
 			}
 		}

@@ -243,3 +243,13 @@ func TestOpenTransactionBlocksNoOtherKey(t *testing.T) {
 		}))
 	})
 }
+
+func TestFirstJobLocksNoGap(t *testing.T) {
+	onDatabases(t, []string{"postgres", "mysql"}, func(b *testbed) {
+		must(b.t, b.insertInTx(b.t.Context(), unique("first"), func() error {
+			b.insertNew("second")
+			return nil
+		}))
+		expect(b.t, b.count("rheo_jobs"), 2)
+	})
+}

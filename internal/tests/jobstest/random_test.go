@@ -135,7 +135,6 @@ func TestRandomSteps(t *testing.T) {
 					r.takeStep()
 				}
 				troubles[i](r.random.IntN(len(r.workers)))
-				b.t.Log("TMP", i, time.Now().Format("04:05"))
 			}
 		}
 
@@ -288,7 +287,8 @@ func (r *randomRun) mayHaveLostLease(handler *report) bool {
 	isRival := func(other *report) bool {
 		return other.Job == handler.Job && other.Call != handler.Call && other.overlaps(delivery)
 	}
-	return r.givenUpIDs[handler.Job] || slices.ContainsFunc(r.outages, delivery.overlaps) || slices.ContainsFunc(r.reports, isRival)
+	isPoison := strings.Contains(r.get(handler.Job).Error, "its process ended") // its lease has expired several times
+	return isPoison || r.givenUpIDs[handler.Job] || slices.ContainsFunc(r.outages, delivery.overlaps) || slices.ContainsFunc(r.reports, isRival)
 }
 
 func (r *randomRun) checkStatuses() {
