@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
@@ -22,17 +24,23 @@ const insertAction = "insert a job"
 //
 // If the error is [rheo.ErrAmbiguous], the job may have been inserted. Pass the ID to [Table.Get] to find out.
 func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	ifLost := rheo.ErrUnavailable
+	// Inside a handler's transaction, the caller would wait for its own lock, which only the transactor explains.
+	if t.queue.db.dialect == sqlite && len(lease.ListOpenTxs(ctx)) == 0 {
+		id, isNew, err = t.queue.insertOnSQLite(ctx, event, delay)
+		return id, isNew && err == nil, explainError(insertAction, err, rheo.ErrUnavailable)
+	}
+	isCommitting := false
 	err = retryContention(ctx, func() error {
 		return t.txs.Run(ctx, func(tx X) (err error) {
 			id, isNew, err = t.queue.insert(ctx, t.txs.Tx(tx), event, delay)
-			if err == nil {
-				ifLost = rheo.ErrAmbiguous // only the commit is left
-			}
+			isCommitting = err == nil
 			return err
 		})
 	})
-	return id, isNew && err == nil, explainError(insertAction, err, ifLost)
+	if err != nil && isCommitting && (ctx.Err() != nil || dbpool.IsDisconnected(err)) {
+		err = fmt.Errorf("%w: %w", rheo.ErrAmbiguous, err)
+	}
+	return id, isNew && err == nil, explainError(insertAction, err, rheo.ErrUnavailable)
 }
 
 // InsertTx is like [Table.Insert], but runs in your transaction, so the job exists if and only if that commits. A
@@ -46,15 +54,19 @@ func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay t
 }
 
 func (q *queue) insert(ctx context.Context, tx rheo.Tx, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	if event.ID != "" {
-		return "", false, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
-			"to run a job once for each ID, pass the event to the stream's Append or Schedule", event.ID)
-	}
 	inTx, _, err := openTx(tx)
 	if err != nil {
 		return "", false, err
 	}
-	s := session{q.db, inTx}
+	return q.insertIn(ctx, session{q.db, inTx}, tx, event, delay)
+}
+
+// insertIn needs the same transaction in two forms: s for the row, and tx for the event.
+func (q *queue) insertIn(ctx context.Context, s session, tx rheo.Tx, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
+	if event.ID != "" {
+		return "", false, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
+			"to run a job once for each ID, pass the event to the stream's Append or Schedule", event.ID)
+	}
 	now := time.Now()
 	event.ID = q.newEventID(now)
 	checked := event // a scheduled event must keep its zero timestamp

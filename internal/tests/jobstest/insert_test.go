@@ -253,3 +253,24 @@ func TestFirstJobLocksNoGap(t *testing.T) {
 		expect(b.t, b.count("rheo_jobs"), 2)
 	})
 }
+
+// On SQLite, concurrent inserts share a transaction.
+func TestRefusedJobFailsNoOther(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		var callers sync.WaitGroup
+		for caller := range 4 {
+			callers.Go(func() {
+				for i := range 10 {
+					delay := time.Duration(caller%2) * 100 * 365 * 24 * time.Hour
+					_, isNew, err := b.Insert(b.t.Context(), unique(fmt.Sprint(caller, i)), delay)
+					if isNew != (delay == 0) || errors.Is(err, rheo.ErrInvalid) == isNew {
+						b.t.Errorf("a job with the delay %v is new: %v, with the error %v", delay, isNew, err)
+					}
+				}
+			})
+		}
+		callers.Wait()
+		expect(b.t, b.count("rheo_jobs"), 20)
+		b.awaitGroup("20 unfinished, 0 dead")
+	})
+}
