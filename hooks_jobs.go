@@ -23,13 +23,9 @@ func init() {
 	}
 }
 
-func openSQLTx(tx Tx) (SQLExecutor, *sql.DB, error) {
-	own, ok := tx.(sqlTx)
-	if !ok {
-		return nil, nil, nil
-	}
-	_, err := checkUnwrapped(own.executor)
-	return own.executor, own.pool, err
+func openSQLTx(tx Tx) (SQLExecutor, *sql.DB) {
+	own, _ := tx.(sqlTx)
+	return own.executor, own.pool
 }
 
 func parseErasure(filter Filter) (matches func(*Event) bool, err error) {

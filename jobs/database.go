@@ -19,6 +19,7 @@ import (
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file hides the differences between the databases and their drivers. Its functions return the driver's errors,
@@ -47,11 +48,11 @@ func openTx(tx rheo.Tx) (storeparts.Querier, pool, error) {
 		}
 		return inTx, pool{Querier: onPool}, nil
 	}
-	executor, db, err := rheohook.Jobs.OpenTx(tx)
-	if err == nil && db == nil {
-		err = fmt.Errorf("%w: a %T cannot run the job table's statements", rheo.ErrUnsupported, tx)
+	executor, db := rheohook.Jobs.OpenTx(tx)
+	if db == nil {
+		return nil, pool{}, fmt.Errorf("%w: a %T cannot run the job table's statements", rheo.ErrUnsupported, tx)
 	}
-	return sqlQuerier{executor}, pool{sqlQuerier{db}, db}, err
+	return sqlQuerier{executor}, pool{sqlQuerier{db}, db}, storekit.CheckSQLTx(executor)
 }
 
 // sqlQuerier implements [storeparts.Querier] for a transaction or pool of database/sql.

@@ -114,11 +114,12 @@ func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	var pool pool
 	err := retryContention(ctx, func() error {
 		return txs.Run(ctx, func(tx X) (err error) {
-			_, pool, err = openTx(txs.Tx(tx))
-			if err != nil {
+			// Without events, AppendTx only checks that the store accepts the transaction.
+			if err := group.Stream().AppendTx(ctx, txs.Tx(tx)); err != nil {
 				return err
 			}
-			return group.Stream().AppendTx(ctx, txs.Tx(tx)) // without events, this only checks the store
+			_, pool, err = openTx(txs.Tx(tx))
+			return err
 		})
 	})
 	if errors.Is(err, rheo.ErrUnsupported) {

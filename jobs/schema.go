@@ -42,7 +42,7 @@ func parseName(d dialect, name string) (*strings.Replacer, error) {
 		return nil, errkind.Invalidf("database", `is %q, must be "postgres", "mysql" or "sqlite"`, string(d))
 	}
 	parts := tableName.FindStringSubmatch(name)
-	if parts == nil || d == sqlite && parts[1] != "" {
+	if len(parts) < 3 || d == sqlite && parts[1] != "" {
 		return nil, errkind.Invalidf("the table's name", "is %q, must be at most 48 letters, digits and underscores, "+
 			"which may follow a schema and a dot except on SQLite", name)
 	}

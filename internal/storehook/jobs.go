@@ -11,7 +11,7 @@ type JobFuncs[Client, Stream, Consumer, Event, Delivery, Filter, Tx, SQLExecutor
 	// Describe returns the client's logger and process name.
 	Describe func(c *Client) (logger *slog.Logger, process string)
 	// OpenTx returns the transaction and the pool behind a Tx from rheo.NewTransactor. For any other Tx, pool is nil.
-	OpenTx func(tx Tx) (executor SQLExecutor, pool *sql.DB, err error)
+	OpenTx func(tx Tx) (executor SQLExecutor, pool *sql.DB)
 	// PrepareEvent validates an event and fills in its defaults, as an append would.
 	PrepareEvent func(s *Stream, e *Event) error
 	// ParseErasure validates a filter as rheo.Stream.Erase does, and returns a function that applies it.
