@@ -30,8 +30,12 @@ func Handle[X, T any](
 	q := t.queue
 	return jobType.Handle(func(ctx context.Context, d *rheo.Delivery, _ T) error {
 		isOwn := d.Stream == q.stream.Name() && d.Group == q.group.Name()
+		hasRow, isInConsumer := ctx.Value(consumerKey{}).(*atomic.Bool)
+		if isInConsumer {
+			hasRow.Store(true)
+		}
 		switch {
-		case !isOwn && ctx.Value(consumerKey{}) != nil:
+		case !isOwn && isInConsumer:
 			return fmt.Errorf("%w: the handler is for the group %q of stream %q; pass jobs.Handle the table that runs it",
 				rheo.ErrInvalid, q.group.Name(), q.stream.Name())
 		case !isOwn:

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -99,4 +101,11 @@ func (q *queue) newEventID(now time.Time) string {
 		return id
 	}
 	return q.jobID(id)
+}
+
+var insertedID = regexp.MustCompile(`^[0-9a-f]{13}[A-Z2-7]{13}$`)
+
+// isInserted reports whether an event's ID comes from newEventID.
+func (q *queue) isInserted(eventID string) bool {
+	return insertedID.MatchString(strings.TrimPrefix(eventID, q.stream.Name()+"/"))
 }

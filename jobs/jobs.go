@@ -140,6 +140,9 @@ func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	return q, db.ensureTable(ctx)
 }
 
+// Stream returns the queue's stream, for example to call [rheo.Stream.Repeat] for a periodic job.
+func (t *Table[X]) Stream() *rheo.Stream { return t.queue.stream }
+
 // NewConsumer is like [rheo.NewConsumer] for the table's group. Use it to run several queues with [rheo.RunAll].
 //
 // While the consumer runs, it also finishes the jobs whose handlers don't learn of their end, such as a job that keeps
@@ -148,7 +151,13 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 	var marked rheo.Handler // stays nil if handler is, so that the consumer reports the mistake
 	if handler != nil {
 		marked = func(ctx context.Context, d *rheo.Delivery) error {
-			return handler(context.WithValue(ctx, consumerKey{}, true), d)
+			hasRow := new(atomic.Bool)
+			err := handler(context.WithValue(ctx, consumerKey{}, hasRow), d)
+			if err == nil && !hasRow.Load() && t.queue.isInserted(d.ID) {
+				t.queue.warn(ctx, "a job has ended without jobs.Handle, so it can't be cancelled and its row is out of date",
+					fmt.Errorf("%w: register the type %q with jobs.Handle", rheo.ErrInvalid, d.Type))
+			}
+			return err
 		}
 	}
 	consumer := rheo.NewConsumer(t.queue.group, marked, options)
@@ -156,7 +165,8 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 	return consumer
 }
 
-// consumerKey marks the contexts of the handlers that a table's consumer calls.
+// consumerKey marks the contexts of the handlers that a table's consumer calls. Its value is an *atomic.Bool, which the
+// handlers from Handle set.
 type consumerKey struct{}
 
 // Run runs the table's consumer until ctx is cancelled; see [Table.NewConsumer] and [rheo.Consumer.Run].

@@ -53,6 +53,7 @@ var (
 
 // table has the methods of jobs.Table that don't depend on the transaction type.
 type table interface {
+	Stream() *rheo.Stream
 	Insert(ctx context.Context, event rheo.Event, delay time.Duration) (string, bool, error)
 	Cancel(ctx context.Context, id string) (bool, error)
 	CancelKey(ctx context.Context, key string) (bool, error)
