@@ -74,6 +74,7 @@ func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	n := drain.Counts(err == nil && waiting == 0)
 	result := DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError, Waiting: waiting}
 	if err == nil && ctx.Err() == nil {
+		c.finishCompanion(ctx)
 		err = calls.Repeat(ctx, c.group.stream.trimWithTimeouts)
 		if ctx.Err() != nil { // the next drain will finish the trim
 			err = nil

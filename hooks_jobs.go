@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/rheo-go/rheo/internal/storehook"
 )
@@ -19,7 +20,7 @@ func init() {
 		ParseErasure: parseErasure,
 		IsStrict:     func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
 		IsAckedTx:    func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
-		SetCompanion: func(c *Consumer, task func(context.Context)) { c.companion = task },
+		SetCompanion: (*Consumer).setCompanion,
 	}
 }
 
@@ -34,6 +35,21 @@ func parseErasure(filter Filter) (matches func(*Event) bool, err error) {
 	}
 	where, err := filter.parse()
 	return func(e *Event) bool { return meetsAll(where, e) }, err
+}
+
+func (c *Consumer) setCompanion(task, afterDrain func(context.Context)) {
+	c.companion = task
+	c.afterDrain = afterDrain
+}
+
+// finishCompanion gives package jobs a moment to catch up after a drain, within the caller's deadline.
+func (c *Consumer) finishCompanion(ctx context.Context) {
+	if c.afterDrain == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	c.afterDrain(ctx)
 }
 
 // startCompanion runs the task that package jobs has attached to the consumer, so that a job table's consumer is an

@@ -16,7 +16,7 @@ import (
 // and if the database is unreachable when it returns, the job waits to be saved instead of running again.
 //
 // By the time the policy's OnLastFailure is called, the job is [Failed] and its key is free. The function isn't called
-// for a cancelled job. A job's last attempt is final even during an outage, as with any policy that has the function.
+// for a cancelled job, or for one whose payload can't be decoded. A job's last attempt is final even during an outage, as with any policy that has the function.
 //
 // A delivery from another stream or group has no row, so it only calls work with the policy. That lets you test the
 // handler with rheotest.Handle and rheotest.HandleIn.
@@ -146,12 +146,20 @@ func saveLastFailure(notify func(context.Context, *rheo.Delivery, error) error) 
 }
 
 // SetResult sets the Result of the job whose handler has ctx. It is saved when the handler returns, or by
-// [Table.CompleteTx], so call it before that. NUL bytes and invalid UTF-8 are dropped.
+// [Table.CompleteTx], so call it before that. NUL bytes and invalid UTF-8 are dropped. On MySQL, which limits the size
+// of a statement, a result is cut off after 4 MiB, with a warning in the log.
 func SetResult(ctx context.Context, result string) {
-	if r, ok := ctx.Value(runKey{}).(*run); ok {
-		result = cleanText(result)
-		r.result.Store(&result)
+	const maxMySQLResult = 4 << 20
+	r, ok := ctx.Value(runKey{}).(*run)
+	if !ok {
+		return
 	}
+	if r.queue != nil && r.queue.db.dialect == mysql && len(result) > maxMySQLResult {
+		r.queue.warn(ctx, "a job's result was cut off", fmt.Errorf("%w: the result of %s has more than 4 MiB; store it elsewhere", rheo.ErrInvalid, r.id))
+		result = result[:maxMySQLResult]
+	}
+	result = cleanText(result)
+	r.result.Store(&result)
 }
 
 // CompleteTx marks the job whose handler has ctx as succeeded, if tx commits. Call it last in a [rheo.InTx] handler, so

@@ -49,7 +49,8 @@ func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Dura
 // duplicate leaves the transaction usable at every isolation level.
 //
 // A unique job locks its key until you commit, so a transaction that inserts its twin has to wait. As with any rows,
-// insert several unique jobs in a fixed order, or two such transactions can deadlock.
+// insert several unique jobs in a fixed order, or two such transactions can deadlock. On MySQL, the transactions that
+// are waiting for a new key can also deadlock if yours rolls back, as with any unique index, so retry them.
 func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
 	id, isNew, err = t.queue.insert(ctx, t.txs.Tx(tx), event, delay)
 	return id, isNew, explainError(insertAction, err, rheo.ErrUnavailable)

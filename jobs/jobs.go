@@ -161,7 +161,7 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 		}
 	}
 	consumer := rheo.NewConsumer(t.queue.group, marked, options)
-	rheohook.Jobs.SetCompanion(consumer, t.queue.keepReconciling)
+	rheohook.Jobs.SetCompanion(consumer, t.queue.keepReconciling, t.queue.reconcileAfterDrain)
 	return consumer
 }
 

@@ -38,7 +38,10 @@ func (q *queue) keepReconciling(ctx context.Context) {
 		})
 	})
 	tasks.Go(func() { q.repeat(ctx, func() error { return q.reconcileLetters(ctx, letters) }) })
-	sweeps := []*sweep{{status: Running}, {status: Queued}, {status: Retrying}, {status: Cancelled}}
+	var sweeps []*sweep
+	for _, status := range []Status{Running, Queued, Retrying, Cancelled} {
+		sweeps = append(sweeps, &sweep{status: status, quietTime: sweepInterval})
+	}
 	q.repeat(ctx, func() (err error) {
 		for _, s := range sweeps {
 			err = errors.Join(err, q.advanceSweep(ctx, s))
@@ -46,6 +49,24 @@ func (q *queue) keepReconciling(ctx context.Context) {
 		return err
 	})
 	tasks.Wait()
+}
+
+// reconcileAfterDrain checks the oldest jobs that are due but unfinished, because a drain is often over before
+// keepReconciling has done anything. A complete drain leaves few such jobs.
+func (q *queue) reconcileAfterDrain(ctx context.Context) {
+	const mostHealthy = 10
+	for _, status := range []Status{Queued, Retrying, Running} {
+		s := &sweep{status: status}
+		for range mostHealthy {
+			if err := q.advanceSweep(ctx, s); err != nil {
+				q.warn(ctx, "cannot compare the jobs with their events; the next run tries again", err)
+				return
+			}
+			if s.after == nil {
+				break
+			}
+		}
+	}
 }
 
 // repeat calls step until ctx is cancelled, with a pause after each call. No error ends the consumer.
@@ -123,10 +144,11 @@ func (q *queue) reconcileUnfinished(ctx context.Context, ids []string) error {
 	return nil
 }
 
-// sweep is a cursor in the jobs of one status that are due but haven't changed for a while.
+// sweep is a cursor in the jobs of one status that are due but haven't changed for quietTime.
 type sweep struct {
-	status Status
-	after  *record // nil at the beginning
+	status    Status
+	quietTime time.Duration
+	after     *record // nil at the beginning
 }
 
 // advanceSweep reconciles jobs until it has checked one that is healthy, so that a backlog costs next to nothing.
@@ -152,7 +174,7 @@ func (q *queue) sweepOne(ctx context.Context, s *sweep) (isOrphan bool, err erro
 		afterTime = s.after.RunAt.UnixMicro()
 		afterID = s.after.ID
 	}
-	quietSince := time.Now().Add(-sweepInterval).UnixMicro()
+	quietSince := time.Now().Add(-s.quietTime).UnixMicro()
 	records, err := q.db.direct().readRecords(ctx, name, string(s.status), q.stream.Name(), q.group.Name(), afterTime, afterID, quietSince)
 	if err != nil {
 		return false, err

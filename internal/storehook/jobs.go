@@ -20,8 +20,8 @@ type JobFuncs[Client, Stream, Consumer, Event, Delivery, Filter, Tx, SQLExecutor
 	IsStrict func(d *Delivery) bool
 	// IsAckedTx reports whether rheo.AckTx has accepted the delivery.
 	IsAckedTx func(d *Delivery) bool
-	// SetCompanion makes the consumer run a task for as long as it runs itself.
-	SetCompanion func(c *Consumer, task func(context.Context))
+	// SetCompanion makes the consumer run a task for as long as it runs itself, and another after each drain.
+	SetCompanion func(c *Consumer, task, afterDrain func(context.Context))
 }
 
 // RegisteredForJobs holds the [JobFuncs] that package rheo has filled in.

@@ -32,12 +32,14 @@ INSERT IGNORE INTO {table} ({columns}, unique_key) VALUES ({list})
 
 -- name: insert_or_lock
 -- Inserts a unique job in the user's transaction on PostgreSQL, and returns its ID or its twin's. Locking the twin
--- keeps it from starting before the user's changes have committed, and skipping a locked one avoids deadlocks. Above
--- READ COMMITTED, a conflict could abort the transaction, so the statement only reports the level.
+-- keeps it from starting before the user's changes have committed. A running twin is left alone, because its own
+-- transaction may be waiting for the user's. Above READ COMMITTED, a conflict could abort the transaction, so the
+-- statement only reports the level.
 WITH level AS (
     SELECT current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS uses_snapshot
 ), locked AS (
-    SELECT id FROM {table} WHERE unique_key = $19 AND NOT (SELECT uses_snapshot FROM level) FOR NO KEY UPDATE SKIP LOCKED
+    SELECT id FROM {table} WHERE unique_key = $19 AND status <> 'running' AND NOT (SELECT uses_snapshot FROM level)
+    FOR NO KEY UPDATE
 ), twin AS (
     SELECT id FROM {table} WHERE unique_key = $19 AND NOT (SELECT uses_snapshot FROM level)
 ), added AS (

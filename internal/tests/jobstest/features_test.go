@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -318,5 +319,30 @@ func TestRheotest(t *testing.T) {
 		expect(t, len(rheotest.Consume(t, b.group, handler)), 3)
 		expect(t, b.get(delayed).Result, "done")
 		expect(t, b.describe(failing), "failed/2")
+	})
+}
+
+// A job with a bad payload never reaches its handler, and a drain is over before the table hears of the dead letter.
+func TestDrainFreesTheKeyOfAnUndecodableJob(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		_, err := b.Stream().EnsureGroup(b.t.Context(), "workers", &rheo.GroupConfig{MaxAttempts: 1})
+		must(b.t, err)
+		bad := unique("alice")
+		bad.Payload = []byte("42")
+		id := b.insert(bad, 0)
+		_, err = b.NewConsumer(rheo.Route(b.handle(Export, succeed, rheo.Policy{})), nil).Drain(b.t.Context())
+		must(b.t, err)
+		expect(b.t, b.get(id).Status, jobs.Failed)
+		b.insertNew("alice")
+	})
+}
+
+func TestHugeResultDoesNotBlockAWorker(t *testing.T) {
+	onDatabases(t, []string{"mysql"}, func(b *testbed) {
+		b.runWork(func(ctx context.Context, _ *rheo.Delivery, _ string) error {
+			jobs.SetResult(ctx, strings.Repeat("x", 17<<20))
+			return nil
+		}, nil)
+		expect(b.t, len(b.awaitJob(b.insertNew("alice"), "succeeded/1").Result), 4<<20)
 	})
 }

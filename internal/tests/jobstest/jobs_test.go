@@ -127,6 +127,21 @@ func TestJobWaitsForTheTransactionOfADuplicate(t *testing.T) {
 	})
 }
 
+// If the second duplicate took no lock, the job could start before its transaction had committed.
+func TestSecondDuplicateWaitsForTheFirst(t *testing.T) {
+	onDatabases(t, []string{"postgres"}, func(b *testbed) {
+		t := b.t
+		b.insertNew("alice")
+		second := make(chan error, 1)
+		must(t, b.insertInTx(t.Context(), unique("alice"), func() error {
+			go func() { second <- b.insertInTx(t.Context(), unique("alice"), func() error { return nil }) }()
+			b.awaitConnections("1", "wait_event = 'transactionid' AND query LIKE 'WITH level%'")
+			return nil
+		}))
+		must(t, receive(t, second))
+	})
+}
+
 func TestSnoozeIsNoAttempt(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
