@@ -52,10 +52,10 @@ func (q *queue) keepReconciling(ctx context.Context) {
 }
 
 // reconcileAfterDrain checks the oldest jobs that are due but unfinished, because a drain is often over before
-// keepReconciling has done anything. A complete drain leaves few such jobs.
+// keepReconciling has done anything. A complete drain leaves few such jobs. Running jobs belong to other processes.
 func (q *queue) reconcileAfterDrain(ctx context.Context) {
 	const mostHealthy = 10
-	for _, status := range []Status{Queued, Retrying, Running} {
+	for _, status := range []Status{Queued, Retrying} {
 		s := &sweep{status: status}
 		for range mostHealthy {
 			if err := q.advanceSweep(ctx, s); err != nil {

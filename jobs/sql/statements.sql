@@ -32,16 +32,16 @@ INSERT IGNORE INTO {table} ({columns}, unique_key) VALUES ({list})
 
 -- name: insert_or_lock
 -- Inserts a unique job in the user's transaction on PostgreSQL, and returns its ID or its twin's. Locking the twin
--- keeps it from starting before the user's changes have committed. A running twin is left alone, because its own
--- transaction may be waiting for the user's. Above READ COMMITTED, a conflict could abort the transaction, so the
--- statement only reports the level.
+-- keeps it from starting before the user's changes have committed, so a twin that is already running needs no lock. If
+-- the twin has changed while we waited for the lock, the ID is empty and the caller tries again. Above READ COMMITTED,
+-- a conflict could abort the transaction, so the statement only reports the level.
 WITH level AS (
     SELECT current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS uses_snapshot
 ), locked AS (
     SELECT id FROM {table} WHERE unique_key = $19 AND status <> 'running' AND NOT (SELECT uses_snapshot FROM level)
     FOR NO KEY UPDATE
 ), twin AS (
-    SELECT id FROM {table} WHERE unique_key = $19 AND NOT (SELECT uses_snapshot FROM level)
+    SELECT id, status FROM {table} WHERE unique_key = $19 AND NOT (SELECT uses_snapshot FROM level)
 ), added AS (
     INSERT INTO {table} ({columns}, unique_key)
     SELECT $1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::text, $8::text, $9::integer, $10::text, $11::text,
@@ -49,7 +49,7 @@ WITH level AS (
     FROM level WHERE NOT uses_snapshot AND NOT EXISTS (SELECT FROM twin)
     ON CONFLICT DO NOTHING RETURNING id
 )
-SELECT COALESCE((SELECT id FROM added), (SELECT id FROM locked), (SELECT id FROM twin), ''), uses_snapshot FROM level
+SELECT COALESCE((SELECT id FROM added), (SELECT id FROM locked), (SELECT id FROM twin WHERE status = 'running'), ''), uses_snapshot FROM level
 
 -- name: savepoint
 SAVEPOINT rheo_job

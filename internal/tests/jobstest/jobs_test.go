@@ -142,6 +142,28 @@ func TestSecondDuplicateWaitsForTheFirst(t *testing.T) {
 	})
 }
 
+func TestDuplicateOfACancelledTwinIsNew(t *testing.T) {
+	onDatabases(t, []string{"postgres"}, func(b *testbed) {
+		t := b.t
+		twin := b.insertNew("alice")
+		cancelling, err := b.db.BeginTx(t.Context(), nil)
+		must(t, err)
+		defer func() { _ = cancelling.Rollback() }()
+		_, err = cancelling.ExecContext(t.Context(), "UPDATE rheo_jobs SET status = 'cancelled', unique_key = NULL")
+		must(t, err)
+		inserted := make(chan string, 1)
+		go func() {
+			id, _, _ := b.Insert(t.Context(), unique("alice"), 0)
+			inserted <- id
+		}()
+		b.awaitConnections("1", "wait_event = 'transactionid' AND query LIKE 'WITH level%'")
+		must(t, cancelling.Commit())
+		id := receive(t, inserted)
+		expect(t, id == twin, false)
+		expect(t, b.describe(id), "queued/0")
+	})
+}
+
 func TestSnoozeIsNoAttempt(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
