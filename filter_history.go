@@ -130,21 +130,26 @@ func (g *Group) noteRedriven(ctx context.Context, ranges map[int][]store.Range) 
 	if len(excluded) == 0 {
 		return nil
 	}
-	return g.changeHistory(ctx, store.HistoryChange{Redriven: excluded})
+	return g.changeHistory(ctx, store.HistoryChange{Reopened: excluded})
 }
 
-// listPassed returns the events that a seek skips before the group has reached them. That matters only while the filter
-// has lost something, and the result is nil at other times.
-func listPassed(info *GroupInfo, after []int64) (passed map[int]store.Span) {
-	if !skipped.HasLoss(parseFilterChanges(info)) {
-		return nil
+// describeSeek returns the change of the history after a seek of the group that info describes. The events that the seek
+// has passed or reopened matter only while the filter has lost something.
+func describeSeek(info *GroupInfo, after []int64) store.HistoryChange {
+	change := store.HistoryChange{RestartedAfter: after}
+	if !skipped.HasLoss(parseFilterChanges(info)) || len(info.Partitions) != len(after) {
+		return change
 	}
 	for partition, cursor := range listCursors(info) {
-		if partition < len(after) && cursor < after[partition] {
-			passed = changes.WidenSpans(passed, map[int]store.Span{partition: {First: cursor + 1, Last: after[partition]}})
+		target := after[partition]
+		switch {
+		case cursor < target:
+			change.Passed = changes.WidenSpans(change.Passed, map[int]store.Span{partition: {First: cursor + 1, Last: target}})
+		case cursor > target:
+			change.Reopened = changes.WidenSpans(change.Reopened, map[int]store.Span{partition: {First: target + 1, Last: cursor}})
 		}
 	}
-	return passed
+	return change
 }
 
 // parseFilterChanges returns nil if this release cannot parse one of the group's filters.

@@ -140,7 +140,7 @@ func (g *Group) seekAndNote(ctx context.Context, after []int64) error {
 	if err := g.stream.client.store.Seek(ctx, g.stream.name, g.name, after); err != nil {
 		return markAmbiguous(err, len(skipped) > 0)
 	}
-	return markAmbiguous(g.changeHistory(ctx, store.HistoryChange{RestartedAfter: after, Passed: listPassed(&info, after)}), true)
+	return markAmbiguous(g.changeHistory(ctx, describeSeek(&info, after)), true)
 }
 
 // RetryKeyNow is like [Group.RetryNow] for a single key, and also lifts any [Throttle] on that key. It returns the

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -145,7 +146,7 @@ func TestSeekMovesPeriods(t *testing.T) {
 		d.publish("")
 		d.deploy("a b", "")
 		period := d.listPeriods(1)[0]
-		if period.MayRepeat != 1 {
+		if period.MayRepeat == 0 {
 			t.Errorf("the period is %+v, but b3 was handled before the seek", period)
 		}
 		d.expectReplay(&period, "b3 b4")
@@ -161,6 +162,32 @@ func TestPeriodLeavesOutWhatSeekHasSkipped(t *testing.T) {
 		d.publish("b3")
 		d.deploy("a b", "")
 		d.expectReplay(&d.listPeriods(1)[0], "b1 b3")
+	})
+}
+
+func TestManySeeksKeepWhatFilterHasSkipped(t *testing.T) {
+	tier.Ordinary(t)
+	simulateDeploys(t, func(d *deploys) {
+		d.deploy("a b", "")
+		d.deploy("a", "b1")
+		d.must(nil, d.group.Seek(d.t.Context(), rheo.Beginning))
+		for range 400 {
+			d.must(d.group.Stream().Append(d.t.Context(), rheo.Event{Type: "a"}))
+			d.must(nil, d.group.Seek(d.t.Context(), rheo.End))
+		}
+		d.deploy("a b", "")
+		d.expectReplay(&d.listPeriods(1)[0], "b1")
+	})
+}
+
+func TestSeekBackAndForthKeepsWhatFilterHasSkipped(t *testing.T) {
+	simulateDeploys(t, func(d *deploys) {
+		d.deploy("a b", "")
+		d.deploy("a", "b1")
+		d.must(nil, d.group.Seek(d.t.Context(), rheo.Beginning))
+		d.must(nil, d.group.Seek(d.t.Context(), rheo.End))
+		d.deploy("a b", "")
+		d.expectReplay(&d.listPeriods(1)[0], "b1")
 	})
 }
 

@@ -51,8 +51,8 @@ type HistoryChange struct {
 	Replayed map[int]Span `json:",omitzero"`
 	// RestartedAfter is the target of a seek. The history forgets all later events, because they will be redelivered.
 	RestartedAfter []int64 `json:",omitzero"`
-	// Redriven covers dead letters that the filter excludes. It widens Reopened in the last of [History].Filters.
-	Redriven map[int]Span `json:",omitzero"`
+	// Reopened covers events that a redrive or a seek has reopened while the filter may exclude them.
+	Reopened map[int]Span `json:",omitzero"`
 	// Passed covers the events that a seek has skipped before the group reached them.
 	Passed map[int]Span `json:",omitzero"`
 	// LastFilter is the number of the last entry in Filters that the caller has seen. Reached completes the entries up to

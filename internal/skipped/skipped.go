@@ -155,7 +155,7 @@ func (p *Period) Judge(e *match.Event) Verdict {
 	if !isReopened && e.Sequence <= p.frontierAt(begin, e.Partition) {
 		return Outside
 	}
-	if slices.ContainsFunc(during, func(c Change) bool { return c.hasPassed(e) }) {
+	if !isReopened && slices.ContainsFunc(during, func(c Change) bool { return c.hasPassed(e) }) {
 		return Outside
 	}
 	if !during[0].IsRecorded() || !end.IsRecorded() {

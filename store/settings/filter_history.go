@@ -69,7 +69,7 @@ func (g Group) editFilters(change *store.HistoryChange) []changes.FilterChange {
 		return nil
 	}
 	last := &filters[len(filters)-1]
-	last.Reopened = changes.WidenSpans(last.Reopened, change.Redriven)
+	last.Reopened = changes.WidenSpans(last.Reopened, change.Reopened)
 	if len(filters) > 1 { // otherwise no period has ended
 		last.Replayed = changes.WidenSpans(last.Replayed, change.Replayed)
 	}
@@ -77,7 +77,9 @@ func (g Group) editFilters(change *store.HistoryChange) []changes.FilterChange {
 		moveBack(filters, partition, after)
 	}
 	if len(change.Passed) > 0 {
+		const mostSeeks = 2 // the events of earlier seeks are replayed after all, which is better than losing the period
 		last.Passed = append(last.Passed, change.Passed)
+		last.Passed = last.Passed[max(0, len(last.Passed)-mostSeeks):]
 	}
 	for i := range filters {
 		entry := &filters[i]
@@ -93,14 +95,12 @@ func (g Group) editFilters(change *store.HistoryChange) []changes.FilterChange {
 }
 
 // moveBack adapts the entries to a seek. All later events will meet the latest filter, as if every change had been made
-// at the target of the seek. Those that the group had reached count as reopened, because it may have handled them.
+// at the target of the seek.
 func moveBack(filters []changes.FilterChange, partition int, after int64) {
-	reopened := store.Span{First: after + 1}
 	for i := range filters {
 		entry := &filters[i]
 		for _, position := range [][]int64{entry.Frontier, entry.Cursor, entry.Reached} {
 			if partition < len(position) {
-				reopened.Last = max(reopened.Last, position[partition])
 				position[partition] = min(position[partition], after)
 			}
 		}
@@ -108,10 +108,6 @@ func moveBack(filters []changes.FilterChange, partition int, after int64) {
 		for _, spans := range entry.Passed {
 			cutSpan(spans, partition, after)
 		}
-	}
-	if reopened.First <= reopened.Last {
-		last := &filters[len(filters)-1]
-		last.Reopened = changes.WidenSpans(last.Reopened, map[int]store.Span{partition: reopened})
 	}
 }
 
