@@ -1,0 +1,10 @@
+module github.com/rheo-go/rheo/internal/tests/consumertest
+
+go 1.25.0
+
+require (
+	github.com/rheo-go/rheo v0.0.0-20270105120144-59afbfaa1423
+	go.uber.org/goleak v1.3.0
+)
+
+replace github.com/rheo-go/rheo => ../../..
