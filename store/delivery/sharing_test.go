@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -196,13 +197,26 @@ func TestWritesInOtherPartitionsShowThatTheStoreIsBusy(t *testing.T) {
 	}
 }
 
+// guardedLoads lets a test change the database while the engine watches the ledgers from another goroutine.
+type guardedLoads struct {
+	hangingStorage
+	mu *sync.Mutex
+}
+
+func (g guardedLoads) Load(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.hangingStorage.Load(ctx, q)
+}
+
 // A storage without locks can make a swap wait too, while other processes' writes are committing.
 func TestWaitingSwapSeesThatTheStoreIsBusy(t *testing.T) {
 	for _, otherWrites := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDatabase(rheo.GroupConfig{})
 			hangs := false
-			p := newProcessOn(d, hangingStorage{swapper{d}, &hangs}, delivery.Options{})
+			var mu sync.Mutex
+			p := newProcessOn(d, guardedLoads{hangingStorage{swapper{d}, &hangs}, &mu}, delivery.Options{})
 			d.appendEvents(0, "ab")
 			deliveries, _ := mustFetch(t, p, 1, 1)
 			hangs = true
@@ -212,7 +226,9 @@ func TestWaitingSwapSeesThatTheStoreIsBusy(t *testing.T) {
 			go func() { result <- p.settle(ctx, store.Acknowledge, deliveries) }()
 			synctest.Wait()
 			if otherWrites {
+				mu.Lock()
 				mustFetch(t, newProcess(d, "swapper"), 1, 1)
+				mu.Unlock()
 			}
 			err := <-result
 			if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errkind.ErrBusy) != otherWrites {
