@@ -238,7 +238,7 @@ func TestWaitingSwapSeesThatTheStoreIsBusy(t *testing.T) {
 	}
 }
 
-// The leases of five processes have just expired when a sixth gets the ledger, after a wait of two seconds.
+// The leases of five processes have just expired when a sixth gets the ledger, after a wait of over a second.
 func TestGracePeriodEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDatabase(groups["none"])
@@ -247,7 +247,7 @@ func TestGracePeriodEnds(t *testing.T) {
 		d.appendEvents(0, "a")
 		d.now = d.now.Add(leaseDuration + time.Second)
 		faults["conflicts"](d)
-		d.afterLoad = func() { time.Sleep(2 * time.Second) }
+		d.afterLoad = func() { time.Sleep(1500 * time.Millisecond) }
 		deliveries, _ := mustFetch(t, p, 10, 1)
 		if got := deliveries[0]; got.Key != "a" || !got.Lease.ExpiresAt.Equal(d.now.Add(leaseDuration)) {
 			t.Errorf("at %v, the fetch returns %+v", d.now, got)
