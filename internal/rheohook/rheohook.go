@@ -13,7 +13,7 @@ var Funcs = storehook.Registered.(storehook.Funcs[
 	rheo.Client, rheo.Store, rheo.Group, rheo.GroupInfo, rheo.Delivery, rheo.PendingEvent, rheo.DeadLetter, rheo.ScheduleInfo,
 ])
 
-// Jobs is like Funcs, for the functions in hooks_jobs.go.
+// Jobs is like Funcs, for the functions that package jobs needs.
 var Jobs = storehook.RegisteredForJobs.(storehook.JobFuncs[
 	rheo.Client, rheo.Stream, rheo.Consumer, rheo.Event, rheo.Delivery, rheo.Filter, rheo.Tx, rheo.SQLExecutor,
 ])

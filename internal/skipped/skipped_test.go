@@ -1,4 +1,4 @@
-package rheo_test
+package skipped_test
 
 import (
 	"bytes"
@@ -13,15 +13,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
 // deploys runs one version of a program after the other, each until it has drained the group.
 type deploys struct {
-	rollout
+	t     *testing.T
+	store rheo.Store
 	group *rheo.Group
 	log   bytes.Buffer // of the last start
 }
@@ -29,7 +34,15 @@ type deploys struct {
 func simulateDeploys(t *testing.T, play func(d *deploys)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { play(&deploys{rollout: rollout{t: t, store: memstore.New(nil)}}) })
+	synctest.Test(t, func(t *testing.T) { play(&deploys{t: t, store: memstore.New(nil)}) })
+}
+
+// must takes the results of a call, and fails the test on its error.
+func (d *deploys) must(_ any, err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
+	}
 }
 
 // deploy starts a version, which then publishes an event for each ID. The ID's first letter is the event's type.
@@ -38,7 +51,11 @@ func (d *deploys) deploy(types, ids string) (handled string) {
 	time.Sleep(time.Minute)
 	d.log.Reset()
 	options := rheo.Options{Logger: slog.New(slog.NewTextHandler(&d.log, nil))}
-	d.group = d.ensure(rheo.GroupConfig{Filter: rheo.Filter{Types: strings.Fields(types)}, Ordering: rheo.OrderingPartition}, options)
+	stream, err := rheo.New(d.store, &options).EnsureStream(d.t.Context(), "orders", nil)
+	d.must(stream, err)
+	config := rheo.GroupConfig{Filter: rheo.Filter{Types: strings.Fields(types)}, Ordering: rheo.OrderingPartition}
+	d.group, err = stream.EnsureGroup(d.t.Context(), "billing", &config)
+	d.must(d.group, err)
 	return d.publish(ids)
 }
 
