@@ -64,7 +64,8 @@ func TestFilteredGroupsDownloadNoOtherPayloads(t *testing.T) {
 		for range 2 { // the groups learn that they skip most events, and start the shared read
 			check(t, errorOf(stream.AppendTo(ctx, 0, slices.Repeat([]rheo.Event{{Type: "uploaded"}}, 12)...)))
 			signAndWait()
-			check(t, errorOf(stream.AppendTo(ctx, 0, rheo.Event{Type: "revoked", Payload: []byte(`{"reason":1}`)})))
+			// This event stays apart from the documents, because the shared read downloads a whole page to test its payload.
+			check(t, errorOf(stream.AppendTo(ctx, 1, rheo.Event{Type: "revoked", Payload: []byte(`{"reason":1}`)})))
 			check(t, groups[2].WaitFor(ctx, rheo.End))
 		}
 
