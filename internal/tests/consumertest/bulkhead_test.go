@@ -187,6 +187,11 @@ func TestSlowBacklogIsSeldomDeferred(t *testing.T) {
 		const backlog = 9 * rounds
 		s := &slowService{takes: takes}
 		run := b.startAfterQuickCall(s, nil)
+		// The breaker first has to know how long the key's calls take. Until then its delays are random, and each event is
+		// deferred once more.
+		b.appendEach("slow-first", 5, withKeys("large", 1))
+		b.pass(takes + takes/2)
+		s.resetCounts()
 		b.appendEach("slow", backlog, withKeys("large", 1))
 		b.pass((rounds + 5) * takes)
 		run.stop()
