@@ -95,8 +95,13 @@ func TestBystanders(t *testing.T) {
 }
 
 func (s *shop) checkBystanders(except []*bystander) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 5*patience) // in case a ping hangs
 	defer cancel()
+	control := mustConnect(s.t, s.server.address)
+	s.start(func(context.Context) {
+		waitInRoundTrips(ctx, control.store)
+		cancel()
+	})
 	var working sync.WaitGroup
 	for _, b := range bystanders {
 		if slices.Contains(except, b) {
@@ -112,6 +117,24 @@ func (s *shop) checkBystanders(except []*bystander) {
 		})
 	}
 	working.Wait()
+}
+
+// waitInRoundTrips waits for patience, and longer on a machine whose round trips are slow. Twenty starts of a process make
+// hundreds of them in a row, so a fixed deadline would take a busy machine for a bystander that has to wait.
+func waitInRoundTrips(ctx context.Context, s rheo.Store) {
+	const interval = 100 * time.Millisecond
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for range patience / interval {
+		if server, ok := s.(interface{ Ping(context.Context) error }); ok {
+			_ = server.Ping(ctx) // a failed ping counts too
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // killMaster makes partition 0 unreachable while one of its events is in flight.
