@@ -39,6 +39,7 @@ var neverCrowded = []string{
 	"retention - a kept event that waits lasts over a restart",
 	"retention - a kept event that waits keeps the order of its key",
 	"retention - the copy of each event that waits goes when it is finished",
+	"retention - the copy of an event that waits goes also behind many dead letters",
 	"erase - an erased ID stores nothing when it is appended again",
 	"erase - erased IDs can be listed",
 	"transactions - events of a transaction are in the index by key",

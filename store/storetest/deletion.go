@@ -13,6 +13,8 @@ func deletionCases() []testCase {
 		{name: "a deleted stream is gone for every call", run: deletedStreamIsGone},
 		{name: "a stream with the name of a deleted one is new", run: recreatedStreamIsNew},
 		{name: "a deleted group is gone, and the others stay", run: deletedGroupIsGone},
+		{name: "other streams lose nothing to an erasure, a trim or a deletion", run: removalSparesSiblings},
+		{name: "other groups lose no waiting event to a seek or a deletion", run: cleanupSparesWaiting},
 		{name: "other processes notice a deletion", needs: []ability{shared}, run: othersNoticeDeletion},
 		{name: "a deletion lasts over a restart", needs: []ability{durable}, run: deletionAfterRestart},
 		{name: "created again: the IDs are new, and last", needs: []ability{identities}, run: idsAreNew},

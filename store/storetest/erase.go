@@ -19,6 +19,7 @@ func eraseCases() []testCase {
 		{name: "for every group an erased event is finished", run: erasedEventIsFinished},
 		{name: "an erased event's delay no longer blocks its key", run: erasedDelayIsDropped},
 		{name: "a dead letter that only its group has is erased, too", run: keptEventIsErased},
+		{name: "every range of every partition is erased to its ends", run: eraseCoversEachRange},
 		{name: "erased events stay erased after a restart", needs: []ability{durable}, run: erasedAfterRestart},
 	}
 }

@@ -23,6 +23,7 @@ func fencingCases() []testCase {
 		{name: "a lease is valid only for its own event and group", run: leaseOfAnotherGroup},
 		{name: "all earlier leases are refused", run: allEarlierLeases},
 		{name: "lost leases in a batch do not affect the others", isLarge: true, run: batchWithLostLeases},
+		{name: "a lost lease does not keep the others from being renewed", run: renewalBesideLostLease},
 		{name: "replayed events in a batch do not affect the others", isLarge: true, run: batchWithReplayedEvents},
 		{name: "of concurrent settles of one lease one succeeds", run: oneSettleSucceeds},
 		{name: "either a late acknowledgement or a fetch gets the event", run: lateAckOrFetch},

@@ -14,6 +14,7 @@ func lastEventCases() []testCase {
 		{name: "a settlement does not count while the event before it is open", run: settlementWaitsForEarlier},
 		{name: "one request can settle events that follow each other", run: settlementsFollowEachOther},
 		{name: "an event that follows a lost lease is not finished", run: settlementFollowsLostLease},
+		{name: "an event is not finished if the same request leaves the one before it open", run: followerDependsOnOutcome},
 	}
 }
 

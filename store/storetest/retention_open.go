@@ -27,9 +27,12 @@ func openRetentionCases() []testCase {
 		{name: "a kept event that waits is awaited, replayed and given up", run: keptIsRepaired},
 		{name: "a second replay from a kept event that waits delivers each event once", run: keptIsReplayedOnce},
 		{name: "a seek leaves a kept event that waits after the position", run: seekLeavesKept},
+		{name: "a seek to any position leaves each later event that waits", run: seekAmongKept},
 		{name: "the copy of each event that waits goes when it is finished", isLarge: true, run: manyKeptGo},
+		{name: "the copy of an event that waits goes also behind many dead letters", isLarge: true, run: copyBehindManyNeededGoes},
 		{name: "a trim stops at a group that has moved back since its plan", run: trimMeetsSeek},
 		{name: "a trim stops at a group that was created since its plan", run: trimMeetsNewGroup},
+		{name: "a trim stops in each partition at the group that is slowest since its plan", run: trimStopsInEachPartition},
 		{name: "a trim stops at an abandoned group that has returned since its plan", run: trimMeetsReturnedGroup},
 		{name: "a trim removes nothing if the retention has changed since its plan", run: trimMeetsNewRetention},
 	})
