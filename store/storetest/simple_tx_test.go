@@ -12,11 +12,11 @@ import (
 
 // simpleTx is a transaction of a simpleStore. It collects changes and makes them when it commits.
 type simpleTx struct {
-	store     *simpleStore
-	changes   []func(ctx context.Context) error
-	settled   []string // the IDs of the leases
-	sequences []int64  // of their events
-	done      bool
+	store   *simpleStore
+	changes []func(ctx context.Context) error
+	settled []string      // the IDs of the leases
+	places  []store.Place // of their events
+	done    bool
 }
 
 func (tx *simpleTx) Bind(s rheo.Store) (rheo.Store, error) {
@@ -94,12 +94,12 @@ func (b boundStore) Settle(ctx context.Context, r store.SettleRequest) ([]error,
 		if _, _, results[i] = b.findLeased(g, lease, "a transaction"); results[i] == nil && slices.Contains(b.tx.settled, lease.ID) {
 			results[i] = rheo.ErrStaleLease
 		}
-		followsOwn := slices.Contains(b.tx.sequences, r.Settlements[i].After)
+		followsOwn := slices.Contains(b.tx.places, store.Place{Partition: lease.Partition, Sequence: r.Settlements[i].After})
 		if results[i] == nil && g.isEarly(&r.Settlements[i]) && !followsOwn {
 			results[i] = storekit.ErrEarlierOpen
 		}
 		if results[i] == nil {
-			b.tx.sequences = append(b.tx.sequences, lease.Sequence)
+			b.tx.places = append(b.tx.places, store.Place{Partition: lease.Partition, Sequence: lease.Sequence})
 			b.tx.settled = append(b.tx.settled, lease.ID)
 			valid = append(valid, r.Settlements[i])
 		}
