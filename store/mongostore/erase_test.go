@@ -6,6 +6,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -58,4 +59,45 @@ func TestLeftPagesLoseTheirErrorTexts(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.expectDocuments(t, "dead_letters", bson.M{}, 0)
+}
+
+// Each group has a left page for each range of the erasure.
+func TestLeftPagesOfEachGroupAndRangeAreErased(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "orders", 1, "g", "other")
+	s.append(t, "orders", eventsFor(0, "a", "b", "c")...)
+	var ledgers []string
+	noError(t, s.collection("ledgers").Distinct(t.Context(), "_id", bson.M{}).Decode(&ledgers))
+	for _, id := range ledgers {
+		for sequence := 1; sequence <= 3; sequence++ {
+			page := bson.M{"ledger": id, "dead": bson.A{bson.M{"from": sequence, "to": sequence, "reason": "no card"}}}
+			_, err := s.collection("dead_letters").InsertOne(t.Context(), page)
+			noError(t, err)
+		}
+	}
+	noError(t, s.tryErase(t.Context(), "orders", 1, 3))
+	s.expectDocuments(t, "dead_letters", bson.M{"dead.from": bson.M{"$ne": 2}}, 0)
+	s.expectDocuments(t, "dead_letters", bson.M{}, 2)
+}
+
+// Processes were killed right after they had recorded their erasures.
+func TestEveryRecordedErasureIsFinished(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "orders", 1)
+	s.append(t, "orders", eventsFor(0, "a", "b", "c", "d", "e")...)
+	record := func(sequence int64) {
+		t.Helper()
+		ranges := rheo.JSON(map[int][]store.Range{0: {{From: sequence, To: sequence}}})
+		_, err := s.collection("streams").UpdateMany(t.Context(), bson.M{}, bson.M{"$push": bson.M{"erasures": string(ranges)}})
+		noError(t, err)
+	}
+	record(1)
+	record(2)
+	noError(t, s.tryErase(t.Context(), "orders", 3))
+	expectIDs(t, "events after Erase", s.readIDs(t, "orders"), []string{"d", "e"})
+	record(4)
+	noError(t, s.Confirm(t.Context(), "orders"))
+	expectIDs(t, "events after Confirm", s.readIDs(t, "orders"), []string{"e"})
 }

@@ -3,6 +3,7 @@ package mongostore_test
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -175,4 +176,30 @@ func TestTimestampIsNotBeforeTheDueTime(t *testing.T) {
 	if len(events) != 1 || events[0].Timestamp.Before(due) {
 		t.Errorf("the log has %v for an event that was due at %v", events, due)
 	}
+}
+
+// A process was killed after it had marked and appended more events than fit on a page.
+func TestTrimFinishesEveryPageOfMarkedEvents(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	const n = 1001
+	s, ctx := newProcess(t, mongostore.Options{}), t.Context()
+	s.create(t, "orders", 1)
+	orders := s.client.Stream("orders")
+	events := make([]rheo.Event, n)
+	scheduled := make([]rheo.ScheduledEvent, n)
+	for i := range events {
+		events[i].ID = strconv.Itoa(i)
+		scheduled[i] = rheo.ScheduledEvent{At: time.Unix(1, 0), Event: events[i]}
+	}
+	_, err := orders.Schedule(ctx, scheduled...)
+	noError(t, err)
+	_, err = s.collection("scheduled").UpdateMany(ctx, bson.M{}, bson.M{"$set": bson.M{"moving": true}})
+	noError(t, err)
+	_, err = orders.Append(ctx, events...)
+	noError(t, err)
+	noError(t, s.tryTrimFirst(ctx, "orders", n))
+	_, err = orders.AppendDue(ctx)
+	noError(t, err)
+	expectIDs(t, "events that were appended again", s.readIDs(t, "orders"), nil)
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -515,4 +516,23 @@ func TestMarkerIsWrittenAgain(t *testing.T) {
 	s.commit(t, eventsFor(0, "c")...)
 	s.newNeighbor(t).append(t, "s", eventsFor(0, "d")...)
 	s.expectLog(t, "s", 0, "a", "b", "c", "d")
+}
+
+// An append takes the ID of one staged event before its transaction commits, so the mover has to split its batch.
+func TestStagedEventsKeepOrderAroundADroppedOne(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	ids := []string{"a", "b", "c", "d", "e"}
+	s.create(t, "s", len(ids))
+	for i, taken := range ids {
+		tx := beginTransaction(t, s.database.Client())
+		noError(t, s.appendIn(t.Context(), tx, eventsFor(i, ids...)...))
+		conflicting := eventsFor(i, taken)
+		conflicting[0].Type = "other"
+		s.append(t, "s", conflicting...)
+		noError(t, tx.Commit())
+		s.append(t, "s", eventsFor(i, "last")...)
+		s.expectLog(t, "s", i, slices.Concat([]string{taken}, ids[:i], ids[i+1:], []string{"last"})...)
+	}
 }
