@@ -58,6 +58,18 @@ var neverCrowded = []string{
 	"transactions - an event is scheduled if the transaction commits",
 	"transactions - a scheduled event is cancelled if the transaction commits",
 	"transactions - an open transaction holds up only the scheduled events that it has changed",
+	"transactions - a transaction leaves the events of a batch that others have taken over",
+	"transactions - a transaction refuses the events of a batch that another has acknowledged",
+	"transactions - a batch that fails comes again without what a transaction has acknowledged",
+	"transactions - a transaction waits for the earlier event in each partition of a batch",
+	"transactions - a replay reopens what a transaction has acknowledged in each partition",
+	"transactions - committed events keep their order in each partition",
+	"transactions - an ID is new in a transaction if only another partition or stream has it",
+	"retention - each group keeps its own dead letters and retries in each partition",
+	"retention - each group keeps its many retries in each partition",
+	"retention - Trim leaves other streams alone",
+	"erase - an erasure covers each of its ranges in each group and partition",
+	"erase - Erase leaves other streams alone",
 }
 
 // alsoCrowded lists individual cases outside crowdedGroups that are rerun too. Most "schedule" cases are left out

@@ -216,10 +216,10 @@ func allGroups() []group {
 		{"progress", progressCases()},
 		{"missing", missingCases()},
 		{"restore", restoreCases()},
-		{"retention", retentionCases()},
-		{"erase", eraseCases()},
+		{"retention", append(retentionCases(), trimScopeCases()...)},
+		{"erase", append(eraseCases(), eraseScopeCases()...)},
 		{"deletion", deletionCases()},
-		{"schedule", scheduleCases()},
+		{"schedule", append(scheduleCases(), scheduleNameCases()...)},
 		{"filters", filterCases()},
 		{"skipped", skippedCases()},
 		{"input", inputCases()},
@@ -230,6 +230,7 @@ func allGroups() []group {
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
 		{"transactions", slices.Concat(
 			transactionCases(), committedEventCases(), scheduleTxCases(), lateCommitCases(), giveUpTxCases(), groupWaitTxCases(), strictTxCases(),
+			transactionBatchCases(),
 		)},
 	}
 	return append(groups, group{"crowded", crowdedCases(groups)})
