@@ -13,7 +13,7 @@ import (
 
 func trimScopeCases() []testCase {
 	return []testCase{
-		{name: "each group keeps its own dead letters and retries in each partition", run: trimKeepsForEachGroup},
+		{name: "each group keeps its own dead letters and retries in each partition", run: trimKeepsOwnEvents},
 		{name: "each group keeps its many retries in each partition", run: trimKeepsManyForEachGroup},
 		{name: "Trim leaves other streams alone", run: func(s *subject) { s.checkOtherStreamAfter(func() { s.trimAll(4) }) }},
 	}
@@ -21,7 +21,7 @@ func trimScopeCases() []testCase {
 
 func eraseScopeCases() []testCase {
 	return []testCase{
-		{name: "an erasure covers each of its ranges in each group and partition", run: eraseCoversEachRange},
+		{name: "an erasure covers each of its ranges in each group and partition", run: eraseCoversEachGroup},
 		{name: "Erase leaves other streams alone", run: func(s *subject) { s.checkOtherStreamAfter(func() { s.erase("alice") }) }},
 	}
 }
@@ -61,7 +61,7 @@ func (s *subject) checkDeadLetterIDs(group string, want ...string) {
 }
 
 // Each call removes one more event per partition, so every event is both the first and the last of a trim.
-func trimKeepsForEachGroup(s *subject) {
+func trimKeepsOwnEvents(s *subject) {
 	s.createStream(2, "a", "b")
 	s.fillPartition(0, 5)
 	s.fillPartition(1, 5)
@@ -150,7 +150,7 @@ func (s *subject) checkOtherStreamAfter(remove func()) {
 }
 
 // The first two events of each partition have been trimmed.
-func eraseCoversEachRange(s *subject) {
+func eraseCoversEachGroup(s *subject) {
 	s.createStream(2, "a", "b")
 	s.fillPartition(0, 5)
 	s.fillPartition(1, 5)
