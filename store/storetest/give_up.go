@@ -18,6 +18,7 @@ func giveUpCases() []testCase {
 		{name: "only the selected events are given up", run: giveUpOneOfBatch},
 		{name: "events that wait are given up, too", run: giveUpWaitingAndLeased},
 		{name: "an event whose lease has expired is a dead letter at once", run: giveUpExpired},
+		{name: "the other leases of an expired batch stay valid", run: giveUpInExpiredBatch},
 		{name: "an event that is given up need not wait for the one before it", run: giveUpIgnoresAfter},
 		{name: "the next event is not finished with a refused acknowledgement", run: followerWaitsForGivenUp},
 		{name: "one repair gives up a retry, an expired lease and a valid lease", run: giveUpEachState},

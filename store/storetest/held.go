@@ -21,6 +21,7 @@ var (
 func heldCases() []testCase {
 	cases := []testCase{
 		{name: "the mark lasts until the next fetch", run: markLastsUntilFetch},
+		{name: "held and other events in one batch differ", run: neighboursKeepHeld},
 		{name: "RetryNow ends the wait of held events", run: retryNowWakes},
 		{name: "RetryNow of held events leaves a share for new events", isLarge: true, run: repairedLeaveAShare(0, retryDeferredNow)},
 		{name: "a held event comes at its own time", run: heldEventComesInTime},

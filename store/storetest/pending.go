@@ -18,6 +18,9 @@ func pendingCases() []testCase {
 		{name: "a loop over pending events reaches all of them", run: pendingLoop},
 		{name: "RetryNow ends the wait of events that have failed", run: retryNowEndsWait},
 		{name: "GiveUp makes dead letters of events that wait", run: giveUpMakesDeadLetters},
+		{name: "any subset of the replayed events can be given up", run: giveUpOfReplayedSubsets},
+		{name: "replayed events still come if GiveUp finds nothing", run: giveUpOfNoReplayedEvent},
+		{name: "a repair of a key's first event frees the many behind it", run: repairFreesLongQueue},
 		{name: "thousands of events can be given up and discarded at once", run: giveUpThousands},
 	}
 }

@@ -16,6 +16,7 @@ var progressKeeper = ability{"Settlement.Continues", func(s *subject) bool { ret
 func progressCases() []testCase {
 	return addNeed(progressKeeper, []testCase{
 		{name: "the progress outlasts failures and crashes", run: progressOutlastsFailures},
+		{name: "a step and a release in one batch differ", run: neighboursKeepProgress},
 		{name: "each step clears the strikes", run: stepClearsStrikes},
 		{name: "the progress lasts over a restart", needs: []ability{durable}, run: progressOutlastsRestart},
 		{name: "a replay and a redrive start from the beginning", run: replayForgetsProgress},

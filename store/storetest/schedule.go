@@ -20,6 +20,8 @@ func scheduleCases() []testCase {
 		{name: "a page of scheduled events is bounded in bytes", run: scheduledPageIsBounded},
 		{name: "a name that is scheduled again replaces the waiting event", run: scheduledIsReplaced},
 		{name: "an event that was replaced or cancelled after it was read is not scheduled any more", run: scheduledChangesDuringMove},
+		{name: "any subset of the scheduled events can be replaced after they were read", run: scheduledSubsetsAreReplaced},
+		{name: "pages of scheduled events skip none if the partitions are due one after the other", run: scheduledPagesOfUnevenPartitions},
 		{name: "an event that is scheduled between two that are being appended is not lost", run: scheduledBetweenMoved},
 		{name: "an ID that is scheduled twice is appended once", run: scheduledTwice},
 		{name: "a scheduled event whose ID is taken holds up no other", run: scheduledIDIsTaken},
