@@ -40,7 +40,7 @@ func trimKeepsReplayedEvents(s *subject) {
 
 // Group i needs only event i+1 of partition i, so no other group or event protects that event. The trims reach it and
 // pass it one event at a time.
-func trimKeepsForEachGroup(s *subject, outcome store.Outcome) {
+func trimKeepsForOneGroup(s *subject, outcome store.Outcome) {
 	groups := []string{"a", "b", "c"}
 	s.createStream(len(groups), groups...)
 	for p := range groups {
