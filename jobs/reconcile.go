@@ -52,11 +52,12 @@ func (q *queue) keepReconciling(ctx context.Context) {
 }
 
 // reconcileAfterDrain checks the oldest jobs that are due but unfinished, because a drain is often over before
-// keepReconciling has done anything. A complete drain leaves few such jobs. Running jobs belong to other processes.
+// keepReconciling has done anything. A complete drain leaves few such jobs. A running job may belong to another
+// process that has committed and has yet to save the result, so only a dead letter ends it.
 func (q *queue) reconcileAfterDrain(ctx context.Context) {
 	const mostHealthy = 10
-	for _, status := range []Status{Queued, Retrying} {
-		s := &sweep{status: status}
+	for _, status := range []Status{Queued, Retrying, Running} {
+		s := &sweep{status: status, needsDeadLetter: status == Running}
 		for range mostHealthy {
 			if err := q.advanceSweep(ctx, s); err != nil {
 				q.warn(ctx, "cannot compare the jobs with their events; the next run tries again", err)
@@ -146,9 +147,10 @@ func (q *queue) reconcileUnfinished(ctx context.Context, ids []string) error {
 
 // sweep is a cursor in the jobs of one status that are due but haven't changed for quietTime.
 type sweep struct {
-	status    Status
-	quietTime time.Duration
-	after     *record // nil at the beginning
+	status          Status
+	quietTime       time.Duration
+	needsDeadLetter bool    // leaves a job alone unless its event is a dead letter
+	after           *record // nil at the beginning
 }
 
 // advanceSweep reconciles jobs until it has checked one that is healthy, so that a backlog costs next to nothing.
@@ -184,6 +186,15 @@ func (q *queue) sweepOne(ctx context.Context, s *sweep) (isOrphan bool, err erro
 		return false, nil
 	}
 	s.after = records[0]
+	if s.needsDeadLetter {
+		state, err := q.findState(ctx, records[0])
+		if err != nil && !errors.Is(err, rheo.ErrNotFound) {
+			return false, err
+		}
+		if state.State != rheo.StateDeadLetter {
+			return false, nil
+		}
+	}
 	return q.reconcile(ctx, records[0])
 }
 

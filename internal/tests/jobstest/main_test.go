@@ -76,6 +76,7 @@ type app struct {
 
 	handle       func(*rheo.Type[string], work, rheo.Policy) rheo.TypeHandler
 	completeInTx work
+	ackInTx      work // acknowledges the event, but leaves the row running
 	// inTx calls do in a transaction, with a function that inserts a job there.
 	inTx func(ctx context.Context, do func(insert insertFunc) error) error
 	// openQueue returns an app for another group, on the same connections.
@@ -94,6 +95,7 @@ func newApp[X any](ctx context.Context, db *sql.DB, group *rheo.Group, txs rheo.
 		completeInTx: rheo.InTx(txs, func(ctx context.Context, tx X, _ *rheo.Delivery, _ string) error {
 			return t.CompleteTx(ctx, tx)
 		}),
+		ackInTx: rheo.InTx(txs, func(context.Context, X, *rheo.Delivery, string) error { return nil }),
 		inTx: func(ctx context.Context, do func(insertFunc) error) error {
 			return txs.Run(ctx, func(tx X) error {
 				return do(func(event rheo.Event, delay time.Duration) (string, bool, error) {
