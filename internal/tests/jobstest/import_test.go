@@ -3,6 +3,7 @@ package jobstest_test
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -128,5 +129,47 @@ func TestCopyKeepsWorkingAndCanBeImported(t *testing.T) {
 
 		_, err = q.Import(ctx, "rheo_jobs")
 		expectError(t, err, rheo.ErrInvalid, "copy of jobs.go")
+	})
+}
+
+func TestImportReachesEveryPage(t *testing.T) {
+	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
+		t := b.t
+		old, _ := b.openCopy("old")
+		for i := range pageSize + 1 {
+			_, _, err := old.Insert(t.Context(), Export.New(fmt.Sprint(i), ""), 0)
+			must(t, err)
+		}
+		moved, err := b.newQueue("old", "workers", nil, nil, nil).Import(t.Context(), "jobs")
+		must(t, err)
+		expect(t, moved, pageSize+1)
+		expect(t, b.count("rheo_jobs"), pageSize+1)
+	})
+}
+
+// An imported row doesn't know where its event is in the log.
+func TestImportedJobsWaitForTheirEvents(t *testing.T) {
+	onDatabases(t, []string{"postgres", "sqlite"}, func(b *testbed) {
+		t := b.t
+		old, group := b.openCopy("old")
+		appended, err := group.Stream().Append(t.Context(), Export.New("appended", ""))
+		must(t, err)
+		stop := b.runCopy(old, retryLater)
+		waitFor(t, "1", func() string { return fmt.Sprint(b.count("jobs WHERE status = 'retrying'")) })
+		stop()
+		for _, key := range []string{"cancelled", "overtaken"} {
+			_, _, err := old.Insert(t.Context(), Export.New(key, ""), 0)
+			must(t, err)
+		}
+		_, err = old.CancelKey(t.Context(), "cancelled")
+		must(t, err)
+		q := b.newQueue("old", "workers", nil, nil, nil)
+		q.insert(unique("overtaken"), time.Hour)
+		_, err = q.Import(t.Context(), "jobs")
+		must(t, err)
+
+		expect(t, q.removeOld(0), 0) // without their rows, the cancelled jobs would run
+		q.drain(q.mustNotRun)
+		expect(t, q.describe("old/"+appended[0].ID), "retrying/1")
 	})
 }
