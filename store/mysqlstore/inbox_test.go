@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -106,5 +107,28 @@ func TestInboxWithLimitedUser(t *testing.T) {
 	noError(t, handler(ctx, deliveries[0]))
 	if handler(ctx, deliveries[0]) == nil || effects != 1 {
 		t.Errorf("the second call has succeeded, or there are %d effects", effects)
+	}
+}
+
+// TestInboxTellsEventsApart notes the same ID in several streams, groups and partitions.
+func TestInboxTellsEventsApart(t *testing.T) {
+	t.Parallel()
+	ctx, db := t.Context(), openPool(t, newDatabase(t))
+	noError(t, inbox.EnsureTable(ctx, db))
+	tx := beginTx(t, db)
+	defer func() { noError(t, tx.Rollback()) }()
+	noter, _ := inbox.SQLTx(tx).(interface {
+		NoteEvents(ctx context.Context, stream, group string, events []observe.Event) ([]bool, error)
+	})
+	events := []observe.Event{{ID: "e", Partition: 0}, {ID: "e", Partition: 1}, {ID: "e", Partition: 2}}
+	for _, stream := range []string{"orders", "refunds"} {
+		for _, group := range []string{"billing", "mail"} {
+			for _, want := range [][]bool{{false}, {true, false, false}, {true, true, true}} {
+				isRepeated, err := noter.NoteEvents(ctx, stream, group, events[:len(want)])
+				if err != nil || !slices.Equal(isRepeated, want) {
+					t.Errorf("repeated in %s of %s: %v, want %v; %v", group, stream, isRepeated, want, err)
+				}
+			}
+		}
 	}
 }

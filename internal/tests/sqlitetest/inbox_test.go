@@ -16,6 +16,7 @@ import (
 	"github.com/rheo-go/rheo/inbox"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -271,5 +272,35 @@ func TestInboxBatch(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestInboxTellsEventsApart notes the same ID in several streams, groups and partitions.
+func TestInboxTellsEventsApart(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	db, err := openEffects(ctx, mattnWAL, newPath(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = tx.Rollback() }()
+	noter, _ := inbox.SQLTx(tx).(interface {
+		NoteEvents(ctx context.Context, stream, group string, events []observe.Event) ([]bool, error)
+	})
+	events := []observe.Event{{ID: "e", Partition: 0}, {ID: "e", Partition: 1}, {ID: "e", Partition: 2}}
+	for _, stream := range []string{"orders", "refunds"} {
+		for _, group := range []string{"billing", "mail"} {
+			for _, want := range [][]bool{{false}, {true, false, false}, {true, true, true}} {
+				isRepeated, err := noter.NoteEvents(ctx, stream, group, events[:len(want)])
+				if err != nil || !slices.Equal(isRepeated, want) {
+					t.Errorf("repeated in %s of %s: %v, want %v; %v", group, stream, isRepeated, want, err)
+				}
+			}
+		}
 	}
 }
