@@ -9,12 +9,6 @@ import (
 	"github.com/rheo-go/rheo/jobs"
 )
 
-func (b *testbed) drain(w work) {
-	b.t.Helper()
-	_, err := b.NewConsumer(rheo.Route(b.handle(Export, w, rheo.Policy{})), nil).Drain(b.t.Context())
-	must(b.t, err)
-}
-
 func TestDrainFreesTheKeyOfAJobThatNeverReturned(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		_, err := b.Stream().EnsureGroup(b.t.Context(), "workers", &rheo.GroupConfig{MaxAttempts: 1})
