@@ -3,6 +3,7 @@ package pgstore_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -151,5 +152,28 @@ func TestIsolationLevelChangesLater(t *testing.T) {
 		if _, err := orders.Append(t.Context(), rheo.Event{}); err != nil {
 			t.Fatalf("at the level %s: %v", level, err)
 		}
+	}
+}
+
+// A rejection in either partition makes the whole call commit asynchronously, so a second commit must follow even though
+// the other partition has only an acknowledgement.
+func TestMixedSettlementWaitsForTheStandby(t *testing.T) {
+	t.Parallel()
+	local, replicated := openWithAbsentStandby(t)
+	orders := local.createStream(t, "orders", 2, "g")
+	for rejectedIn := range 2 {
+		for partition := range 2 {
+			failOn(t, errorOf(orders.AppendTo(t.Context(), partition, rheo.Event{})))
+		}
+		r := store.SettleRequest{Stream: "orders", Group: "g"}
+		for _, delivery := range local.mustFetch(t, "orders", "g", 2) {
+			settlement := store.Settlement{Lease: delivery.Lease, Outcome: store.Acknowledge}
+			if delivery.Partition == rejectedIn {
+				settlement.Outcome = store.Reject
+			}
+			r.Settlements = append(r.Settlements, settlement)
+		}
+		err := local.interruptCommit(t, func(ctx context.Context) error { return joinErrors(replicated.store.Settle(ctx, r)) })
+		checkError(t, fmt.Sprint("a rejection in partition ", rejectedIn), err, rheo.ErrAmbiguous)
 	}
 }
