@@ -11,7 +11,7 @@ import (
 func scheduleScopeCases() []testCase {
 	return addNeed(scheduler, []testCase{
 		{name: "each stream has its own scheduled names and IDs", run: scheduledPerStream},
-		{name: "a scheduled event is replaced as a whole, alone or in a batch", run: scheduledIsReplacedWhole},
+		{name: "a scheduled event is replaced as a whole, alone or in a batch", run: scheduledIsReplacedInBatch},
 		{name: "the next scheduled time is found for each of many streams", run: nextScheduledOfMany},
 	})
 }
@@ -33,7 +33,7 @@ func scheduledPerStream(s *subject) {
 	other.checkScheduled("cancelled", "replaced", "appended")
 }
 
-func scheduledIsReplacedWhole(s *subject) {
+func scheduledIsReplacedInBatch(s *subject) {
 	s.createStream(1)
 	version := func(name string, n int) rheo.ScheduledEvent {
 		return rheo.ScheduledEvent{At: s.timeAfter(time.Duration(n) * time.Hour), Name: name, Event: rheo.Event{
