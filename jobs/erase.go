@@ -97,6 +97,7 @@ func (e *erasure) eraseLogged(ctx context.Context) error {
 		if r == nil && event.Partition < len(info.Partitions) && event.Sequence > info.Partitions[event.Partition].Frontier {
 			r = e.newRecord(id, &rheo.Event{Type: event.Type, Payload: []byte("null")}, event.Timestamp)
 			r.Status = Cancelled
+			r.isCancelRequested = true // so that RemoveOld leaves the row to a handler that is about to start
 			r.partition = event.Partition
 			r.sequence = event.Sequence
 			if _, err := e.db.addRecord(ctx, r); err != nil {

@@ -104,9 +104,7 @@ func TestEraseBetweenTheFetchAndTheStart(t *testing.T) {
 			add()
 			d := q.fetch()
 			q.eraseKeys("secret")
-			if d.Metadata != nil { // the row of an inserted job stays until its event has been skipped
-				q.removeOld(0)
-			}
+			q.removeOld(0) // the row stays until its event has been skipped
 			must(t, q.deliver(d, q.mustNotRun))
 			expect(t, q.countSecrets(), 0)
 		}
