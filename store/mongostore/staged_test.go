@@ -536,3 +536,29 @@ func TestStagedEventsKeepOrderAroundADroppedOne(t *testing.T) {
 		s.expectLog(t, "s", i, slices.Concat([]string{taken}, ids[:i], ids[i+1:], []string{"last"})...)
 	}
 }
+
+// Each time the mover checks that its events are still staged, the oldest has gone, as if another process had moved it
+// and retention had removed it.
+func TestAppendWaitsForAMoverThatIsOftenOvertaken(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	s.commit(t, eventsFor(0, "a", "b", "c", "d", "e")...)
+	scheduled := s.newNeighbor(t).collection("scheduled")
+	var checks atomic.Int64
+	s.proxy.watchRequests(func(_ string, body bson.Raw) {
+		name, _ := body.Lookup("aggregate").StringValueOK()
+		if name != scheduled.Name() || checks.Add(1) > 3 {
+			return
+		}
+		isStaged := bson.D{{Key: "staged", Value: bson.D{{Key: "$exists", Value: true}}}}
+		oldest := options.FindOneAndDelete().SetSort(bson.D{{Key: "arrival", Value: 1}})
+		if err := scheduled.FindOneAndDelete(t.Context(), isStaged, oldest).Err(); err != nil {
+			t.Error(err)
+		}
+	})
+	defer s.proxy.watchRequests(nil)
+	s.append(t, "s", eventsFor(0, "last")...)
+	s.expectLog(t, "s", 0, "d", "e", "last")
+}
