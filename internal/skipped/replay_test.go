@@ -20,6 +20,7 @@ func (d *deploys) appendTo(partition int, ids string) {
 }
 
 func TestEachPartitionHasItsOwnPeriod(t *testing.T) {
+	t.Parallel()
 	for name, inFirst := range map[string]string{"the first is behind": "", "the first is ahead": "a1 a2 a3 a4 a5 a6"} {
 		t.Run(name, func(t *testing.T) {
 			simulateDeploys(t, func(d *deploys) {
@@ -43,6 +44,7 @@ func TestEachPartitionHasItsOwnPeriod(t *testing.T) {
 }
 
 func TestTypesThatReturnTogetherKeepTheirOwnBeginnings(t *testing.T) {
+	t.Parallel()
 	for lostLast, want := range map[string]string{"b": "c1 b2 c2", "c": "b1 b2 c2"} {
 		t.Run(lostLast, func(t *testing.T) {
 			simulateDeploys(t, func(d *deploys) {

@@ -25,7 +25,8 @@ func newLeased(t *testing.T, n int) (*subject, []*rheo.Delivery) {
 	s := newSubject(t, redisstore.Options{})
 	s.createStream(t, "orders", 1, "g")
 	s.appendEvents(t, newEvents(n)...)
-	return s, s.fetchEvents(t, "g", n)
+	deliveries := s.fetchEvents(t, "g", n)
+	return s, deliveries
 }
 
 // expectRepair repairs ranges of partition 0, and checks how many events that has changed.
