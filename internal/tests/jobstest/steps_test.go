@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -286,5 +287,40 @@ func TestRemoveOldKeepsAKeyThatIsTakenAgain(t *testing.T) {
 		}))
 		must(t, receive(t, removed))
 		b.expectKeyTaken("alice", id)
+	})
+}
+
+// logHook calls a function for each line of the log, on the goroutine that logs it.
+type logHook func(line string)
+
+func (h logHook) Write(line []byte) (int, error) {
+	h(string(line))
+	return len(line), nil
+}
+
+// The redelivery arrives between two tries to save the first run, and waits for the save until its context ends.
+func TestRedeliveryWaitsForAnEarlierSave(t *testing.T) {
+	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
+		var redeliver func()
+		logger := slog.New(slog.NewTextHandler(logHook(func(line string) {
+			if strings.Contains(line, "cannot save a job") {
+				redeliver()
+			}
+		}), nil))
+		b.app = b.keep(openApp(b.t.Context(), b.url, &rheo.Options{Logger: logger}))
+		id := b.insertNew("alice")
+		d := b.fetch()
+		redeliver = func() {
+			b.exec("ALTER TABLE away RENAME TO rheo_jobs")
+			ctx, cancel := context.WithTimeout(b.t.Context(), 300*time.Millisecond)
+			defer cancel()
+			err := rheo.Route(b.handle(Export, b.mustNotRun, rheo.Policy{}))(ctx, d)
+			expect(b.t, err != nil && !rheo.IsFailure(err), true)
+		}
+		must(b.t, b.deliver(d, func(context.Context, *rheo.Delivery, string) error {
+			b.exec("ALTER TABLE rheo_jobs RENAME TO away")
+			return nil
+		}))
+		expect(b.t, b.describe(id), "succeeded/1")
 	})
 }
