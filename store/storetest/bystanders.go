@@ -149,7 +149,7 @@ type groupPartition struct {
 }
 
 func (c bystanderCall) check(s *subject) {
-	other := s.secondStream()
+	other := s.siblingStream("other")
 	held := s.createBystanders()
 	otherHeld := other.createBystanders()
 	c.run(s, held[groupPartition{"g", 1}])
@@ -169,14 +169,6 @@ func (c bystanderCall) check(s *subject) {
 	for place, got := range other.finishBystanders(otherLeased) {
 		equal(s, fmt.Sprintf("events of %+v in the other stream", place), got, undisturbed)
 	}
-}
-
-// secondStream returns a subject whose steps use another stream of the same store.
-func (s *subject) secondStream() *subject {
-	other := *s
-	other.stream = s.client.Stream(s.stream.Name() + "-2")
-	other.filled = make(map[int]int64)
-	return &other
 }
 
 // createBystanders creates the stream with events in every state, and returns the leases.

@@ -41,7 +41,7 @@ var neverCrowded = []string{
 	"retention - a kept event that waits keeps the order of its key",
 	"retention - the copy of each event that waits goes when it is finished",
 	"retention - the copy of an event that waits goes also behind many dead letters",
-	"retention - short trims keep all of many retries",
+	"retention - each group keeps its many retries in each partition",
 	"erase - an erased ID stores nothing when it is appended again",
 	"erase - erased IDs can be listed",
 	"erase - Erase reaches the end of a long range",
@@ -71,12 +71,6 @@ var neverCrowded = []string{
 	"transactions - a transaction waits for the earlier event in each partition of a batch",
 	"transactions - a replay reopens what a transaction has acknowledged in each partition",
 	"transactions - committed events keep their order in each partition",
-	"transactions - an ID is new in a transaction if only another partition or stream has it",
-	"retention - each group keeps its own dead letters and retries in each partition",
-	"retention - each group keeps its many retries in each partition",
-	"retention - Trim leaves other streams alone",
-	"erase - an erasure covers each of its ranges in each group and partition",
-	"erase - Erase leaves other streams alone",
 }
 
 // alsoCrowded lists individual cases outside crowdedGroups that are rerun too. Most "schedule" cases are left out

@@ -20,7 +20,6 @@ func eraseCases() []testCase {
 		{name: "an erased event's delay no longer blocks its key", run: erasedDelayIsDropped},
 		{name: "a dead letter that only its group has is erased, too", run: keptEventIsErased},
 		{name: "every range of every partition is erased to its ends", run: eraseCoversEachRange},
-		{name: "Erase reaches each range of each partition, and nothing else", run: eraseReachesEveryRange},
 		{name: "Erase reaches the end of a long range", isLarge: true, run: eraseOfLongRange},
 		{name: "the other leases of an erased event's batch stay valid", run: eraseInBatch},
 		{name: "an erased event stays known if a trim ends just before it", run: trimEndsBeforeErased},

@@ -22,7 +22,6 @@ func giveUpCases() []testCase {
 		{name: "an event that is given up need not wait for the one before it", run: giveUpIgnoresAfter},
 		{name: "the next event is not finished with a refused acknowledgement", run: followerWaitsForGivenUp},
 		{name: "one repair gives up a retry, an expired lease and a valid lease", run: giveUpEachState},
-		{name: "it is still open after a refused acknowledgement", run: givenUpEventIsOpen},
 		{name: "it stays given up while other processes take and finish events", run: giveUpAmongProcesses},
 		{name: "Wait reports an event that is given up", run: waitForGivenUp},
 		{name: "a redrive delivers it like any other", run: redriveGivenUp},

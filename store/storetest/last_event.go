@@ -15,6 +15,7 @@ func lastEventCases() []testCase {
 		{name: "one request can settle events that follow each other", run: settlementsFollowEachOther},
 		{name: "an event that follows a lost lease is not finished", run: settlementFollowsLostLease},
 		{name: "an event is not finished if the same request leaves the one before it open", run: followerDependsOnOutcome},
+		{name: "a settlement does not wait for another group or partition", run: settlementIgnoresOthers},
 		{name: "each acknowledgement of a batch waits for its own key", run: func(s *subject) { settlementsOfTwoKeys(s, store.Acknowledge) }},
 		{name: "each rejection of a batch waits for its own key", run: func(s *subject) { settlementsOfTwoKeys(s, store.Reject) }},
 		{name: "each retry of a batch waits for its own key", run: func(s *subject) { settlementsOfTwoKeys(s, store.Retry) }},

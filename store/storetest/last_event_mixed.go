@@ -69,3 +69,28 @@ func (s *subject) settleTwoKeys(how store.Settlement, states [2]firstEventState,
 		}
 	}
 }
+
+// fetchTwoOfEach appends two events to both partitions, and returns their leases by ID.
+func (s *subject) fetchTwoOfEach() map[string]*rheo.Delivery {
+	s.Helper()
+	s.fillPartition(0, 2)
+	s.fillPartition(1, 2)
+	byID := make(map[string]*rheo.Delivery)
+	for _, d := range s.fetchEvents("g", 4) {
+		byID[d.ID] = d
+	}
+	equal(s, "events fetched", len(byID), 4)
+	return byID
+}
+
+func settlementIgnoresOthers(s *subject) {
+	s.createStream(2, "g", "leases", "retries")
+	d := s.fetchTwoOfEach()
+	s.fetchEvents("leases", 4)
+	s.retry("failed", time.Hour, s.fetchEvents("retries", 4)...)
+	s.ack(d["1-1"])
+	s.retry("failed", time.Hour, d["0-1"])
+	results := s.settle("g", following(d["0-1"], d["0-2"], store.Acknowledge), following(d["1-1"], d["1-2"], store.Acknowledge))
+	s.checkEarly("the event after the retry", results[0])
+	s.noError(results[1])
+}

@@ -47,42 +47,41 @@ func (s *subject) deadLetterIDs(group string) (ids []string) {
 	return ids
 }
 
-// leaveUnfinished handles the first n events of a partition. One becomes a dead letter, one waits for an hour, and the
-// others are acknowledged.
-func (s *subject) leaveUnfinished(group string, partition, n int, deadLetter, retry int64) {
-	s.Helper()
-	deliveries := s.fetchPartition(group, partition, n)
-	s.reject("broken", deliveries[deadLetter-1])
-	s.retry("down", time.Hour, deliveries[retry-1])
-	s.ack(slices.DeleteFunc(deliveries, func(d *rheo.Delivery) bool { return d.Sequence == deadLetter || d.Sequence == retry })...)
-}
-
 // Each event is needed by at most one group. The trims advance one event at a time, so that each event is both the
 // first and the last of a trim.
 func trimKeepsForEachGroup(s *subject) {
 	s.createStream(2, "a", "b")
 	s.fillPartition(0, 6)
 	s.fillPartition(1, 6)
-	s.leaveUnfinished("a", 0, 6, 1, 3)
-	s.leaveUnfinished("b", 0, 6, 2, 4)
-	s.leaveUnfinished("a", 1, 6, 3, 6)
-	s.leaveUnfinished("b", 1, 6, 5, 2)
+	rejected := map[string][]string{"a": {"0-1", "1-3"}, "b": {"0-2", "1-5"}}
+	delayed := map[string][]string{"a": {"0-3", "1-6"}, "b": {"0-4", "1-2"}}
+	for group := range rejected {
+		s.settleByID(group, rejected[group], delayed[group])
+	}
 	for through := int64(1); through <= 6; through++ {
 		equal(s, "events removed", s.trim(100, through, through), 2)
 	}
 	s.trimAll(6, 6)
+	s.forgetCachedEvents()
 	s.clock.Advance(2 * time.Hour)
-	equalList(s, "dead letters of group a", s.deadLetterIDs("a"), []string{"0-1", "1-3"})
-	equalList(s, "retries of group a", sortIDs(s.finishAll("a")), []string{"0-3", "1-6"})
-
-	s.trimAll(6, 6) // may remove the copies of those retries, but not the copies next to them
-	equalList(s, "dead letters of group a after its retries", s.deadLetterIDs("a"), []string{"0-1", "1-3"})
+	finishRetries := func(group string) {
+		s.Helper()
+		equalList(s, "dead letters of group "+group, s.deadLetterIDs(group), rejected[group])
+		equalList(s, "retries of group "+group, sortIDs(s.finishAll(group)), delayed[group])
+		s.trimAll(6, 6) // may remove the copies of those retries, but not the copies next to them
+		equalList(s, "dead letters after the retries of group "+group, s.deadLetterIDs(group), rejected[group])
+	}
+	finishRetries("a")
 	s.deleteGroup("a")
 	s.trimAll(6, 6)
-	equalList(s, "dead letters of group b", s.deadLetterIDs("b"), []string{"0-2", "1-5"})
-	equalList(s, "retries of group b", sortIDs(s.finishAll("b")), []string{"0-4", "1-2"})
+	finishRetries("b")
+	s.redrive("b", s.deadLetters("b")...)
+	equalList(s, "redriven events", sortIDs(s.finishAll("b")), rejected["b"])
+	s.trimAll(6, 6)
+	equalList(s, "events that can be read in the end", s.storedIDs(), nil)
 }
 
+// Group "a" is new, and group "b" has moved back. Each is the slowest in some partition.
 func trimStopsInEachPartition(s *subject) {
 	const n = 300 // a store may remove this many events in several steps
 	config := rheo.StreamConfig{Partitions: 3, MaxEvents: 1}
@@ -91,7 +90,8 @@ func trimStopsInEachPartition(s *subject) {
 		s.fillPartition(partition, n)
 	}
 	s.createGroupAfter("a", n-10, 5, 0)
-	s.createGroupAfter("b", n-20, 7, 1)
+	s.createGroupAfter("b", n, n, n)
+	s.noError(s.store.Seek(s.Context(), s.stream.Name(), "b", []int64{n - 20, 7, 1}))
 	other := s.siblingStream("other")
 	other.createStream(config.Partitions, "idle") // a group of another stream holds nothing back
 	trim := func(planned store.Retention, through ...int64) int64 {
@@ -124,28 +124,6 @@ func copyLeavesReusedIDTaken(s *subject) {
 	appendAgain("after the dead letter has gone")
 }
 
-// Each group has finished some of the events 1 to 4, and waits for the others. The log then loses events 1 to 3.
-func seekAmongKept(s *subject) {
-	s.createStream(1)
-	s.fillPartition(0, 4)
-	type seek struct{ finished, after int64 }
-	seeks := []seek{{0, 0}, {0, 2}, {0, 3}, {2, 0}, {2, 1}, {3, 0}}
-	for _, c := range seeks {
-		group := fmt.Sprint(c.finished, "-", c.after)
-		s.createGroup(group, rheo.GroupConfig{})
-		deliveries := s.fetchNext(group, 1, 2, 3, 4)
-		s.ack(deliveries[:c.finished]...)
-		s.retry("down", time.Hour, deliveries[c.finished:]...)
-	}
-	equal(s, "events removed", s.trim(100, 3), 3)
-	for _, c := range seeks {
-		group := fmt.Sprint(c.finished, "-", c.after)
-		s.noError(s.store.Seek(s.Context(), s.stream.Name(), group, []int64{c.after}))
-		want := []string{"0-1", "0-2", "0-3", "0-4"}[max(c.finished, c.after):]
-		equalList(s, fmt.Sprintf("events after %+v", c), s.finishAll(group), want)
-	}
-}
-
 // There are more dead letters than one call of Trim examines, and they come before the copy that is no longer needed.
 func copyBehindManyNeededGoes(s *subject) {
 	const letters = store.KeptPerTrim + 1
@@ -161,4 +139,83 @@ func copyBehindManyNeededGoes(s *subject) {
 	if hasInterface[store.KeptCounter](s.store) {
 		equal(s, "copies", s.streamInfo().Kept, letters)
 	}
+}
+
+// forgetCachedEvents restarts the store if it can, so that later calls find only what is stored.
+func (s *subject) forgetCachedEvents() {
+	s.Helper()
+	if s.guarantees().Durable {
+		s.reopenStore()
+	}
+}
+
+// settleByID fetches all events of a group. It rejects some, delays others by an hour, and acknowledges the rest.
+func (s *subject) settleByID(group string, rejected, delayed []string) {
+	s.Helper()
+	var settlements []store.Settlement
+	for _, d := range s.fetchEvents(group, 1000) {
+		settlement := store.Settlement{Lease: d.Lease, Outcome: store.Acknowledge}
+		if slices.Contains(rejected, d.ID) {
+			settlement = store.Settlement{Lease: d.Lease, Outcome: store.Reject, Reason: "no card"}
+		}
+		if slices.Contains(delayed, d.ID) {
+			settlement = store.Settlement{Lease: d.Lease, Outcome: store.Retry, Reason: "down", Delay: time.Hour}
+		}
+		settlements = append(settlements, settlement)
+	}
+	s.noError(joinErrors(s.settle(group, settlements...), nil))
+}
+
+// With this many retries, a store may move them to a different structure. Only group "b" needs the first two events.
+func trimKeepsManyForEachGroup(s *subject) {
+	const n = crowdSize + 2
+	s.createStream(2, "a", "b")
+	delayed := make(map[string][]string)
+	for partition := range 2 {
+		events := make([]rheo.Event, n)
+		for i := range events {
+			id := idAt(partition, int64(i+1))
+			events[i] = rheo.Event{ID: id, Key: id}
+		}
+		s.appendTo(partition, events...)
+		delayed["a"] = append(delayed["a"], idsOf(events[2:])...)
+		delayed["b"] = append(delayed["b"], idsOf(events)...)
+	}
+	for group := range delayed {
+		s.settleByID(group, nil, delayed[group])
+	}
+	s.appendDirectly(slices.Concat(eventsIn(0, "next"), eventsIn(1, "next"))...)
+	for group := range delayed {
+		equalList(s, "events behind the retries", s.finishAll(group), []string{"next", "next"})
+	}
+	for _, through := range []int64{1, 2, 4, 7, n - 1, n} {
+		s.trimAll(through, through)
+	}
+	s.forgetCachedEvents()
+	s.clock.Advance(2 * time.Hour)
+	for _, group := range []string{"a", "b"} {
+		equalList(s, "events of group "+group, sortIDs(s.finishAll(group)), sortIDs(delayed[group]))
+		s.checkFinished(group)
+		s.trimAll(n, n)
+	}
+}
+
+// The dead letters have the same sequence, but different keys.
+func keptLetterBlocksOwnKey(s *subject) {
+	s.createStream(2)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	appendToBoth := func(id string) {
+		s.appendTo(0, rheo.Event{ID: "a" + id, Key: "a"})
+		s.appendTo(1, rheo.Event{ID: "b" + id, Key: "b"})
+	}
+	appendToBoth("1")
+	s.reject("broken", s.fetchEvents("g", 2)...)
+	s.trimAll(1, 1)
+	s.repair("g", store.Redrive, nil)
+	redriven := s.fetchEvents("g", 2)
+	equalList(s, "redriven events", sortIDs(deliveredIDs(redriven)), []string{"a1", "b1"})
+	appendToBoth("2")
+	s.fetchAll("g")
+	s.ack(redriven...)
+	equalList(s, "later events", sortIDs(s.finishAll("g")), []string{"a2", "b2"})
 }

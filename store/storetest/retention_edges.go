@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -38,56 +37,9 @@ func trimKeepsReplayedEvents(s *subject) {
 	}
 }
 
-// Group i needs only event i+1 of partition i, so no other group or event protects that event. The trims reach it and
-// pass it one event at a time.
-func trimKeepsForOneGroup(s *subject, outcome store.Outcome) {
-	groups := []string{"a", "b", "c"}
-	s.createStream(len(groups), groups...)
-	for p := range groups {
-		s.fillPartition(p, 4)
-	}
-	for i, group := range groups {
-		deliveries := s.fetchEvents(group, 12)
-		settlements := settlementsOf(store.Settlement{Outcome: store.Acknowledge}, deliveries...)
-		for j, d := range deliveries {
-			if d.ID == idAt(i, int64(i+1)) {
-				settlements[j].Outcome = outcome
-			}
-		}
-		s.noError(joinErrors(s.settle(group, settlements...), nil))
-	}
-	for through := int64(1); through <= 4; through++ {
-		s.trimAll(through, through, through)
-	}
-	for i, group := range groups {
-		s.repair(group, store.Redrive, map[int][]store.Range{i: {{From: 1, To: 4}}})
-		equalList(s, "events of group "+group, s.finishAll(group), []string{idAt(i, int64(i+1))})
-	}
-}
-
-// Group i has moved back in partition i, so each group is the slowest somewhere.
-func trimStopsAtSlowestGroup(s *subject) {
-	groups := []string{"a", "b", "c"}
-	s.createStream(len(groups), groups...)
-	s.ensureConfig(rheo.StreamConfig{MaxAge: time.Hour})
-	for p := range groups {
-		s.fillPartition(p, 4)
-	}
-	for i, group := range groups {
-		after := []int64{4, 4, 4}
-		after[i] = int64(i + 1)
-		s.noError(s.store.Seek(s.Context(), s.stream.Name(), group, after))
-	}
-	_, err := s.store.Trim(s.Context(), store.TrimRequest{
-		Stream: s.stream.Name(), Through: []int64{4, 4, 4}, Limit: math.MaxInt32, Retention: store.Retention{MaxAge: time.Hour},
-	})
-	s.noError(err)
-	equalList(s, "first sequences", s.streamInfo().First, []int64{2, 3, 4})
-}
-
-// Events 1 to 3 are retained copies, and the log starts at 4. Each group repeats the events after a different
+// Events 1 to 3 are retained copies, and the log starts at 4. Each group replays the events after a different
 // position.
-func repeatAmongKeptEvents(s *subject, repeat func(group string, after int64)) {
+func replayAmongKept(s *subject) {
 	groups := []string{"0", "1", "2", "3"}
 	s.createStream(1, groups...)
 	s.fillPartition(0, 4)
@@ -97,19 +49,9 @@ func repeatAmongKeptEvents(s *subject, repeat func(group string, after int64)) {
 	s.trimAll(3)
 	ids := []string{"0-1", "0-2", "0-3", "0-4"}
 	for position, group := range groups {
-		repeat(group, int64(position))
+		s.repair(group, store.Replay, map[int][]store.Range{0: {{From: int64(position + 1), To: 4}}})
 		equalList(s, "events after position "+group, s.finishAll(group), ids[position:])
 	}
-}
-
-func seekAmongKeptEvents(s *subject) {
-	repeatAmongKeptEvents(s, func(group string, after int64) { s.seek(group, rheo.Position(fmt.Sprint(after))) })
-}
-
-func replayAmongKeptEvents(s *subject) {
-	repeatAmongKeptEvents(s, func(group string, after int64) {
-		s.repair(group, store.Replay, map[int][]store.Range{0: {{From: after + 1, To: 4}}})
-	})
 }
 
 // The group's only retained copy is the last trimmed event. Partition 1 has no other event left.
@@ -127,4 +69,65 @@ func replayOfLastKeptEvent(s *subject) {
 	s.trimAll(2, 2)
 	equal(s, "events replayed", s.replay("g", sequencesFrom(1)), 3)
 	equalList(s, "events", sortIDs(s.finishAll("g")), []string{"0-2", "0-3", "1-2"})
+}
+
+// Each group has finished some of the events 1 to 4, and waits for the others. The log then loses events 1 to 3.
+func seekAmongKept(s *subject) {
+	s.createStream(1)
+	s.fillPartition(0, 4)
+	type seek struct{ finished, after int64 }
+	seeks := []seek{{0, 0}, {0, 1}, {0, 2}, {0, 3}, {2, 0}, {2, 1}, {3, 0}}
+	for _, c := range seeks {
+		group := fmt.Sprint(c.finished, "-", c.after)
+		s.createGroup(group, rheo.GroupConfig{})
+		deliveries := s.fetchNext(group, 1, 2, 3, 4)
+		s.ack(deliveries[:c.finished]...)
+		s.retry("down", time.Hour, deliveries[c.finished:]...)
+	}
+	equal(s, "events removed", s.trim(100, 3), 3)
+	for _, c := range seeks {
+		group := fmt.Sprint(c.finished, "-", c.after)
+		s.seek(group, rheo.Position(fmt.Sprint(c.after)))
+		want := []string{"0-1", "0-2", "0-3", "0-4"}[max(c.finished, c.after):]
+		equalList(s, fmt.Sprintf("events after %+v", c), s.finishAll(group), want)
+	}
+}
+
+// The seek can go back only to event 5, so it doesn't deliver the dead letter again.
+func seekLeavesKeptLetter(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 5)
+	d := s.fetchNext("g", 1, 2, 3, 4, 5)
+	s.retry("failed", time.Hour, d[0], d[3])
+	s.reject("broken", d[1], d[4])
+	s.trimAll(4)
+	s.noError(s.store.Seek(s.Context(), s.stream.Name(), "g", []int64{0}))
+	s.checkDeadLetters("g", 2)
+	equalList(s, "events", sortIDs(s.finishAll("g")), []string{"0-1", "0-3", "0-4", "0-5"})
+}
+
+// Each partition has three events, and the group needs a different one in each. That event is settled with the outcome,
+// or stays leased if there is none. One stream is trimmed at once, and the other event by event.
+func keptAtEachPlace(s *subject, outcome store.Outcome) {
+	check := func(s *subject, trims ...int64) {
+		s.createStream(3, "g")
+		for partition := range 3 {
+			s.fillPartition(partition, 3)
+		}
+		for _, d := range s.fetchEvents("g", 9) {
+			if d.Sequence != int64(d.Partition+1) {
+				s.ack(d)
+			} else if outcome != "" {
+				s.noError(s.trySettle(s.store, store.Settlement{Outcome: outcome, Delay: time.Hour}, d))
+			}
+		}
+		for _, through := range trims {
+			s.trimAll(through, through, through)
+		}
+		s.repair("g", store.Redrive, nil)
+		s.clock.Advance(2 * time.Hour)
+		equalList(s, fmt.Sprint("events after the trims ", trims), sortIDs(s.finishAll("g")), []string{"0-1", "1-2", "2-3"})
+	}
+	check(s, 3)
+	check(s.siblingStream("other"), 1, 2, 3)
 }

@@ -10,30 +10,13 @@ import (
 // These cases cover which scheduled event a call finds, and how much of it a replacement changes.
 func scheduleScopeCases() []testCase {
 	return addNeed(scheduler, []testCase{
-		{name: "each stream has its own scheduled names and IDs", run: scheduledPerStream},
-		{name: "a scheduled event is replaced as a whole, alone or in a batch", run: scheduledIsReplacedInBatch},
+		{name: "an event is not scheduled again while the log has it", run: scheduledAgainAfterTrim},
+		{name: "a scheduled event is replaced as a whole, alone or in a batch", run: scheduledIsReplacedWhole},
 		{name: "the next scheduled time is found for each of many streams", run: nextScheduledOfMany},
 	})
 }
 
-func scheduledPerStream(s *subject) {
-	other := s.secondStream()
-	other.createStream(1)
-	s.createStream(1)
-	other.schedule(s.laterEvents(time.Hour, "cancelled", "replaced", "appended")...)
-	other.appendEvents(newEvent("logged"))
-	if transactions.has(s) {
-		other.commitEvents(newEvent("committed"))
-	}
-	s.schedule(s.laterEvents(time.Minute, "cancelled", "appended", "logged", "committed")...)
-	s.schedule(s.laterEvents(time.Minute, "replaced")...)
-	equal(s, "cancelled", s.cancel("", "cancelled"), true)
-	s.appendDueAfter(time.Minute)
-	equalList(s, "log", sortIDs(s.allIDs()), []string{"appended", "committed", "logged", "replaced"})
-	other.checkScheduled("cancelled", "replaced", "appended")
-}
-
-func scheduledIsReplacedInBatch(s *subject) {
+func scheduledIsReplacedWhole(s *subject) {
 	s.createStream(1)
 	version := func(name string, n int) rheo.ScheduledEvent {
 		return rheo.ScheduledEvent{At: s.timeAfter(time.Duration(n) * time.Hour), Name: name, Event: rheo.Event{
@@ -53,6 +36,11 @@ func scheduledIsReplacedInBatch(s *subject) {
 	equalList(s, "events after a batch", describe(s.listScheduled()...), describe(version("a", 3), version("b", 4)))
 	s.schedule(version("a", 5))
 	equalList(s, "events after a single one", describe(s.listScheduled()...), describe(version("b", 4), version("a", 5)))
+	want := version("a", 5).Event
+	want.Stream = s.stream.Name()
+	want.Sequence = 2
+	equal(s, "events appended", s.appendDueAfter(5*time.Hour), 2)
+	equal(s, "the appended event", string(rheo.JSON(s.readPartition(0)[1])), string(rheo.JSON(want)))
 }
 
 // A store may list all streams that have scheduled events, instead of looking up many. The case asks for all streams,
@@ -61,8 +49,7 @@ func nextScheduledOfMany(s *subject) {
 	var names []string
 	due := make(map[string]time.Time)
 	for i := range 12 {
-		other := *s
-		other.stream = s.client.Stream(fmt.Sprint(s.stream.Name(), "-", i))
+		other := s.siblingStream(fmt.Sprint(i))
 		other.createStream(1)
 		names = append(names, other.stream.Name())
 		due[names[i]] = other.schedule(s.laterEvents(time.Duration(i+1)*time.Hour, "a")...)[0].At
@@ -75,4 +62,13 @@ func nextScheduledOfMany(s *subject) {
 			s.checkTime("next time of "+name, next[name], due[name])
 		}
 	}
+}
+
+// The log has lost the first of the IDs, and begins with the second.
+func scheduledAgainAfterTrim(s *subject) {
+	s.createStream(1)
+	s.appendEvents(newEvents("a", "b", "c")...)
+	s.trimAll(1)
+	s.schedule(s.laterEvents(time.Hour, "a", "b", "c")...)
+	s.checkScheduled("a")
 }

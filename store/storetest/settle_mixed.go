@@ -18,22 +18,29 @@ func followerDependsOnOutcome(s *subject) {
 	s.createStream(2)
 	s.fillPartition(0, 1)
 	s.fillPartition(1, 2)
-	for _, outcome := range []store.Outcome{store.Acknowledge, store.Reject, store.Retry, store.Release} {
-		group := string(outcome)
+	for i, first := range []store.Settlement{
+		{Outcome: store.Acknowledge},
+		{Outcome: store.Reject},
+		{Outcome: store.Retry},
+		{Outcome: store.Retry, Delay: time.Hour},
+		{Outcome: store.Release},
+		{Outcome: store.Release, Delay: time.Hour},
+		{Outcome: store.Release, Delay: time.Hour, Continues: true, Reason: "step 1"},
+	} {
+		group := fmt.Sprint("g", i)
 		s.createGroup(group, rheo.GroupConfig{Ordering: rheo.OrderingPartition})
 		other := s.fetchPartition(group, 0, 1)[0]
 		d := s.fetchPartition(group, 1, 2)
-		results := s.settle(group,
-			store.Settlement{Lease: other.Lease, Outcome: store.Acknowledge},
-			store.Settlement{Lease: d[0].Lease, Outcome: outcome},
-			following(d[0], d[1], store.Acknowledge))
+		first.Lease = d[0].Lease
+		results := s.settle(group, store.Settlement{Lease: other.Lease, Outcome: store.Acknowledge}, first, following(d[0], d[1], store.Acknowledge))
 		s.noError(errors.Join(results[:2]...))
-		if outcome == store.Acknowledge || outcome == store.Reject {
+		if first.Outcome == store.Acknowledge || first.Outcome == store.Reject {
 			s.noError(results[2])
 			continue
 		}
-		s.checkEarly(fmt.Sprint("an acknowledgement after the outcome ", outcome), results[2])
+		s.checkEarly(fmt.Sprintf("an acknowledgement after %+v", first), results[2])
 		s.release(d[1])
+		s.clock.Advance(2 * first.Delay)
 		equalList(s, "events that come again", s.finishAll(group), []string{"1-1", "1-2"})
 	}
 }

@@ -40,8 +40,8 @@ func neighboursKeepDelays(s *subject) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 3)
 	settlements := settlementsOf(store.Settlement{Outcome: store.Retry}, s.fetchNext("g", 1, 2, 3)...)
-	for i, hours := range []time.Duration{2, 1, 3} {
-		settlements[i].Delay = hours * time.Hour
+	for i, delay := range []time.Duration{2 * time.Hour, time.Hour, 3 * time.Hour} {
+		settlements[i].Delay = delay
 	}
 	s.noError(joinErrors(s.settle("g", settlements...), nil))
 	for _, sequence := range []int64{2, 1, 3} {

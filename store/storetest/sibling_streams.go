@@ -20,36 +20,47 @@ func (s *subject) siblingStream(suffix string) *subject {
 	return &sibling
 }
 
+// In each stream and group, events 1 and 3 are dead letters, and event 2 waits for a retry.
+// The log begins with event 4.
 func removalSparesSiblings(s *subject) {
-	before := s.siblingStream("before")
-	after := s.siblingStream("after")
-	for _, stream := range []*subject{before, s, after} {
-		stream.createStream(1, "g", "h")
-		stream.fillPartition(0, 4)
-		stream.leaveUnfinished("g", 0, 4, 1, 2)
-		stream.leaveUnfinished("h", 0, 4, 1, 2)
+	for _, stream := range []*subject{s.siblingStream("before"), s, s.siblingStream("after")} {
+		stream.ensureConfig(rheo.StreamConfig{Partitions: 1, IndexKeys: true})
+		stream.appendPeople("alice", "bob", "alice", "alice", "bob")
+		for _, group := range []string{"g", "h"} {
+			stream.createGroup(group, rheo.GroupConfig{})
+			stream.settleByID(group, []string{"e1", "e3"}, []string{"e2"})
+		}
 		stream.trimAll(3)
 	}
-	check := func(removal string) {
+	siblings := func() []*subject { return []*subject{s.siblingStream("before"), s.siblingStream("after")} }
+	check := func(step string) {
 		s.Helper()
-		for _, sibling := range []*subject{before, after} {
-			equalList(s, "dead letters after "+removal, sibling.deadLetterIDs("g"), []string{"0-1"})
-			equalList(s, "events in the log after "+removal, sibling.allIDs(), []string{"0-4"})
+		for _, sibling := range siblings() {
+			equalList(s, "first sequence after "+step, sibling.streamInfo().First, []int64{4})
+			equalList(s, "dead letters after "+step, sibling.deadLetterIDs("g"), []string{"e1", "e3"})
+			equalList(s, "events in the log after "+step, sibling.allIDs(), []string{"e4", "e5"})
+			ofKey := sibling.queryIDs(rheo.Filter{Keys: []string{"alice"}}, rheo.QueryOptions{})
+			equalList(s, "events of a key after "+step, ofKey, []string{"e4"})
 		}
 	}
-	erased, err := s.stream.Erase(s.Context(), rheo.Filter{IDs: []string{"0-1"}})
+	erased, err := s.stream.Erase(s.Context(), rheo.Filter{IDs: []string{"e1"}})
 	s.noError(err)
-	equal(s, "events erased", erased, 1)
+	equal(s, "events erased by ID", erased, 1)
+	equal(s, "events erased by key", s.erase("alice"), 2)
 	check("an erasure")
 	s.seek("g", rheo.End)
 	s.deleteGroup("h")
-	s.trimAll(4)
+	s.trimAll(5)
 	check("a trim")
 	s.deleteStream()
 	check("a deletion")
+	s.forgetCachedEvents()
+	check("a restart")
 	s.clock.Advance(2 * time.Hour)
-	for _, sibling := range []*subject{before, after} {
-		equalList(s, "retries", sibling.finishAll("h"), []string{"0-2"})
+	for _, sibling := range siblings() {
+		equalList(s, "retries", sibling.finishAll("h"), []string{"e2"})
+		sibling.repair("g", store.Redrive, nil)
+		equalList(s, "events after a redrive", sortIDs(sibling.finishAll("g")), []string{"e1", "e2", "e3"})
 	}
 }
 
@@ -59,20 +70,29 @@ func scheduleSparesSiblings(s *subject) {
 	for _, stream := range []*subject{before, s, after} {
 		stream.createStream(1)
 		stream.schedule(s.laterEvents(0, "due")...)
-		stream.schedule(s.laterEvents(time.Minute, "cancelled")...)
-		stream.schedule(s.laterEvents(time.Hour, "deleted")...)
+		stream.schedule(s.laterEvents(time.Hour, "cancelled", "erased", "deleted", "replaced")...)
 	}
-	before.appendEvents(newEvent("taken"))
-	after.appendEvents(newEvent("taken"))
-	found, err := s.store.(rheo.Scheduler).FindIDs(s.Context(), s.stream.Name(), map[int][]string{0: {"taken"}})
+	for _, sibling := range []*subject{before, after} {
+		sibling.appendEvents(newEvent("logged"))
+		if transactions.has(s) {
+			sibling.commitEvents(newEvent("committed"))
+		}
+	}
+	found, err := s.store.(rheo.Scheduler).FindIDs(s.Context(), s.stream.Name(), map[int][]string{0: {"logged", "committed"}})
 	s.noError(err)
-	equal(s, "events found by an ID of the other streams", len(found), 0)
+	equal(s, "events found by the IDs of the other streams", len(found), 0)
+	s.schedule(s.laterEvents(time.Minute, "logged", "committed")...)
+	s.schedule(s.laterEvents(time.Minute, "replaced")...)
 	equal(s, "cancelled", s.cancel("", "cancelled"), true)
-	equal(s, "events appended", s.appendDueAfter(0), 1)
+	erased, err := s.stream.Erase(s.Context(), rheo.Filter{IDs: []string{"erased"}})
+	s.noError(err)
+	equal(s, "events erased", erased, 1)
+	equal(s, "events appended", s.appendDueAfter(time.Minute), 4)
+	equalList(s, "log", sortIDs(s.allIDs()), []string{"committed", "due", "logged", "replaced"})
 	s.checkScheduled("deleted")
 	s.deleteStream()
-	before.checkScheduled("due", "cancelled", "deleted")
-	after.checkScheduled("due", "cancelled", "deleted")
+	before.checkScheduled("due", "cancelled", "erased", "deleted", "replaced")
+	after.checkScheduled("due", "cancelled", "erased", "deleted", "replaced")
 }
 
 // So many events wait in each group and partition that a store may move them into a separate structure. An erasure
@@ -92,7 +112,7 @@ func cleanupSparesWaiting(s *subject) {
 			s.ack(s.fetchPartition(group, partition, 1)...) // a fetch makes the store move the waiting events
 		}
 	}
-	equal(s, "events erased", s.eraseInRanges(map[int][]store.Range{1: {{From: 2, To: 2}}}), 1)
+	equal(s, "events erased", s.eraseRanges(map[int][]store.Range{1: {{From: 2, To: 2}}}), 1)
 	s.seek("moved", rheo.End)
 	s.deleteGroup("deleted")
 	s.trimAll(n, n)

@@ -20,7 +20,6 @@ func transactionBatchCases() []testCase {
 		{name: "a transaction waits for the earlier event in each partition of a batch", run: txBatchWaitsInEachPartition},
 		{name: "a replay reopens what a transaction has acknowledged in each partition", run: replayAfterTxBatch},
 		{name: "committed events keep their order in each partition", run: committedToSeveralPartitions},
-		{name: "an ID is new in a transaction if only another partition or stream has it", run: txIDOfOtherPartition},
 	})
 }
 
@@ -129,7 +128,7 @@ func failedBatchAfterTx(s *subject) {
 func txBatchWaitsInEachPartition(s *subject) {
 	s.createStream(2)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
-	states := []string{"open", "acknowledged", "acknowledged in a transaction"}
+	states := []string{"open", "acknowledged", "acknowledged in another transaction", "acknowledged in this transaction"}
 	for _, first := range states {
 		for _, second := range states {
 			s.checkTxBatchAfter(first, second)
@@ -140,17 +139,16 @@ func txBatchWaitsInEachPartition(s *subject) {
 	// The call includes the first event, but its lease is lost.
 	d := s.fetchFromEach(3)
 	s.release(d[0])
-	results := s.settleAndRollBack(
+	results := s.settleAndRollBack(s.beginTx(),
 		store.Settlement{Lease: d[0].Lease, Outcome: store.Acknowledge}, following(d[0], d[1], store.Acknowledge), following(d[1], d[2], store.Acknowledge))
 	s.checkError("a lost lease", results[0], rheo.ErrStaleLease)
 	s.checkError("the event after a lost lease", results[1], rheo.ErrStaleLease)
 	s.checkError("the event after a refused one", results[2], rheo.ErrStaleLease)
 }
 
-// settleAndRollBack returns the results that the settlements get in a transaction.
-func (s *subject) settleAndRollBack(settlements ...store.Settlement) []error {
+// settleAndRollBack returns the results that the settlements get in the transaction.
+func (s *subject) settleAndRollBack(tx Transaction, settlements ...store.Settlement) []error {
 	s.Helper()
-	tx := s.beginTx()
 	bound, err := tx.Tx.Bind(s.store)
 	s.noError(err)
 	results, err := bound.Settle(s.Context(), store.SettleRequest{Stream: s.stream.Name(), Group: "g", Settlements: settlements})
@@ -166,7 +164,7 @@ func (s *subject) checkTxBatchAfter(states ...string) {
 	s.Helper()
 	batch := s.fetchFromEach(3)
 	var settlements []store.Settlement
-	var open []*rheo.Delivery
+	var open, uncommitted []*rheo.Delivery
 	for partition, state := range states {
 		d := batch[3*partition:]
 		switch state {
@@ -174,13 +172,20 @@ func (s *subject) checkTxBatchAfter(states ...string) {
 			open = append(open, d[0])
 		case "acknowledged":
 			s.ack(d[0])
+		case "acknowledged in this transaction":
+			uncommitted = append(uncommitted, d[0])
+			open = append(open, d[0])
 		default:
 			s.commitBatch(d[:1], nil)
 		}
 		settlements = append(settlements, following(d[0], d[1], store.Acknowledge), following(d[1], d[2], store.Acknowledge))
 		open = append(open, d[1], d[2])
 	}
-	for i, result := range s.settleAndRollBack(settlements...) {
+	tx := s.beginTx()
+	for _, d := range uncommitted {
+		s.noError(s.settleTx(tx, store.Acknowledge, d)[0])
+	}
+	for i, result := range s.settleAndRollBack(tx, settlements...) {
 		partition := settlements[i].Lease.Partition
 		what := fmt.Sprintf("an event in partition %d, where the first events are %s", partition, strings.Join(states, " and "))
 		if states[partition] == "open" {
@@ -236,25 +241,5 @@ func committedToSeveralPartitions(s *subject) {
 		for partition := range want {
 			equalList(s, fmt.Sprint("partition ", partition), idsOf(s.readPartition(partition)), want[partition])
 		}
-	}
-}
-
-func txIDOfOtherPartition(s *subject) {
-	streams := []*rheo.Stream{s.stream, s.client.Stream("other")}
-	for _, stream := range streams {
-		s.stream = stream
-		s.createStream(2)
-	}
-	tx := s.beginTx()
-	for _, stream := range streams {
-		s.stream = stream
-		for partition := range 2 { // each event has a different payload
-			s.appendDirectlyTx(tx, rheo.Event{ID: "a", Partition: partition, Payload: rheo.JSON(fmt.Sprint(stream.Name(), partition))})
-		}
-	}
-	s.noError(tx.Commit())
-	for _, stream := range streams {
-		s.stream = stream
-		equalList(s, "events of "+s.stream.Name(), s.allIDs(), []string{"a", "a"})
 	}
 }

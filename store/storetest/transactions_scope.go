@@ -20,7 +20,6 @@ func transactionScopeCases() []testCase {
 		{name: "committed events outlast the deletion of another stream", run: commitOutlastsOtherStream},
 		{name: "an append comes after a backlog of large committed events", isLarge: true, run: largeBacklogInOrder},
 		{name: "a committed acknowledgement outlasts an erasure in another partition", run: commitOutlastsOtherErasure},
-		{name: "a transaction keeps the order in each of its partitions", run: transactionWaitsInEachPartition},
 	})
 }
 
@@ -38,7 +37,7 @@ func (s *subject) keyIn(partition int) string {
 }
 
 func committedIDIsLocal(s *subject) {
-	other := s.secondStream()
+	other := s.siblingStream("other")
 	other.createStream(2)
 	s.createStream(2)
 	first, second := s.keyIn(0), s.keyIn(1)
@@ -50,10 +49,22 @@ func committedIDIsLocal(s *subject) {
 	}
 	equalList(s, "partition 0", idsOf(s.readPartition(0)), []string{"logged", "committed"})
 	equalList(s, "partition 1", idsOf(s.readPartition(1)), []string{"committed", "logged", "other stream"})
+
+	// One transaction appends the same ID to both partitions of both streams, each time with a different payload.
+	tx := s.beginTx()
+	for _, stream := range []*subject{s, other} {
+		for partition := range 2 {
+			payload := rheo.JSON(fmt.Sprint(stream.stream.Name(), partition))
+			stream.appendDirectlyTx(tx, rheo.Event{ID: "same", Partition: partition, Payload: payload})
+		}
+	}
+	s.noError(tx.Commit())
+	equalList(s, "events", s.allIDs(), []string{"logged", "committed", "same", "committed", "logged", "other stream", "same"})
+	equalList(s, "events of the other stream", other.allIDs(), []string{"same", "other stream", "same"})
 }
 
 func commitOutlastsOtherStream(s *subject) {
-	other := s.secondStream()
+	other := s.siblingStream("other")
 	other.createStream(1)
 	s.createStream(1)
 	other.commitEvents(newEvent("deleted"))
