@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/google/go-cmp v0.7.0
-	github.com/rheo-go/rheo v0.0.0-20270105124506-53e5e6ac1527
+	github.com/rheo-go/rheo v0.0.0-20270105151607-fb7668244f54
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/metric v1.46.0
 	go.opentelemetry.io/otel/sdk v1.46.0

@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270105124506-53e5e6ac1527
+	github.com/rheo-go/rheo v0.0.0-20270105151607-fb7668244f54
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
