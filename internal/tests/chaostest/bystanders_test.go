@@ -95,7 +95,7 @@ func TestBystanders(t *testing.T) {
 }
 
 func (s *shop) checkBystanders(except []*bystander) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 5*patience) // in case a ping hangs
+	ctx, cancel := context.WithTimeout(s.t.Context(), 10*patience) // in case a ping hangs
 	defer cancel()
 	control := mustConnect(s.t, s.server.address)
 	s.start(func(context.Context) {
@@ -119,19 +119,20 @@ func (s *shop) checkBystanders(except []*bystander) {
 	working.Wait()
 }
 
-// waitInRoundTrips waits for patience, and longer on a machine whose round trips are slow. Twenty starts of a process make
-// hundreds of them in a row, so a fixed deadline would take a busy machine for a bystander that has to wait.
+// waitInRoundTrips waits for patience, or for the time of 9,000 pings if that is longer. Twenty starts of a process make up
+// to 1,600 round trips in a row, so a fixed deadline would take a busy machine for a bystander that has to wait.
 func waitInRoundTrips(ctx context.Context, s rheo.Store) {
-	const interval = 100 * time.Millisecond
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
+	const (
+		interval         = 100 * time.Millisecond
+		pingsPerInterval = 10
+	)
 	for range patience / interval {
+		start := time.Now()
 		if server, ok := s.(interface{ Ping(context.Context) error }); ok {
 			_ = server.Ping(ctx) // a failed ping counts too
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		ping := time.Since(start)
+		if !pause(ctx, max(interval, pingsPerInterval*ping)-ping) {
 			return
 		}
 	}
