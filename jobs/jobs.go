@@ -18,7 +18,7 @@
 //   - No job is lost. It runs until it has succeeded, failed for good or been cancelled. As with any event, it can run
 //     twice after a crash or a lost lease.
 //   - Once a job has finished, its status agrees with what its handler did, and it runs again only if it has failed and
-//     you redrive or replay it.
+//     you redrive or replay it. The result of a handler that has lost its lease may not count.
 //   - A unique job never runs beside its twin, except in a handler that has lost its lease.
 //
 // # Jobs whose events are gone
