@@ -51,17 +51,13 @@ func (q *queue) keepReconciling(ctx context.Context) {
 	tasks.Wait()
 }
 
-// reconcileAfterDrain checks the oldest jobs that are due but still wait for their events, because a drain is often
-// over before keepReconciling has done anything. A complete drain leaves few such jobs.
+// reconcileAfterDrain checks the oldest jobs that are due but unfinished, because a drain is often over before
+// keepReconciling has done anything. A complete drain leaves few such jobs. A running job may belong to another
+// process that has committed and has yet to save the result, so only a dead letter ends it.
 func (q *queue) reconcileAfterDrain(ctx context.Context) {
 	const mostHealthy = 10
-	sweeps := []*sweep{
-		{status: Queued},
-		{status: Retrying},
-		{status: Running, needsDeadLetter: true},      // another process may have committed, and have yet to save the result
-		{status: Cancelled, quietTime: sweepInterval}, // another process may have fetched the event just before its erasure
-	}
-	for _, s := range sweeps {
+	for _, status := range []Status{Queued, Retrying, Running} {
+		s := &sweep{status: status, needsDeadLetter: status == Running}
 		for range mostHealthy {
 			if err := q.advanceSweep(ctx, s); err != nil {
 				q.warn(ctx, "cannot compare the jobs with their events; the next run tries again", err)

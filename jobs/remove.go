@@ -11,9 +11,9 @@ import (
 // RemoveOld deletes the jobs that finished at least age ago, and returns the number deleted. Call it regularly, because
 // the stream's retention doesn't touch the table. It works in small steps, so running jobs don't have to wait.
 //
-// A cancelled or erased job stays until the table's consumer has skipped its event, or has noticed that it is gone.
-// Once a job's row is gone, nothing says that it has finished, so a replay of its event runs it again. Choose an age
-// above the stream's MaxAge to rule that out.
+// A cancelled or erased job stays until the table's consumer has skipped its event or noticed that it is gone, which
+// can take many short drains. Once a job's row is gone, nothing says that it has finished, so a replay or redrive of
+// its event runs it again. Choose an age above the stream's MaxAge to rule out a replay.
 func (t *Table[X]) RemoveOld(ctx context.Context, age time.Duration) (int64, error) {
 	removed, err := t.queue.db.removeOld(ctx, age)
 	return removed, explainError("remove old jobs", err, rheo.ErrAmbiguous)

@@ -2,10 +2,8 @@ package jobstest_test
 
 import (
 	"context"
-	"fmt"
 	"runtime"
 	"testing"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/jobs"
@@ -47,23 +45,5 @@ func TestDrainLeavesAJobThatHasCommittedAndStillRuns(t *testing.T) {
 		expect(b.t, b.describe(id), "running/1")
 		close(drained)
 		expect(b.t, b.awaitJob(id, "succeeded/1").Result, "done")
-	})
-}
-
-func TestDrainLetsRemoveOldDeleteErasedJobs(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
-		b.append(Export.New("secret", ""), Export.New("secret", ""))
-		b.insertNew("secret")
-		expect(b.t, b.eraseKeys("secret"), 3)
-		waiting := b.insert(Export.New("waiting", ""), time.Hour)
-		b.cancel(waiting)
-		// The sweeps leave recent jobs alone, and the one in the background pauses at the oldest, whose event still waits.
-		b.exec("UPDATE rheo_jobs SET updated_at = 1, run_at = CASE WHEN id = '" + waiting + "' THEN 1 ELSE 2 END")
-		waitFor(b.t, "1", func() string {
-			b.drain(b.mustNotRun)
-			b.removeOld(0)
-			return fmt.Sprint(b.count("rheo_jobs"))
-		})
-		expect(b.t, b.describe(waiting), "cancelled/0")
 	})
 }
