@@ -238,7 +238,7 @@ func (g *Group) warnOfLostTypes(ctx context.Context, before *GroupInfo, after *F
 		longestWait = time.Second
 	)
 	old := &before.Config.Filter
-	if len(after.Types) == 0 || len(old.Types) > 0 && len(subtractTypes(old.Types, after.Types)) == 0 {
+	if len(after.Types) == 0 || len(old.Types) > 0 && len(changes.SubtractTypes(old.Types, after.Types)) == 0 {
 		return
 	}
 	where, _ := old.parse()

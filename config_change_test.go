@@ -102,14 +102,15 @@ func TestChangesAreLogged(t *testing.T) {
 			s.start(stream{MaxAge: 30 * day, MaxEvents: -1}, group{Start: rheo.End, MaxAttempts: -1, Filter: withTypes("b", "a")})
 			s.checkLog()
 			s.start(stream{MaxAge: 90 * time.Minute, MaxEvents: 5, AbandonedAfter: time.Hour}, group{MaxAttempts: 3, Filter: withTypes("a", "c")})
-			s.checkLog("WARN old=30d new=1h30m", "WARN old=none new=5", "WARN old=none new=1h", "WARN old=none new=3", `WARN [\"a\",\"c\"]}"`)
+			s.checkLog("WARN old=30d new=1h30m", "WARN old=none new=5", "WARN old=none new=1h", "WARN old=none new=3",
+				`INFO [\"a\",\"b\",\"c\"]}"`, "INFO types=[b]")
 
 			s.start(stream{Revision: 2}, group{Revision: 2})
-			const noFilter = `WARN only_stored="{\"types\":[\"a\",\"c\"]}"`
+			const noFilter = `WARN only_stored="{\"types\":[\"a\",\"b\",\"c\"]}"`
 			const limits, attempts = `INFO only_stored="MaxAge=1h30m, AbandonedAfter=1h"`, `INFO only_stored="MaxAttempts=3"`
 			s.checkLog("INFO setting=Revision old=none new=2", `INFO only_stored="MaxAge=1h30m, MaxEvents=5, AbandonedAfter=1h"`,
 				"INFO setting=Revision old=none new=2", noFilter, attempts)
-			s.start(stream{MaxEvents: 5, Revision: 1}, group{Start: rheo.End, MaxPerKey: -1, Filter: withTypes("c", "a"), Revision: 2})
+			s.start(stream{MaxEvents: 5, Revision: 1}, group{Start: rheo.End, MaxPerKey: -1, Filter: withTypes("c", "b", "a"), Revision: 2})
 			s.checkLog(limits, attempts)
 			s.start(stream{MaxEvents: 4, Revision: 1}, group{MaxAttempts: 9, Revision: 2})
 			s.checkLog("WARN stored=5 wanted=4 revision=1 stored_revision=2", limits, "WARN stored=3 wanted=9 revision=2 stored_revision=2", noFilter)
@@ -226,13 +227,15 @@ func TestDeleteWarnsOfConsumers(t *testing.T) {
 func TestFilterThatHidesEventsIsLogged(t *testing.T) {
 	t.Parallel()
 	s := &loggedStore{T: t, store: memstore.New(nil)}
-	s.start(rheo.StreamConfig{}, rheo.GroupConfig{Revision: 2})
-	s.start(rheo.StreamConfig{}, rheo.GroupConfig{Filter: withTypes("a", "b")}) // an operator, whose filter no program widens
+	s.start(rheo.StreamConfig{}, rheo.GroupConfig{Filter: withTypes("a", "b", "c"), Revision: 2})
+	operator := rheo.New(s.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), IsOperator: true})
+	_, err := operator.Stream("s").EnsureGroup(t.Context(), "g", &rheo.GroupConfig{Filter: withTypes("a", "b")})
+	s.noError(err)
 	for _, test := range []struct {
 		filter   rheo.Filter
 		revision int
 		hides    bool
-	}{{withTypes("a"), 2, false}, {withTypes("a", "c"), 2, true}, {withTypes("a", "b", "c"), 1, true}} {
+	}{{rheo.Filter{Types: []string{"a"}, Keys: []string{"k"}}, 2, false}, {withTypes("a", "c"), 2, true}, {withTypes("a", "b", "c"), 1, true}} {
 		s.log.Reset()
 		s.start(rheo.StreamConfig{}, rheo.GroupConfig{Filter: test.filter, Revision: test.revision})
 		log := s.log.String()

@@ -98,11 +98,10 @@ type GroupConfig struct {
 	// from reverting a deploy or an operator's change. A call with revision 0 always applies its settings, and leaves
 	// the stored revision unchanged. Default: 0.
 	//
-	// The filter is an exception, so that a group does not skip events if you forget to increase Revision: a call with
-	// the stored revision adds its Filter.Types to the stored ones, and any wider filter replaces the stored one. So does
-	// a call with a lower revision, unless the filter has been narrowed since that revision. The exception does not
-	// apply if the stored filter was set by a call without a revision. If the group has never had a revision, a call
-	// keeps the other stored types for as long as running processes ask for them.
+	// The filter is an exception, so that the group does not skip events. A program adds its Filter.Types to the stored
+	// ones with any revision, and never removes one; see [Ignore]. Wider keys or conditions need no higher revision
+	// either, unless the filter has been narrowed since. It does take a higher revision, or none, to bring back what an
+	// operator has removed.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -277,8 +276,6 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if c.StrictOrder {
 		c.MaxAttempts = -1 // stores and older releases ignore StrictOrder, but obey MaxAttempts
 	}
-	own := c.Filter
-	var leftOut *leftOutTypes
 	var before *GroupInfo
 	start := c.Start
 	isMissing := false
@@ -288,10 +285,6 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		if err == nil {
 			start = Beginning // an existing group ignores Start, so skip resolving it
 			before = &info
-			leftOut, err = g.keepTypesOfPeers(ctx, &info.Config, &c)
-			if err != nil {
-				return err
-			}
 			if err := g.noteWantedFilter(ctx, &info, &c); err != nil {
 				return err
 			}
@@ -312,7 +305,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		ctx = changes.WithProgress(ctx, changes.Progress{Frontier: make([]int64, len(after)), Cursor: make([]int64, len(after))})
 	}
 	// Remember the filter first, because running consumers receive the additional events as soon as it is stored.
-	g.rememberFilter(&own, leftOut)
+	g.rememberFilter(&c.Filter)
 	result, err := g.storeConfig(ctx, &c, after, before)
 	if result == nil {
 		return err
@@ -323,6 +316,8 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if result.IsNew {
 		g.logCreation(ctx, start, &stream, after)
 	}
+	g.noteLeftOutTypes(ctx, &result.After.Filter, &c.Filter)
+	c.Filter = g.keepTypes(&result.After.Filter, c.Filter)
 	hidesEvents := !result.After.Filter.covers(&c.Filter)
 	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))

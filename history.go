@@ -114,8 +114,9 @@ func (g *Group) readProgressBefore(ctx context.Context, info *GroupInfo, wanted 
 	if !replacesFilter || wanted.Filter.isEmpty() {
 		return progress
 	}
-	if !wanted.Filter.covers(&info.Config.Filter) {
-		progress.Frontier = g.findOldestExcluded(ctx, info, &wanted.Filter)
+	next := g.keepTypes(&info.Config.Filter, wanted.Filter)
+	if !next.covers(&info.Config.Filter) {
+		progress.Frontier = g.findOldestExcluded(ctx, info, &next)
 		return progress
 	}
 	// The filter only widens, unless another process changes it first.

@@ -1,10 +1,12 @@
 package rheo
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"sync"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -19,8 +21,7 @@ type ownFilters struct {
 
 type ownFilter struct {
 	where   []store.Predicate
-	encoded string        // the Filter as JSON, for the heartbeat
-	leftOut *leftOutTypes // may be nil
+	encoded string // the Filter as JSON, for the heartbeat
 }
 
 // find returns the zero value if the program has not set a filter.
@@ -42,12 +43,31 @@ func (f *ownFilters) forgetStream(stream string) {
 
 // rememberFilter records the validated filter from an EnsureGroup call. As in the store, an empty filter changes
 // nothing.
-func (g *Group) rememberFilter(filter *Filter, leftOut *leftOutTypes) {
+func (g *Group) rememberFilter(filter *Filter) {
 	where, _ := filter.parse()
 	if len(where) > 0 {
 		g.ownFilter = &where
-		g.stream.client.ownFilters.byGroup.Store(g.storeName(), ownFilter{where: where, encoded: string(JSON(filter)), leftOut: leftOut})
+		g.stream.client.ownFilters.byGroup.Store(g.storeName(), ownFilter{where: where, encoded: string(JSON(filter))})
 	}
+}
+
+// keepTypes returns wanted with the types that the store keeps in spite of it, because only an operator removes one.
+func (g *Group) keepTypes(stored *Filter, wanted Filter) Filter {
+	if len(wanted.Types) > 0 && g.stream.client.role != changes.Operator {
+		wanted.Types = slices.Concat(wanted.Types, changes.SubtractTypes(stored.Types, wanted.Types))
+	}
+	return wanted
+}
+
+// noteLeftOutTypes remembers and logs the stored types that a starting program lacks.
+func (g *Group) noteLeftOutTypes(ctx context.Context, stored, wanted *Filter) {
+	leftOut := changes.SubtractTypes(stored.Types, wanted.Types)
+	if len(leftOut) == 0 || len(wanted.Types) == 0 {
+		return
+	}
+	g.stream.client.unclaimed.noteLeftOut(g.storeName(), leftOut)
+	g.newLogger().InfoContext(ctx, "the group keeps types that this program lacks; if no process handles them any more, "+
+		"retire them with rheo.Ignore, or their events become dead letters", "types", leftOut)
 }
 
 // listOwnFilters returns up to two filters: the one with which the program obtained g, and the one that it most

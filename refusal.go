@@ -29,7 +29,8 @@ import (
 
 // errUnwanted is the stored reason for an event that the program's filter excludes. Don't change the text before the
 // colon, because other processes match on it.
-var errUnwanted = errors.New("the program's filter excludes the event: run a version whose filter selects it")
+var errUnwanted = errors.New("the program's filter excludes the event: " +
+	"run a version that asks for it, or retire its type with rheo.Ignore")
 
 // refusalError marks the error for an event that this version of the program does not understand.
 type refusalError struct {
@@ -80,15 +81,12 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 	}
 	run := consumer.RunOf(l)
 	client := groupOf(run).stream.client
-	if client.refusals.add(run.Name, refused.Refusal) {
-		client.saveHeartbeatSoon()
-	}
+	client.noteRefusal(run.Name, refused.Refusal)
 	var outcome *consumer.OutcomeError
 	if errors.As(result, &outcome) && !errors.Is(refused.err, outcome) {
 		return result
 	}
 	isUnwanted := errors.Is(result, errUnwanted)
-	isLeftOut := isUnwanted && !run.IsDrain() && groupOf(run).hasLeftOut(l.Event.Type)
 	isBadPayload := refused.IsTypeKnown && !isUnwanted
 	mayHandle := func(p heartbeat.Process) bool {
 		if isBadPayload && p.BusyProgram != "" && p.BusyProgram == client.heartbeats.Program() {
@@ -97,14 +95,9 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 		return p.MayHandle(refused.Refusal, l.Event.Partition) && (!isUnwanted || mayWantType(&p, l.Event.Type))
 	}
 	peers, err := client.heartbeats.ListPeers(ctx, run.Name)
-	// Removing a type needs a recent list. With a bad payload, no deploy may be under way, so keep the key's wait short.
-	if isLeftOut || isBadPayload && slices.ContainsFunc(peers, mayHandle) {
+	// With a bad payload, no deploy may be under way, so keep the key's wait short.
+	if isBadPayload && slices.ContainsFunc(peers, mayHandle) {
 		peers, err = client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-time.Second))
-	}
-	// If a peer on this list keeps the type in the filter, the checks below must find it on the same list. After another
-	// read, the peer may have stopped, and the event would use an attempt.
-	if isLeftOut && groupOf(run).removeIfUnclaimed(ctx, l.Event.Type, peers, err) {
-		return run.HandOver(result, client.refusals.chooseDelay())
 	}
 	isLastAttempt := outcome != nil || run.MaxAttempts() > 0 && l.Event.Attempt >= run.MaxAttempts()
 	if isLastAttempt && !slices.ContainsFunc(peers, mayHandle) { // the cached list may miss a newly started process
@@ -114,6 +107,13 @@ func leaveToPeers(ctx context.Context, l *lease.Lease, result error) error {
 		return run.HandOver(result, client.refusals.chooseDelay())
 	}
 	return result
+}
+
+// noteRefusal tells the group's other processes about a refusal.
+func (c *Client) noteRefusal(group store.GroupName, refusal heartbeat.Refusal) {
+	if c.refusals.add(group, refusal) {
+		c.saveHeartbeatSoon()
+	}
 }
 
 // leaveBatchToPeers is leaveToPeers for the result of a batch, which may be [BatchErrors].

@@ -192,26 +192,6 @@ func TestEventIsNotLeftToProcessOfOtherPartitions(t *testing.T) {
 	})
 }
 
-func TestRestartWithoutRevisionKeepsTypesOfRunningProcesses(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := &rollout{t: t, store: memstore.New(nil)}
-		filters, handlers, _ := r.versions("filter")
-		restartOld := func(want rheo.Filter) {
-			t.Helper()
-			info, err := r.ensure(rheo.GroupConfig{Filter: filters[0]}, rheo.Options{}).Info(t.Context())
-			if err != nil || !slices.Equal(info.Config.Filter.Types, want.Types) {
-				t.Errorf("the stored types are %q, %v; want %q", info.Config.Filter.Types, err, want.Types)
-			}
-		}
-		stopNew := r.consume("consumer", r.ensure(rheo.GroupConfig{Filter: filters[1]}, rheo.Options{}), handlers[1], nil)
-		synctest.Wait()
-		restartOld(filters[1])
-		stopNew()
-		restartOld(filters[0])
-	})
-}
-
 func TestBadPayloadBesideAnotherProcess(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo/internal/heartbeat"
+	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // With plain events, a typo in "order.placed" or a wrong payload shows up only when a handler fails. A Type lets the
@@ -204,8 +205,8 @@ func (t *Type[T]) findReader(name string) *typeReader[T] {
 
 // TypeHandler handles the events of one type. Pass it to [Route] and [FilterFor].
 type TypeHandler struct {
-	name     string
 	handlers map[string]Handler // by type name, including the older names
+	older    []string           // the names that the handler gets only through an upgrade
 	policy   *Policy            // nil unless With was called
 }
 
@@ -213,7 +214,7 @@ type TypeHandler struct {
 // payload before it calls handle, as [HandleJSON] does. The delivery still carries the original type and payload,
 // as stored.
 func (t *Type[T]) Handle(handle func(ctx context.Context, d *Delivery, payload T) error) TypeHandler {
-	h := TypeHandler{name: t.name, handlers: make(map[string]Handler)}
+	h := TypeHandler{handlers: make(map[string]Handler), older: t.Names()[1:]}
 	for _, reader := range t.readers {
 		if t.err != nil {
 			h.handlers[reader.name] = failWith(t.err)
@@ -241,7 +242,25 @@ func (t *Type[T]) HandleWith(handler Handler) TypeHandler {
 
 // OtherTypes gives [Route] a fallback for event types that have no handler of their own.
 func OtherTypes(handler Handler) TypeHandler {
-	return TypeHandler{name: otherTypes, handlers: map[string]Handler{otherTypes: handler}}
+	return TypeHandler{handlers: map[string]Handler{otherTypes: handler}}
+}
+
+// Ignore returns a handler that only acknowledges the events of the given types. When you remove a type's handler, put
+// Ignore in its place:
+//
+//	handlers := []rheo.TypeHandler{Placed.Handle(bill), rheo.Ignore("cart.viewed")}
+//
+// Otherwise the type's events become dead letters, because Rheo cannot tell a removed handler from a rollback. In a
+// queue of package jobs, an ignored job is cancelled.
+func Ignore(types ...string) TypeHandler {
+	h := TypeHandler{handlers: make(map[string]Handler)}
+	for _, name := range types {
+		h.handlers[name] = func(ctx context.Context, _ *Delivery) error {
+			storehook.NoteIgnored(ctx)
+			return nil
+		}
+	}
+	return h
 }
 
 // Route returns a handler that passes each event to the handler for its type. Prefer it to [HandleTypes], which is
@@ -261,9 +280,9 @@ func Route(handlers ...TypeHandler) Handler {
 	for _, h := range handlers {
 		for name, handler := range h.handlers {
 			handler = h.policy.wrap(handler)
-			claims := all
-			if name == h.name {
-				claims = own
+			claims := own
+			if slices.Contains(h.older, name) {
+				claims = all
 			}
 			if claims[name] != nil {
 				handler = failWith(invalidf("Route", "has two handlers for events of type %q", name))
@@ -285,8 +304,8 @@ func Route(handlers ...TypeHandler) Handler {
 //	consumer := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)
 //
 // A group skips the events that its filter excludes, and a wider filter does not bring them back, so call EnsureGroup
-// before anything publishes a new type. Adding a handler needs nothing else. When you remove one, raise
-// [GroupConfig].Revision, or else the type stays in the stored filter and its events become dead letters.
+// before anything publishes a new type. Adding a handler needs nothing else. When you remove one, put [Ignore]
+// in its place, because the type stays in the stored filter and its events would become dead letters.
 func FilterFor(handlers ...TypeHandler) Filter {
 	var names []string
 	for _, h := range handlers {

@@ -84,7 +84,7 @@ func TestTypeHandlesAllItsVersions(t *testing.T) {
 			"got rheo_test.sale{1 USD}":            sold.New("k", sale{1, "USD"}),
 			"got rheo_test.sale{2 EUR}":            soldV2.New("k", saleV2{2}),
 			"got rheo_test.sale{300 EUR}":          soldV1.New("k", saleV1{3}),
-			`no handler for events of type "lost"`: {Type: "lost"},
+			`no handler for events of type "lost": run a version that handles it, or retire it with rheo.Ignore`: {Type: "lost"},
 
 			`cannot decode the payload as rheo_test.sale: upgrade from "sold": negative`: soldV1.New("k", saleV1{-1}),
 			"cannot decode the payload as rheo_test.sale: the payload is null":           {Type: "sold.v3"},

@@ -51,7 +51,6 @@ func (d *diagnosis) checkLeftoverTypes() {
 	d.add(Finding{
 		Cause: FilterConflict, Severity: Warning, Summary: "selects types that no process asks for",
 		Detail: fmt.Sprintf("Its stored filter has %.200s, so such events are retried and can become dead letters.", rheo.JSON(leftover)),
-		Advice: fmt.Sprintf("Deploy a version that handles these types, or skip them by deploying the program with Revision %d.",
-			d.g.Config.Revision+1),
+		Advice: "Deploy a version that handles these types and redrive their events, or retire the types with rheo.Ignore.",
 	})
 }

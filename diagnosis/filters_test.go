@@ -51,11 +51,14 @@ func TestFilterConflictLastsAsLongAsItsCause(t *testing.T) {
 		s.must(err)
 		time.Sleep(10 * time.Second)
 		expectConflict(s, true)
-		deploy(s, rheo.GroupConfig{Filter: older.Filter, Revision: 3})
+		deploy(s, rheo.GroupConfig{Filter: rheo.FilterFor(rheo.Ignore("placed", "refunded")), Revision: 1})
 		expectConflict(s, false)
 	})
-	simulate(t, "a removed type is rolled back", newer, func(s *service) {
-		deploy(s, rheo.GroupConfig{Filter: older.Filter, Revision: 3})
+	simulate(t, "an operator has removed a type", newer, func(s *service) {
+		operator := rheo.New(s.store, &rheo.Options{IsOperator: true})
+		_, err := operator.Stream("orders").EnsureGroup(s.Context(), "billing", &rheo.GroupConfig{Filter: older.Filter})
+		s.must(err)
+		deploy(s, older)
 		expectConflict(s, false)
 		deploy(s, newer)
 		expectConflict(s, true)

@@ -59,7 +59,8 @@ type run struct {
 
 	result        atomic.Pointer[string]
 	hasCompleteTx atomic.Bool // CompleteTx has worked, but its transaction may have rolled back
-	hasFailed     bool        // OnLastFailure has tried to save the job, and got lastStatus and lastErr
+	isIgnored     bool
+	hasFailed     bool // OnLastFailure has tried to save the job, and got lastStatus and lastErr
 	lastStatus    Status
 	lastErr       error
 
@@ -115,6 +116,8 @@ func (r *run) saveResult(workCtx context.Context, result error) (Status, error) 
 	cause := context.Cause(workCtx)
 	isInterrupted := errors.Is(cause, ErrCancelled) || errors.Is(cause, rheo.ErrClosed) || errors.Is(cause, rheo.ErrStaleLease)
 	switch {
+	case r.isIgnored:
+		return r.keepSaving(Cancelled, errIgnored)
 	case r.hasFailed:
 		return r.lastStatus, r.lastErr
 	case result == nil && r.hasCompleteTx.Load() && rheohook.Jobs.IsAckedTx(r.delivery):
@@ -125,6 +128,14 @@ func (r *run) saveResult(workCtx context.Context, result error) (Status, error) 
 		return r.keepSaving(Queued, nil)
 	}
 	return r.keepSaving(Retrying, result)
+}
+
+var errIgnored = errors.New("the program ignores jobs of this type")
+
+// markIgnored stands in for the handler of a job that has been routed to rheo.Ignore.
+func markIgnored(ctx context.Context, _ *rheo.Delivery) error {
+	ctx.Value(runKey{}).(*run).isIgnored = true
+	return nil
 }
 
 // saveLastFailure returns an OnLastFailure that marks the job as failed before it calls notify, which may be nil.

@@ -54,6 +54,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // Options configures a [Table].
@@ -152,12 +153,19 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 	if handler != nil {
 		marked = func(ctx context.Context, d *rheo.Delivery) error {
 			hasRow := new(atomic.Bool)
-			err := handler(context.WithValue(ctx, consumerKey{}, hasRow), d)
-			if err == nil && !hasRow.Load() && t.queue.isInserted(d.ID) {
+			watched, isIgnored := storehook.WatchIgnored(context.WithValue(ctx, consumerKey{}, hasRow))
+			err := handler(watched, d)
+			if err != nil || hasRow.Load() {
+				return err
+			}
+			if isIgnored.Load() {
+				return t.queue.handleJob(ctx, d, markIgnored)
+			}
+			if t.queue.isInserted(d.ID) {
 				t.queue.warn(ctx, "a job has ended without jobs.Handle, so it can't be cancelled and its row is out of date",
 					fmt.Errorf("%w: register the type %q with jobs.Handle", rheo.ErrInvalid, d.Type))
 			}
-			return err
+			return nil
 		}
 	}
 	consumer := rheo.NewConsumer(t.queue.group, marked, options)

@@ -58,6 +58,11 @@ func UniteTypes(lists ...[]string) []string {
 	return slices.Compact(types)
 }
 
+// SubtractTypes returns a new list of the types that are not in removed.
+func SubtractTypes(types, removed []string) []string {
+	return slices.DeleteFunc(slices.Clone(types), func(name string) bool { return slices.Contains(removed, name) })
+}
+
 // formatValue shows both 0 and -1 as "none", since both mean that a limit is not set.
 func formatValue(value reflect.Value) string {
 	const none = "none"

@@ -19,7 +19,15 @@ import (
 // refusal says nothing about the services behind the handler, so neither the circuit breaker nor the limiter sees it.
 //
 // A store applies a new filter only to events that the group has not reached. If the stored filter excludes an unwanted
-// event too, a deploy has removed its type, so once no process wants the event, the loop skips it to unblock its key.
+// event too, somebody has narrowed that filter, so once no process wants the event, the loop skips it to unblock its key.
+
+// BlocksUntilRejected reports whether later events wait for an unwanted one until it is a dead letter. Under StrictOrder
+// it never becomes one, and if the stored filter excludes it too, it is skipped instead.
+func (r *Run) BlocksUntilRejected(l *lease.Lease) bool {
+	config := r.config.Load()
+	blocksLater := config.Ordering == byPartition || config.Ordering == byKey && l.Key != ""
+	return blocksLater && !config.StrictOrder && r.Group.Selects(config.Filter.Where, l)
+}
 
 // refuseUnwanted removes unwanted events from the batches, along with the events ordered behind them.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {

@@ -47,7 +47,7 @@ func (w *Writer) ListPeersSince(ctx context.Context, group store.GroupName, sinc
 	cache.mu.Unlock()
 
 	began := time.Now()
-	peers, err := w.ReadPeers(ctx, slices.Collect(maps.Keys(w.listRunning()))...)
+	peers, err := w.readPeers(ctx, slices.Collect(maps.Keys(w.listRunning()))...)
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if !began.Before(cache.readAt) {
@@ -58,8 +58,8 @@ func (w *Writer) ListPeersSince(ctx context.Context, group store.GroupName, sinc
 	return peers[group], err
 }
 
-// ReadPeers returns the other processes that run each of the groups, without using the cache.
-func (w *Writer) ReadPeers(ctx context.Context, groups ...store.GroupName) (map[store.GroupName][]Process, error) {
+// readPeers returns the other processes that run each of the groups, without using the cache.
+func (w *Writer) readPeers(ctx context.Context, groups ...store.GroupName) (map[store.GroupName][]Process, error) {
 	ctx, cancel := context.WithTimeout(ctx, timing.MinCallTime)
 	defer cancel()
 	heartbeats, now, err := w.keeper.Heartbeats(ctx)

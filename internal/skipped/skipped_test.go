@@ -45,12 +45,13 @@ func (d *deploys) must(_ any, err error) {
 	}
 }
 
-// deploy starts a version, which then publishes an event for each ID. The ID's first letter is the event's type.
+// deploy sets the filter as an operator, who alone can remove types, and starts a version that
+// publishes an event for each ID. The ID's first letter is the event's type.
 func (d *deploys) deploy(types, ids string) (handled string) {
 	d.t.Helper()
 	time.Sleep(time.Minute)
 	d.log.Reset()
-	options := rheo.Options{Logger: slog.New(slog.NewTextHandler(&d.log, nil))}
+	options := rheo.Options{Logger: slog.New(slog.NewTextHandler(&d.log, nil)), IsOperator: true}
 	stream, err := rheo.New(d.store, &options).EnsureStream(d.t.Context(), "orders", nil)
 	d.must(stream, err)
 	config := rheo.GroupConfig{Filter: rheo.Filter{Types: strings.Fields(types)}, Ordering: rheo.OrderingPartition}

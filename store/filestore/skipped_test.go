@@ -26,7 +26,7 @@ func TestToolRecordsWhereFilterChanged(t *testing.T) {
 	failOn(err)
 	tool := filestore.Join(dir, nil)
 	defer tool.Close()
-	orders, err := rheo.New(tool, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).EnsureStream(ctx, "orders", nil)
+	orders, err := rheo.New(tool, &rheo.Options{Logger: slog.New(slog.DiscardHandler), IsOperator: true}).EnsureStream(ctx, "orders", nil)
 	failOn(err)
 	for _, types := range [][]string{{"a", "b"}, {"a"}, {"a", "b"}} {
 		group, err := orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Filter: rheo.Filter{Types: types}})

@@ -1,114 +1,128 @@
 package settings
 
 import (
+	"maps"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/match"
 )
 
-// Suppose that a deploy adds a handler, so the program's filter gains a type. If nobody raised the revision, the stored
-// filter would skip every event of that type. Since a wider filter loses nothing, a program with the stored revision adds
-// its types to the stored ones, in whichever order its processes start. So does a program with a lower revision, which is
-// what runs after a deploy has been reverted, but only if the filter has not been narrowed since that revision. An old
-// process that restarts would otherwise bring back a type that the deploy has removed.
+// A program that lacks one of the stored types may have removed its handler, or may be an older version. The two look
+// alike, so a program only ever adds types, whatever its revision. Only an operator removes a type, and a restart must
+// not undo that.
 //
-// However, an operator may have narrowed the filter on purpose, and a restart must not undo that. A filter that was set
-// by a call without a revision is therefore pinned, until a call with a higher revision sets a filter.
+// The rest of the filter consists of its keys and conditions, and of whether it selects all types. It is replaced like
+// any other setting. Because a wider filter loses nothing, widening needs no higher revision, but a program that is
+// older than the last narrowing must not undo it.
 
-// FilterOrigin records what kind of call set a group's filter.
-type FilterOrigin struct {
-	// IsPinned is true if the call had no revision.
-	IsPinned bool `json:"pinned,omitempty"`
-	// WidenedAt is the time of the last change, if that change widened the filter without increasing the revision.
-	WidenedAt time.Time `json:"widened_at,omitzero"`
+// filterRecord has what a group must remember about its earlier filters.
+type filterRecord struct {
+	// Types has the types that the filter will list again. It is empty unless the filter selects all types.
+	Types []string `json:"types,omitempty"`
+	// Removed has the types that an operator has removed, each with the group's revision at the time.
+	Removed map[string]int `json:"removed,omitempty"`
+	// WidensFrom is the lowest revision with which a program may widen the rest of the filter. It is 0 if the group
+	// has no filter, or if an earlier release has set it.
+	WidensFrom int `json:"widens_from,omitempty"`
 }
 
-// unnarrowed records that nobody has narrowed the filter since an earlier revision. An earlier release leaves this
-// record unchanged when it stores a revision or a filter, so the record is valid only while both still match.
-type unnarrowed struct {
-	Since    int    `json:"since"`
-	Revision int    `json:"revision"`
-	Digest   string `json:"digest"` // of the filter
-}
-
-// lowestWideningRevision returns the lowest revision with which a program may widen the filter.
-func (g Group) lowestWideningRevision() int {
-	record := g.unnarrowed
-	if record.Since > 0 && record.Revision == g.Revision && record.Digest == digestFilter(&g.Filter) {
-		return record.Since
+func newFilterRecord(config *rheo.GroupConfig) filterRecord {
+	if !hasFilter(config) {
+		return filterRecord{}
 	}
-	return max(g.Revision, 1)
+	return filterRecord{WidensFrom: max(config.Revision, 1)}
 }
 
-// unnarrowedAfter returns the record for the configuration next. A pinned filter counts as narrowed, because it may
-// have kept out the types of the programs that ran while it was pinned.
-func (g Group) unnarrowedAfter(next *rheo.GroupConfig) unnarrowed {
-	since := g.lowestWideningRevision()
-	if g.Revision == 0 || since == next.Revision || g.isPinned() || !covers(next.Filter, g.Filter) {
-		return unnarrowed{}
+// readFilterRecord returns the group's record. If an earlier release has stored none, it finds the types that an operator
+// may have removed in the group's history.
+func (g Group) readFilterRecord() filterRecord {
+	if g.filterRecord.WidensFrom > 0 || !hasFilter(&g.GroupConfig) {
+		return g.filterRecord
 	}
-	return unnarrowed{Since: since, Revision: next.Revision, Digest: digestFilter(&next.Filter)}
+	record := newFilterRecord(&g.GroupConfig)
+	if g.filterRole() != changes.Operator {
+		return record
+	}
+	record.WidensFrom = g.Revision + 1
+	for _, change := range changes.ListFilters(&g.History) {
+		record.remove(changes.SubtractTypes(decodeFilter(change.Filter).Types, g.Filter.Types), g.Revision)
+	}
+	return record
+}
+
+func (r *filterRecord) remove(types []string, revision int) {
+	for _, name := range types {
+		if r.Removed == nil {
+			r.Removed = make(map[string]int)
+		}
+		r.Removed[name] = revision
+	}
+}
+
+// admit returns those of the types that a call with the given revision may add, and forgets that they were removed.
+func (r *filterRecord) admit(types []string, revision int) (admitted []string) {
+	for _, name := range types {
+		removedAt, isRemoved := r.Removed[name]
+		if !isRemoved || isApplicable(revision, removedAt) {
+			delete(r.Removed, name)
+			admitted = append(admitted, name)
+		}
+	}
+	return admitted
+}
+
+// isApplicable reports whether a call with the wanted revision may replace what was set at the stored one.
+func isApplicable(wanted, stored int) bool { return wanted == 0 || wanted > stored }
+
+// filterAfter returns the group's filter and its record after a call that has a filter.
+func (g Group) filterAfter(wanted *rheo.GroupConfig, caller string) (rheo.Filter, filterRecord) {
+	record := g.filterRecord
+	record.Removed = maps.Clone(record.Removed)
+	replaces := isApplicable(wanted.Revision, g.Revision)
+	types := changes.UniteTypes(g.Filter.Types, record.Types, record.admit(wanted.Filter.Types, wanted.Revision))
+	if replaces && caller == changes.Operator && len(wanted.Filter.Types) > 0 {
+		record.remove(changes.SubtractTypes(types, wanted.Filter.Types), max(g.Revision, wanted.Revision))
+		types = slices.Clone(wanted.Filter.Types)
+	}
+
+	next := withTypes(g.Filter, types)
+	asked := withTypes(wanted.Filter, types)
+	if replaces || wanted.Revision >= record.WidensFrom && covers(asked, next) {
+		next = asked
+	}
+
+	record.Types = nil
+	if len(next.Types) == 0 {
+		record.Types = types
+	}
+	switch {
+	case isSameFilter(&next, &g.Filter):
+		next = g.Filter
+	case covers(next, g.Filter):
+	case wanted.Revision == 0:
+		record.WidensFrom = g.Revision + 1
+	default:
+		record.WidensFrom = wanted.Revision
+	}
+	return next, record
+}
+
+// withTypes replaces the types that a filter lists. A filter that selects all types stays as it is.
+func withTypes(f rheo.Filter, types []string) rheo.Filter {
+	if len(f.Types) > 0 {
+		f.Types = types
+	}
+	return f
 }
 
 func hasFilter(c *rheo.GroupConfig) bool { return !reflect.ValueOf(c.Filter).IsZero() }
-
-// widenFilter returns the group's filter after a call that has not raised the revision. If the result still excludes
-// events that the caller asks for, the diagnosis reports the conflict.
-func (g Group) widenFilter(wanted *rheo.GroupConfig) rheo.Filter {
-	stored := g.Filter
-	if !hasFilter(wanted) || g.isPinned() || covers(stored, wanted.Filter) {
-		return stored
-	}
-	if covers(wanted.Filter, stored) {
-		return wanted.Filter
-	}
-	if covers(withoutTypes(stored), withoutTypes(wanted.Filter)) && len(wanted.Filter.Types) > 0 {
-		stored.Types = changes.UniteTypes(stored.Types, wanted.Filter.Types)
-	}
-	return stored
-}
-
-func withoutTypes(f rheo.Filter) rheo.Filter {
-	f.Types = nil
-	return f
-}
 
 // covers reports whether wide certainly selects every event that narrow selects.
 func covers(wide, narrow rheo.Filter) bool {
 	first, firstErr := wide.Predicates()
 	second, secondErr := narrow.Predicates()
 	return firstErr == nil && secondErr == nil && match.Covers(first, second)
-}
-
-// isPinned reports whether programs must not widen the filter. It also consults the last change, because earlier
-// releases set filters without updating FilterOrigin.
-func (g Group) isPinned() bool {
-	if !g.hasLastChanged("Filter") {
-		return g.FilterOrigin.IsPinned
-	}
-	return !g.hasLastChanged("Revision") && !g.LastChange.Time.Equal(g.FilterOrigin.WidenedAt)
-}
-
-func (g Group) hasLastChanged(name string) bool {
-	last := g.LastChange
-	return last != nil && slices.ContainsFunc(last.Settings, func(s rheo.SettingChange) bool { return s.Name == name })
-}
-
-// originAfter returns the filter's origin after a call that asked for wanted and resulted in the configuration next.
-func (g Group) originAfter(next, wanted *rheo.GroupConfig, change *rheo.ConfigChange) FilterOrigin {
-	switch {
-	case next.Revision > g.Revision && hasFilter(wanted):
-		return FilterOrigin{}
-	case reflect.DeepEqual(next.Filter, g.Filter):
-		return FilterOrigin{IsPinned: g.isPinned()}
-	case wanted.Revision == 0:
-		return FilterOrigin{IsPinned: true}
-	case change == nil:
-		return FilterOrigin{}
-	}
-	return FilterOrigin{WidenedAt: change.Time}
 }

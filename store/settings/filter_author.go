@@ -31,28 +31,28 @@ func newFilterAuthor(role string, filter *rheo.Filter) filterAuthor {
 	return filterAuthor{Role: role, Digest: digestFilter(filter)}
 }
 
+// filterRole returns "" if the author of the filter is unknown.
 func (g Group) filterRole() string {
 	if g.filterAuthor.Role != "" && g.filterAuthor.Digest == digestFilter(&g.Filter) {
 		return g.filterAuthor.Role
 	}
-	// Without a valid record, infer the role: an unpinned filter (filter.go) was set by a call with a revision, which
-	// the command-line tool never passes.
-	if g.hasLastChanged("Filter") && !g.isPinned() {
+	// Early releases stored no record, but the command-line tool never passes a revision.
+	if g.hasLastChanged("Filter") && g.hasLastChanged("Revision") {
 		return changes.Program
 	}
 	return ""
 }
 
-// roleAfter returns the role to record for the filter after a call that asked for wanted and resulted in the
-// configuration next. Even if the filter is unchanged, an operator or a call with a higher revision takes it over by
-// specifying the same filter. A program that merely restarts does not.
-func (g Group) roleAfter(next, wanted *rheo.GroupConfig, caller string) string {
-	isChanged := !reflect.DeepEqual(next.Filter, g.Filter)
-	mayTakeOver := caller == changes.Operator || next.Revision > g.Revision
-	if isChanged || mayTakeOver && hasFilter(wanted) && isSameFilter(&next.Filter, &wanted.Filter) {
-		return caller
+// authorAfter returns the author to record after a call that asked for wanted and resulted in the filter next. Even if
+// the filter is unchanged, a call that applies its settings takes it over, so that the handlers get no type that only an
+// operator had asked for. A program that merely restarts with the stored filter does not.
+func (g Group) authorAfter(next *rheo.Filter, wanted *rheo.GroupConfig, caller string) filterAuthor {
+	isChanged := !reflect.DeepEqual(*next, g.Filter)
+	isRestart := wanted.Revision == 0 && caller != changes.Operator && isSameFilter(&wanted.Filter, &g.Filter)
+	if isChanged || isApplicable(wanted.Revision, g.Revision) && !isRestart {
+		return newFilterAuthor(caller, next)
 	}
-	return g.filterRole()
+	return g.filterAuthor
 }
 
 func isSameFilter(a, b *rheo.Filter) bool {

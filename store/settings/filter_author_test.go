@@ -27,7 +27,6 @@ func TestWhoHasSetTheFilter(t *testing.T) {
 		{unaware, "a b", 0, ""},
 		{changes.Program, "a b", 0, ""},
 		{changes.Program, "b a", 1, changes.Program},
-		{unaware, "a b c", 1, changes.Program},
 		{changes.Operator, "", 0, changes.Program},
 		{unaware, "a d", 2, changes.Program},
 		{changes.Operator, "d a", 0, changes.Operator},

@@ -24,12 +24,10 @@ type Group struct {
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
 	Holds      []ProcessHolds     `json:"holds,omitempty"`
 	Announced  Announced          `json:"announced,omitzero"`
-	// FilterOrigin decides whether a program may widen the filter without raising its revision.
-	FilterOrigin FilterOrigin  `json:"filter_origin,omitzero"`
-	History      store.History `json:"history,omitzero"`
+	History    store.History      `json:"history,omitzero"`
 
 	filterAuthor filterAuthor
-	unnarrowed   unnarrowed
+	filterRecord filterRecord
 	document     string
 }
 
@@ -40,7 +38,7 @@ type groupFields Group
 type groupDocument struct {
 	groupFields
 	FilterAuthor filterAuthor `json:"filter_author,omitzero"`
-	Unnarrowed   unnarrowed   `json:"unnarrowed,omitzero"`
+	FilterRecord filterRecord `json:"filter_record,omitzero"`
 }
 
 // DecodeGroup parses a group's document. Settings missing from an older release's document get their defaults.
@@ -52,7 +50,7 @@ func DecodeGroup(document string) (Group, error) {
 	}
 	g := Group(decoded.groupFields)
 	g.filterAuthor = decoded.FilterAuthor
-	g.unnarrowed = decoded.Unnarrowed
+	g.filterRecord = decoded.FilterRecord
 	g.document = document
 	g.GroupConfig, err = storekit.MergeGroupConfig(nil, g.GroupConfig)
 	return g, err
@@ -66,8 +64,7 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 		return Group{}, err
 	}
 	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
-	origin := FilterOrigin{IsPinned: wanted.Revision == 0 && hasFilter(&wanted)}
-	g := Group{GroupConfig: config, FilterOrigin: origin, History: newHistory(ctx, &config.Filter)}
+	g := Group{GroupConfig: config, History: newHistory(ctx, &config.Filter), filterRecord: newFilterRecord(&config)}
 	// Without a filter or a revision there is no author to record, because any program may still set the first filter.
 	if hasFilter(&wanted) || wanted.Revision > 0 {
 		g.filterAuthor = newFilterAuthor(changes.FindRole(ctx), &config.Filter)
@@ -89,17 +86,24 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		if err != nil {
 			return Group{}, err
 		}
-		if wanted.Revision <= g.Revision && wanted.Revision >= g.lowestWideningRevision() {
-			config.Filter = g.widenFilter(&wanted)
+		g.filterRecord = g.readFilterRecord()
+		next := g
+		next.GroupConfig = config
+		if hasFilter(&wanted) {
+			caller := changes.FindRole(ctx)
+			next.Filter, next.filterRecord = g.filterAfter(&wanted, caller)
+			next.filterAuthor = g.authorAfter(&next.Filter, &wanted, caller)
 		}
-		return g.withConfig(ctx, config, &wanted)
+		return g.changeTo(ctx, next)
 	}
 }
 
 // SetOrdering returns the edit for [rheo.Reorderer.SetOrdering].
 func SetOrdering(ctx context.Context, ordering rheo.Ordering) GroupEdit {
 	return func(g Group) (Group, error) {
-		return g.withConfig(ctx, storekit.WithOrdering(g.GroupConfig, ordering), &rheo.GroupConfig{})
+		next := g
+		next.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering)
+		return g.changeTo(ctx, next)
 	}
 }
 
@@ -115,31 +119,24 @@ func PauseGroup(reason string, until time.Time) GroupEdit {
 	}
 }
 
-func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *rheo.GroupConfig) (Group, error) {
+// changeTo reports and records how next differs from g, and encodes it.
+func (g Group) changeTo(ctx context.Context, next Group) (Group, error) {
 	trace := changes.FindTrace[rheo.GroupConfig](ctx)
-	trace.Report(changes.Result[rheo.GroupConfig]{Before: g.GroupConfig, After: config})
-	role := g.roleAfter(&config, wanted, changes.FindRole(ctx))
-	isSame := reflect.DeepEqual(config, g.GroupConfig)
-	if isSame && role == g.filterRole() {
+	trace.Report(changes.Result[rheo.GroupConfig]{Before: g.GroupConfig, After: next.GroupConfig})
+	if reflect.DeepEqual(next, g) {
 		return g, nil
 	}
-	g.filterAuthor = newFilterAuthor(role, &config.Filter)
-	if isSame {
-		return g.encode()
+	if !reflect.DeepEqual(next.GroupConfig, g.GroupConfig) {
+		next.LastChange = describeChange(trace, g.GroupConfig, next.GroupConfig)
+		next.History.Filters = encodeFilters(g.filtersAfter(&next.Filter, next.LastChange, changes.FindProgress(ctx)))
 	}
-	change := describeChange(trace, g.GroupConfig, config)
-	g.History.Filters = encodeFilters(g.filtersAfter(&config.Filter, change, changes.FindProgress(ctx)))
-	g.unnarrowed = g.unnarrowedAfter(&config)
-	g.FilterOrigin = g.originAfter(&config, wanted, change)
-	g.LastChange = change
-	g.GroupConfig = config
-	return g.encode()
+	return next.encode()
 }
 
 // encode writes the fields into the document. It then decodes the document again, so that the result's filter shares no
 // slices with the caller's.
 func (g Group) encode() (Group, error) {
-	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.filterAuthor, g.unnarrowed})
+	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.filterAuthor, g.filterRecord})
 	if err != nil {
 		return Group{}, fmt.Errorf("%w: cannot encode the configuration of the group: %w", rheo.ErrInvalid, err)
 	}

@@ -9,7 +9,12 @@ import (
 )
 
 // A document records its last change, such as "MaxAttempts from 25 to 3, by billing-7 at 09:00". The record is not only
-// for display: isPinned and filterRole rely on its time, and on the setting names "Filter" and "Revision".
+// for display: listFilters relies on its time, and on the setting name "Filter".
+
+func (g Group) hasLastChanged(name string) bool {
+	last := g.LastChange
+	return last != nil && slices.ContainsFunc(last.Settings, func(s rheo.SettingChange) bool { return s.Name == name })
+}
 
 // describeChange returns the record of a change. It returns nil if trace is nil, because such a call did not come from
 // a client and has no author.

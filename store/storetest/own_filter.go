@@ -107,28 +107,18 @@ func (s *subject) ensureTypes(config rheo.GroupConfig, types ...string) *rheo.Gr
 	return group
 }
 
+// setTypes replaces the filter of the group "g" as an operator.
+func (s *subject) setTypes(types ...string) {
+	s.Helper()
+	s.setGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: types}})
+}
+
 func (s *subject) expectReceived(receiver *rheo.Receiver, eventType string, outcome error) {
 	s.Helper()
 	deliveries, err := receiver.Receive(s.Context(), 1)
 	s.noError(err)
 	equal(s, "type", deliveries[0].Type, eventType)
 	s.noError(receiver.Settle(s.Context(), outcome, deliveries...))
-}
-
-func oldProcessKeepsTypesOfPeers(s *subject) {
-	s.createStream(1)
-	s.ensureTypes(rheo.GroupConfig{}, "a")
-	running := rheo.NewReceiver(s.ensureTypes(rheo.GroupConfig{}, "a", "b"), nil)
-	s.Cleanup(func() { _ = running.Close() })
-	s.appendEvents(rheo.Event{Type: "b"})
-	s.expectReceived(running, "b", nil)
-	s.awaitProcesses("g", func(processes []rheo.ProcessInfo) bool { return len(processes) > 0 && processes[0].Filter != nil })
-
-	s.ensureTypes(rheo.GroupConfig{}, "a")
-	equalList(s, "the filter after an old process", s.groupInfo("g").Config.Filter.Types, []string{"a", "b"})
-	s.noError(running.Close())
-	s.ensureTypes(rheo.GroupConfig{}, "a")
-	equalList(s, "the filter after a rollback", s.groupInfo("g").Config.Filter.Types, []string{"a"})
 }
 
 func removedTypeIsSkipped(s *subject) {
@@ -142,6 +132,7 @@ func removedTypeIsSkipped(s *subject) {
 
 	next := config
 	next.Revision++
+	s.setTypes("placed")
 	current := rheo.NewReceiver(s.ensureTypes(next, "placed"), nil)
 	s.Cleanup(func() { _ = current.Close() })
 	s.ensureTypes(config, "placed", "viewed") // an old process restarts

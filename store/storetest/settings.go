@@ -22,10 +22,9 @@ func settingsCases() []testCase {
 		{name: "a revision of a stream is applied once", run: streamRevisionAppliesOnce},
 		{name: "a revision of a group is applied once", run: groupRevisionAppliesOnce},
 		{name: "the store records who has set the filter, so a program gets only what it or an operator has asked for", needs: []ability{recordsChanges}, run: ownFilterApplies},
-		{name: "the store applies a wider filter at an equal revision, unless an operator has set one", needs: []ability{recordsChanges}, run: widerFilterApplies},
-		{name: "the store lets a lower revision add types, unless the filter has been narrowed since", needs: []ability{recordsChanges}, run: lowerRevisionAddsTypes},
+		{name: "the store lets a program add types with any revision, and remove none", needs: []ability{recordsChanges}, run: typesOnlyGrow},
+		{name: "the store brings back a type that an operator has removed only for a higher revision, or none", needs: []ability{recordsChanges}, run: removedTypeStaysOut},
 		{name: "the store keeps every type if programs with different handlers start together", needs: []ability{recordsChanges}, run: typesAreUnited},
-		{name: "the store keeps the types of running processes if a program has no revision", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(oldProcessKeepsTypesOfPeers)},
 		{name: "the store records a removed type, which then does not block its key", needs: []ability{recordsChanges}, run: removedTypeIsSkipped},
 		{name: "an old process leaves a new type to a running process that asks for it", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(newTypeIsLeftToCanary)},
 		{name: "the highest revision wins if processes start together", run: highestRevisionWins},
@@ -199,59 +198,46 @@ func consumersAreKnown(s *subject) {
 	equal(s, "three minutes after it, the group has consumers", s.groupInfo("g").HasConsumers, false)
 }
 
-func widerFilterApplies(s *subject) {
-	s.createStream(1)
-	step := func(what, types string, revision int, want string) {
-		s.Helper()
-		s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: strings.Fields(types)}, Revision: revision})
-		equalList(s, "the filter after "+what, s.groupInfo("g").Config.Filter.Types, strings.Fields(want))
-	}
-	step("the first deploy", "a", 1, "a")
-	step("a deploy that forgets the revision", "a b", 1, "a b")
-	step("a restart of an old process", "a", 1, "a b")
-	step("another such deploy", "a b c", 1, "a b c")
-	step("a filter that does not cover the stored one", "a d", 1, "a b c d")
-	step("a higher revision", "a b", 2, "a b")
-	step("a restart of a process with a lower revision", "a c", 1, "a b")
-	step("a restart at the higher revision", "a b", 2, "a b")
-	step("an operator", "a", 0, "a")
-	step("a restart", "a b", 2, "a")
-	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 7})
-	step("another change of the operator, and a restart", "a b", 2, "a")
-	step("a higher revision with the operator's filter", "a", 3, "a")
-
-	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"a", "b"}}, MaxAttempts: 9, Revision: 3})
-	equal(s, "max attempts beside a wider filter", s.groupInfo("g").Config.MaxAttempts, 7)
-	s.appendEvents(rheo.Event{ID: "new", Type: "b"}, rheo.Event{ID: "other", Type: "c"})
-	equalList(s, "events", s.finishAll("g"), []string{"new"})
+// expectTypes starts a program with the given types and revision, and checks the stored types afterwards.
+func (s *subject) expectTypes(what, types string, revision int, want string) {
+	s.Helper()
+	s.ensureTypes(rheo.GroupConfig{MaxAttempts: revision, Revision: revision}, strings.Fields(types)...)
+	equalList(s, "the filter after "+what, s.groupInfo("g").Config.Filter.Types, strings.Fields(want))
 }
 
-func lowerRevisionAddsTypes(s *subject) {
+func typesOnlyGrow(s *subject) {
 	s.createStream(1)
-	step := func(what, types string, revision int, want string) {
-		s.Helper()
-		s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: strings.Fields(types)}, MaxAttempts: revision, Revision: revision})
-		equalList(s, "the filter after "+what, s.groupInfo("g").Config.Filter.Types, strings.Fields(want))
-	}
-	step("the first deploy", "a", 2, "a")
-	step("a revision that precedes the group", "a z", 1, "a")
-	step("a deploy that changes another setting", "a", 3, "a")
-	step("a deploy that adds a type", "a b", 4, "a b")
-	step("a new handler after both were reverted", "a c", 2, "a b c")
-	step("another new handler", "a c d", 2, "a b c d")
-	equal(s, "max attempts", s.groupInfo("g").Config.MaxAttempts, 4)
-	s.appendEvents(rheo.Event{ID: "added", Type: "d"}, rheo.Event{ID: "other", Type: "z"})
-	equalList(s, "events", s.finishAll("g"), []string{"added"})
+	s.expectTypes("the first deploy", "a", 0, "a")
+	s.expectTypes("a canary", "a b", 0, "a b")
+	s.expectTypes("a rollback", "a", 0, "a b")
+	s.expectTypes("the first revision", "a", 2, "a b")
+	s.expectTypes("a deploy that forgets the revision", "a c", 2, "a b c")
+	s.expectTypes("a deploy that removes handlers", "d", 3, "a b c d")
+	s.expectTypes("a new handler after that was reverted", "a e", 1, "a b c d e")
+	equal(s, "max attempts", s.groupInfo("g").Config.MaxAttempts, 3)
 
-	step("a deploy that removes types", "a", 5, "a")
-	step("a deploy that changes another setting", "a", 6, "a")
-	step("a restart from before the removal", "a b", 4, "a")
-	step("a new handler from after the removal", "a e", 5, "a e")
+	s.createGroup("g", rheo.GroupConfig{Filter: rheo.FilterFor(), Revision: 3})
+	equalList(s, "the filter after a catch-all handler", s.groupInfo("g").Config.Filter.Types, nil)
+	s.expectTypes("a restart without that handler", "a", 3, "")
+	s.expectTypes("a deploy without that handler", "a", 4, "a b c d e")
+	s.appendTyped("b1 e1 z1")
+	equalList(s, "events", s.finishAll("g"), []string{"b1", "e1"})
+}
 
-	step("an operator", "a", 0, "a")
-	step("a restart", "a e", 5, "a")
-	step("a deploy with the operator's filter", "a", 7, "a")
-	step("a restart from before that deploy", "a e", 6, "a")
+func removedTypeStaysOut(s *subject) {
+	s.createStream(1)
+	s.expectTypes("the first deploy", "a b c", 2, "a b c")
+	s.setTypes("a")
+	s.expectTypes("a restart", "a b c", 2, "a")
+	s.setGroup("g", rheo.GroupConfig{MaxAttempts: 7})
+	s.expectTypes("another change by the operator, and a restart", "a b c", 2, "a")
+	s.expectTypes("a new handler", "a b c d", 2, "a d")
+	equal(s, "max attempts beside a wider filter", s.groupInfo("g").Config.MaxAttempts, 7)
+	s.expectTypes("a higher revision", "a b d", 3, "a b d")
+	s.expectTypes("a restart from before that deploy", "a b c", 2, "a b d")
+	s.appendTyped("b1 c1 d1")
+	equalList(s, "events", s.finishAll("g"), []string{"b1", "d1"})
+	s.expectTypes("a program without a revision", "c", 0, "a b c d")
 }
 
 func typesAreUnited(s *subject) {

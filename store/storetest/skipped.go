@@ -48,7 +48,7 @@ func lostTypeComesBack(s *subject) {
 	s.createStream(1)
 	deploy := func(types, ids string) {
 		s.Helper()
-		s.ensureTypes(rheo.GroupConfig{}, strings.Fields(types)...)
+		s.setTypes(strings.Fields(types)...)
 		s.appendTyped(ids)
 		s.finishAll("g")
 	}
@@ -83,7 +83,7 @@ func periodHasEarlierEvents(s *subject) {
 	s.ack(deliveries[2], deliveries[5])
 
 	// The consumers skip what they still get of the lost type. Event a1 stays in flight throughout.
-	s.ensureTypes(rheo.GroupConfig{}, "a")
+	s.setTypes("a")
 	_, err := group.RedriveAll(s.Context(), rheo.Filter{})
 	s.noError(err)
 	s.ack(deliveries[4])
@@ -172,7 +172,7 @@ func (m *filterModel) chooseOutcome() store.Outcome {
 }
 
 func (m *filterModel) setFilter(filter rheo.Filter) {
-	m.createGroup("g", rheo.GroupConfig{Filter: filter})
+	m.setGroup("g", rheo.GroupConfig{Filter: filter})
 	selects, err := filter.Matcher()
 	m.noError(err)
 	m.filters = append(m.filters, selects)
@@ -261,9 +261,10 @@ func changeDuringFetchesLosesNothing(s *subject) {
 
 // tryFlipFilter makes the filter lose type b and get it back, several times.
 func (s *subject) tryFlipFilter() error {
+	stream := newOperator(s.store).Stream(s.stream.Name())
 	for range 5 {
 		for _, types := range [][]string{{"a"}, {"a", "b"}} {
-			if _, err := s.stream.EnsureGroup(s.Context(), "g", &rheo.GroupConfig{Filter: rheo.Filter{Types: types}}); err != nil {
+			if _, err := stream.EnsureGroup(s.Context(), "g", &rheo.GroupConfig{Filter: rheo.Filter{Types: types}}); err != nil {
 				return err
 			}
 		}

@@ -32,6 +32,13 @@ func (s *subject) createGroup(name string, c rheo.GroupConfig) {
 	s.noError(err)
 }
 
+// setGroup changes a group's settings as an operator.
+func (s *subject) setGroup(name string, c rheo.GroupConfig) {
+	s.Helper()
+	_, err := newOperator(s.store).Stream(s.stream.Name()).EnsureGroup(s.Context(), name, &c)
+	s.noError(err)
+}
+
 // createGroupAfter creates a group that starts after the given sequence in each partition.
 func (s *subject) createGroupAfter(name string, after ...int64) {
 	s.Helper()

@@ -81,6 +81,10 @@ func newClient(s rheo.Store) *rheo.Client {
 	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 }
 
+func newOperator(s rheo.Store) *rheo.Client {
+	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler), IsOperator: true})
+}
+
 func (s *subject) tryEnsureSchema(st rheo.Store) error {
 	if schema, ok := st.(interface {
 		EnsureSchema(ctx context.Context) error

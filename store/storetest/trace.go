@@ -111,7 +111,7 @@ func unhandledIsNotFinished(s *subject) {
 
 	s.finishAll("filters")
 	s.checkStates("with a filter", "filters", "finished filtered finished")
-	s.createGroup("filters", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"b"}}})
+	s.setGroup("filters", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"b"}}})
 	s.checkStates("with another filter", "filters", "filtered handled_or_skipped filtered")
 
 	s.finishAll("late")
@@ -132,7 +132,7 @@ func widerFilterKeepsSuccesses(s *subject) {
 	s.createStream(1)
 	deploy := func(types ...string) {
 		s.Helper()
-		s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: types}})
+		s.setTypes(types...)
 		s.appendEvents(rheo.Event{Type: "a"}, rheo.Event{Type: "b"})
 		s.finishAll("g")
 	}

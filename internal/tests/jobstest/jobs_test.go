@@ -433,6 +433,22 @@ func TestEventWithoutARow(t *testing.T) {
 	})
 }
 
+func TestIgnoredJobIsCancelled(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		t := b.t
+		inserted := b.insertNew("alice")
+		appended := "jobs/" + b.append(unique("bob"))[0].ID
+		_, err := b.NewConsumer(rheo.Route(rheo.Ignore(Export.Name())), nil).Drain(t.Context())
+		must(t, err)
+		b.awaitGroup("0 unfinished, 0 dead")
+		for _, id := range []string{inserted, appended} {
+			expect(t, b.get(id).Status, jobs.Cancelled)
+			expectText(t, b.get(id).Error, "ignores jobs of this type")
+		}
+		b.insertNew("alice")
+	})
+}
+
 func TestShutdownInterruptsAJob(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
