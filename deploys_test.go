@@ -118,7 +118,7 @@ func playDeploys(t *testing.T, random *rand.Rand, revisions string, retires bool
 				next.config.Revision++
 			}
 		}
-		t.Logf("deploying %+v over %+v", next, old)
+		t.Logf("deploying %q over %q", next.config.Filter.Types, old.config.Filter.Types)
 		oldProcesses := processes
 		processes = []func(){start(next)}
 		publish(allTypes...)
@@ -321,6 +321,7 @@ type watchedHeartbeats struct {
 
 func (s *watchedHeartbeats) Heartbeats(ctx context.Context) ([]store.Heartbeat, time.Time, error) {
 	s.reads.Add(1)
+	time.Sleep(time.Millisecond) // in simulated time, a read would otherwise never begin after the fetch
 	if s.isDown.Load() {
 		return nil, time.Time{}, rheo.ErrUnavailable
 	}
@@ -355,14 +356,26 @@ func TestBacklogOfRemovedTypeSharesReadsOfHeartbeats(t *testing.T) {
 		r := &rollout{t: t, store: s}
 		r.startVersion(rheo.GroupConfig{Ordering: rheo.OrderingKey, Filter: withTypes("a", "b")})()
 		r.startVersion(rheo.GroupConfig{Filter: withTypes("a")})
-		for i := range backlog {
-			r.publish(fmt.Sprint(i), "b")
+		publishBacklog := func() {
+			events := make([]rheo.Event, backlog)
+			for i := range events {
+				events[i] = rheo.Event{Type: "b", Key: fmt.Sprint(i)}
+			}
+			r.must(r.group().Stream().Append(t.Context(), events...))
 		}
-		time.Sleep(30 * time.Second)
+		publishBacklog()
+		time.Sleep(10 * time.Second) // the events are still left to other processes
 		if s.reads.Load() > backlog/10 {
-			t.Errorf("%d reads of the heartbeats for %d events", s.reads.Load(), backlog)
+			t.Errorf("%d reads of the heartbeats for %d waiting events", s.reads.Load(), backlog)
 		}
-		r.expectCounts(r.group(), 0, backlog)
+		r.await(r.group(), time.Minute)
+		s.reads.Store(0)
+		publishBacklog()
+		r.await(r.group(), time.Second)
+		if s.reads.Load() > backlog/4 { // the events of each fetch share their reads
+			t.Errorf("%d reads of the heartbeats for %d rejected events", s.reads.Load(), backlog)
+		}
+		r.expectCounts(r.group(), 0, 2*backlog)
 	})
 }
 

@@ -29,16 +29,23 @@ func rejectIfUnclaimed(ctx context.Context, l *lease.Lease, refusal heartbeat.Re
 	run := consumer.RunOf(l)
 	client := groupOf(run).stream.client
 	client.noteRefusal(run.Name, refusal)
-	peers, err := client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-time.Second))
-	asksForType := func(p heartbeat.Process) bool {
-		return p.MayHandle(refusal, l.Event.Partition) && mayWantType(&p, refusal.Type)
+	isAbandoned := func(heartbeatAge time.Duration) bool {
+		peers, err := client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-heartbeatAge))
+		asksForType := func(p heartbeat.Process) bool {
+			return p.MayHandle(refusal, l.Event.Partition) && mayWantType(&p, refusal.Type)
+		}
+		switch {
+		case slices.ContainsFunc(peers, asksForType):
+			client.unclaimed.noteClaimed(run.Name, refusal.Type)
+			return false
+		case client.consumers.HasOutage(), err != nil && !lacksHeartbeats(err): // the heartbeats may be missing
+			client.unclaimed.restartWait(run.Name, refusal.Type)
+			return false
+		}
+		return run.IsDrain() || client.unclaimed.hasWaited(run.Name, refusal.Type) // a drain may end before any wait does
 	}
-	switch {
-	case slices.ContainsFunc(peers, asksForType):
-		client.unclaimed.noteClaimed(run.Name, refusal.Type)
-	case client.consumers.HasOutage(), err != nil && !lacksHeartbeats(err): // the heartbeats may be missing
-		client.unclaimed.restartWait(run.Name, refusal.Type)
-	case run.IsDrain(), client.unclaimed.hasWaited(run.Name, refusal.Type): // a drain may end before any wait does
+	// Check again with a read that began after the fetch, because the cached list may miss a newly started process.
+	if isAbandoned(time.Second) && isAbandoned(l.TimeSinceFetch()) {
 		return Reject(errUnwanted)
 	}
 	return run.HandOver(errUnwanted, client.refusals.chooseDelay())
