@@ -164,6 +164,15 @@ func logIgnored(ctx context.Context, logger *slog.Logger, r revisions, differenc
 	}
 }
 
+// logKeptLimits warns about the limits that a program without a Revision was not allowed to lower or restore.
+func logKeptLimits(ctx context.Context, logger *slog.Logger, storedRevision int, differences []changes.Setting) {
+	for _, s := range differences {
+		logger.LogAttrs(ctx, slog.LevelWarn, "setting not applied, because it would remove events sooner; "+
+			"to apply it, set Revision above the stored one or use rheo stream set",
+			slog.String("setting", s.Name), slog.String("stored", s.Old), slog.String("wanted", s.New), slog.Int("stored_revision", storedRevision))
+	}
+}
+
 // logUnset reports stored settings that the program doesn't specify, either because they were removed from its code or
 // because an operator added them. If the filter is one of them, that is a warning, because it hides events.
 func logUnset(ctx context.Context, logger *slog.Logger, unset []changes.Setting) {

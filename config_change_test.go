@@ -101,14 +101,16 @@ func TestChangesAreLogged(t *testing.T) {
 			s.checkLog("INFO setting=MaxAge old=7d new=30d", "INFO setting=MaxAttempts old=25 new=none", `INFO new="{\"types\":[\"a\",\"b\"]}"`)
 			s.start(stream{MaxAge: 30 * day, MaxEvents: -1}, group{Start: rheo.End, MaxAttempts: -1, Filter: withTypes("b", "a")})
 			s.checkLog()
-			s.start(stream{MaxAge: 90 * time.Minute, MaxEvents: 5, AbandonedAfter: time.Hour}, group{MaxAttempts: 3, Filter: withTypes("a", "c")})
-			s.checkLog("WARN old=30d new=1h30m", "WARN old=none new=5", "WARN old=none new=1h", "WARN old=none new=3",
+			s.start(stream{MaxAge: 90 * time.Minute}, group{MaxAttempts: -1, Filter: withTypes("a", "b")})
+			s.checkLog("WARN setting=MaxAge stored=30d wanted=1h30m stored_revision=0")
+			s.start(stream{MaxAge: 90 * time.Minute, MaxEvents: 5, AbandonedAfter: time.Hour, Revision: 1}, group{MaxAttempts: 3, Filter: withTypes("a", "c")})
+			s.checkLog("WARN old=30d new=1h30m", "WARN old=none new=5", "WARN old=none new=1h", "INFO old=none new=1", "WARN old=none new=3",
 				`INFO [\"a\",\"b\",\"c\"]}"`, "INFO types=[b]")
 
 			s.start(stream{Revision: 2}, group{Revision: 2})
 			const noFilter = `WARN only_stored="{\"types\":[\"a\",\"b\",\"c\"]}"`
 			const limits, attempts = `INFO only_stored="MaxAge=1h30m, AbandonedAfter=1h"`, `INFO only_stored="MaxAttempts=3"`
-			s.checkLog("INFO setting=Revision old=none new=2", `INFO only_stored="MaxAge=1h30m, MaxEvents=5, AbandonedAfter=1h"`,
+			s.checkLog("INFO setting=Revision old=1 new=2", `INFO only_stored="MaxAge=1h30m, MaxEvents=5, AbandonedAfter=1h"`,
 				"INFO setting=Revision old=none new=2", noFilter, attempts)
 			s.start(stream{MaxEvents: 5, Revision: 1}, group{Start: rheo.End, MaxPerKey: -1, Filter: withTypes("c", "b", "a"), Revision: 2})
 			s.checkLog(limits, attempts)

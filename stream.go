@@ -52,8 +52,11 @@ type StreamConfig struct {
 	// Revision is a version number that makes [Client.EnsureStream] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
 	// nothing, and logs a warning if its settings differ. This keeps an old process that restarts from reverting a
-	// deploy or an operator's change. A call with revision 0 always applies its settings, and leaves the stored
-	// revision unchanged. Default: 0.
+	// deploy or an operator's change. Default: 0.
+	//
+	// A call with revision 0 leaves the stored revision unchanged, and can set a first limit, raise one or remove one.
+	// Because that would delete events for good, it neither lowers a limit nor restores one that has been removed, and
+	// logs a warning instead. A client with [Options].IsOperator can do both.
 	Revision int `json:"revision,omitempty"`
 }
 
@@ -114,11 +117,16 @@ func (s *Stream) ensureExists(ctx context.Context, config *StreamConfig) error {
 		call:       func(ctx context.Context) error { return s.client.store.EnsureStream(ctx, s.name, c) },
 		read:       s.readConfig,
 		findLosses: findStreamLosses,
-	}.run(ctx)
-	if result != nil {
-		logIgnored(ctx, logger, revisions{wanted: c.Revision, stored: result.After.Revision}, changes.ListWanted(result.After, c), false)
-		logUnset(ctx, logger, changes.ListUnset(StreamConfig{}, result.After, c))
+	}.run(changes.WithRole(ctx, s.client.role))
+	if result == nil {
+		return err
 	}
+	ignored := changes.ListWanted(result.After, c)
+	if c.Revision == 0 {
+		logKeptLimits(ctx, logger, result.After.Revision, ignored)
+	}
+	logIgnored(ctx, logger, revisions{wanted: c.Revision, stored: result.After.Revision}, ignored, false)
+	logUnset(ctx, logger, changes.ListUnset(StreamConfig{}, result.After, c))
 	return err
 }
 

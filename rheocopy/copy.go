@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/excerpt"
 	"github.com/rheo-go/rheo/internal/phash2"
 	"github.com/rheo-go/rheo/store"
@@ -241,7 +242,7 @@ func (c *copier) finish(ctx context.Context) error {
 	// without raising the revision.
 	for _, revision := range []int{0, config.Revision} {
 		config.Revision = revision
-		if err := c.to.store.EnsureStream(ctx, c.to.name, config); err != nil {
+		if err := c.to.store.EnsureStream(changes.WithRole(ctx, changes.Operator), c.to.name, config); err != nil {
 			return err
 		}
 	}

@@ -10,8 +10,8 @@ const (
 
 type roleKey struct{}
 
-// WithRole returns a context to pass to a store's EnsureGroup. If that call sets the filter, the role is recorded in
-// the group's document.
+// WithRole returns a context to pass to a store's EnsureStream or EnsureGroup. Only an operator may remove a type, or
+// lower a limit without a revision. If the call sets a filter, the role is recorded in the group's document.
 func WithRole(ctx context.Context, role string) context.Context {
 	return context.WithValue(ctx, roleKey{}, role)
 }

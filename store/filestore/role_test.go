@@ -30,3 +30,30 @@ func TestOwnerLearnsWhoSetsTheFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnerLearnsWhoLowersALimit(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	dir := t.TempDir()
+	owner := filestore.New(dir, nil)
+	defer owner.Close()
+	orders, err := rheo.New(owner, nil).EnsureStream(ctx, "orders", &rheo.StreamConfig{MaxEvents: 100})
+	if err != nil {
+		t.Fatal(err)
+	}
+	joined := filestore.Join(dir, nil)
+	defer joined.Close()
+	for _, c := range []struct {
+		isOperator bool
+		want       int64
+	}{{false, 100}, {true, 10}} {
+		_, err := rheo.New(joined, &rheo.Options{IsOperator: c.isOperator}).EnsureStream(ctx, "orders", &rheo.StreamConfig{MaxEvents: 10})
+		if err != nil {
+			t.Fatal(err)
+		}
+		info, err := orders.Info(ctx)
+		if err != nil || info.Config.MaxEvents != c.want {
+			t.Errorf("%+v: the limit is %d, %v", c, info.Config.MaxEvents, err)
+		}
+	}
+}

@@ -19,6 +19,7 @@ import (
 func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err error) {
 	switch r.Method {
 	case "EnsureStream":
+		ctx = storeparts.WithRole(ctx, r.Role)
 		err = f.EnsureStream(settings.WithAuthor(ctx, r.Author), r.Stream, r.StreamConfig)
 	case "DeleteStream":
 		err = f.DeleteStream(ctx, r.Stream)

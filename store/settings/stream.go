@@ -15,18 +15,28 @@ type Stream struct {
 	rheo.StreamConfig
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
 
+	removed  removedLimits
 	document string
 }
 
 // streamFields is Stream without its JSON methods, which avoids infinite recursion.
 type streamFields Stream
 
+// streamDocument is the stored form of a Stream. It adds the fields that are unexported because no store needs them.
+type streamDocument struct {
+	streamFields
+	Removed removedLimits `json:"removed_limits,omitzero"`
+}
+
 // DecodeStream parses a stream's document.
 func DecodeStream(document string) (Stream, error) {
-	s := Stream{document: document}
-	if err := json.Unmarshal(orEmptyObject(document), (*streamFields)(&s)); err != nil {
+	var decoded streamDocument
+	if err := json.Unmarshal(orEmptyObject(document), &decoded); err != nil {
 		return Stream{}, fmt.Errorf("%w: cannot decode the configuration of the stream: %w", rheo.ErrRefused, err)
 	}
+	s := Stream(decoded.streamFields)
+	s.removed = decoded.Removed
+	s.document = document
 	return s, nil
 }
 
@@ -46,22 +56,30 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 	if rewrite := changes.FindRewrite(ctx); rewrite != nil { // set only by tests that imitate another release
 		return DecodeStream(rewrite(s.document))
 	}
+	caller := changes.FindRole(ctx)
+	if wanted.Revision == 0 && caller != changes.Operator {
+		wanted = s.withoutShorterLimits(wanted)
+	}
 	config, err := storekit.MergeStreamConfig(&s.StreamConfig, wanted)
 	if err != nil {
 		return Stream{}, err
 	}
 	trace := changes.FindTrace[rheo.StreamConfig](ctx)
 	trace.Report(changes.Result[rheo.StreamConfig]{Before: s.StreamConfig, After: config})
-	if config == s.StreamConfig {
+	removed := s.removedAfter(&config, &wanted, caller)
+	if config == s.StreamConfig && removed == s.removed {
 		return s, nil
 	}
-	s.LastChange = describeChange(trace, s.StreamConfig, config)
+	if config != s.StreamConfig {
+		s.LastChange = describeChange(trace, s.StreamConfig, config)
+	}
+	s.removed = removed
 	s.StreamConfig = config
 	return s.encode()
 }
 
 func (s Stream) encode() (Stream, error) {
-	document, err := KeepUnknown(s.document, streamFields(s))
+	document, err := KeepUnknown(s.document, streamDocument{streamFields(s), s.removed})
 	if err != nil {
 		return Stream{}, fmt.Errorf("%w: cannot encode the configuration of the stream: %w", rheo.ErrInvalid, err)
 	}

@@ -200,7 +200,7 @@ func deadLetterKeepsEvent(s *subject) {
 
 func (s *subject) ensureConfig(c rheo.StreamConfig) {
 	s.Helper()
-	_, err := s.client.EnsureStream(s.Context(), s.stream.Name(), &c)
+	_, err := newOperator(s.store).EnsureStream(s.Context(), s.stream.Name(), &c)
 	s.noError(err)
 }
 

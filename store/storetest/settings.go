@@ -20,6 +20,7 @@ var recordsChanges = ability{"RecordsChanges", func(s *subject) bool { return s.
 func settingsCases() []testCase {
 	return []testCase{
 		{name: "a revision of a stream is applied once", run: streamRevisionAppliesOnce},
+		{name: "the store lets no program without a revision shorten the retention", needs: []ability{recordsChanges}, run: restartKeepsRetention},
 		{name: "a revision of a group is applied once", run: groupRevisionAppliesOnce},
 		{name: "the store records who has set the filter, so a program gets only what it or an operator has asked for", needs: []ability{recordsChanges}, run: ownFilterApplies},
 		{name: "the store lets a program add types with any revision, and remove none", needs: []ability{recordsChanges}, run: typesOnlyGrow},
@@ -58,6 +59,44 @@ func streamRevisionAppliesOnce(s *subject) {
 		s.ensureStream(step.wanted)
 		step.want.Partitions = 1
 		equal(s, "configuration after "+step.what, s.streamInfo().Config, step.want)
+	}
+}
+
+func restartKeepsRetention(s *subject) {
+	s.createStream(1)
+	limits := func(n int) rheo.StreamConfig {
+		hours := time.Duration(n) * time.Hour
+		return rheo.StreamConfig{MaxAge: hours, MaxEvents: int64(n), AbandonedAfter: hours}
+	}
+	program := newClient(s.store)
+	operator := newOperator(s.store)
+	for _, step := range []struct {
+		what                   string
+		caller                 *rheo.Client
+		wanted, revision, want int
+	}{
+		{"a start without limits", program, -1, 0, 0},
+		{"the first limits", program, 7, 0, 7},
+		{"a deploy that raises them", program, 30, 0, 30},
+		{"a rollback", program, 7, 0, 30},
+		{"an operator who lowers them", operator, 5, 0, 5},
+		{"a restart", program, 7, 0, 7},
+		{"an operator who removes them", operator, -1, 0, 0},
+		{"a restart", program, 7, 0, 0},
+		{"a revision", program, 7, 1, 7},
+		{"a revision that lowers them", program, 3, 2, 3},
+		{"a deploy that raises them without a revision", program, 9, 0, 9},
+		{"a deploy that removes them", program, -1, 0, 0},
+		{"a rollback", program, 9, 0, 0},
+	} {
+		wanted := limits(step.wanted)
+		wanted.Revision = step.revision
+		_, err := step.caller.EnsureStream(s.Context(), s.stream.Name(), &wanted)
+		s.noError(err)
+		got := s.streamInfo().Config
+		got.Partitions = 0
+		got.Revision = 0
+		equal(s, "configuration after "+step.what, got, limits(step.want))
 	}
 }
 

@@ -1,0 +1,45 @@
+package settings
+
+import (
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
+)
+
+// A program without a revision may be an old version, or may not know that an operator has raised a limit. Since a
+// lower limit deletes events for good, such a program only sets a first limit, raises one or removes one.
+
+// removedLimits records the limits that somebody has removed, which would otherwise look like limits that were never set.
+type removedLimits struct {
+	MaxAge         bool `json:"max_age,omitempty"`
+	MaxEvents      bool `json:"max_events,omitempty"`
+	AbandonedAfter bool `json:"abandoned_after,omitempty"`
+}
+
+// withoutShorterLimits leaves out the wanted limits that would shorten the stream's retention.
+func (s Stream) withoutShorterLimits(wanted rheo.StreamConfig) rheo.StreamConfig {
+	if shortens(s.MaxAge, wanted.MaxAge, s.removed.MaxAge) {
+		wanted.MaxAge = 0
+	}
+	if shortens(s.MaxEvents, wanted.MaxEvents, s.removed.MaxEvents) {
+		wanted.MaxEvents = 0
+	}
+	if shortens(s.AbandonedAfter, wanted.AbandonedAfter, s.removed.AbandonedAfter) {
+		wanted.AbandonedAfter = 0
+	}
+	return wanted
+}
+
+func shortens[T ~int64](stored, wanted T, isRemoved bool) bool {
+	return wanted > 0 && (wanted < stored || isRemoved)
+}
+
+// removedAfter returns the record after a call that asked for wanted and resulted in the configuration next.
+func (s Stream) removedAfter(next, wanted *rheo.StreamConfig, caller string) removedLimits {
+	// An operator can also rule out a limit that the stream lacks, such as one that was removed before a copy.
+	byOperator := caller == changes.Operator
+	return removedLimits{
+		MaxAge:         next.MaxAge == 0 && (s.removed.MaxAge || s.MaxAge > 0 || byOperator && wanted.MaxAge < 0),
+		MaxEvents:      next.MaxEvents == 0 && (s.removed.MaxEvents || s.MaxEvents > 0 || byOperator && wanted.MaxEvents < 0),
+		AbandonedAfter: next.AbandonedAfter == 0 && (s.removed.AbandonedAfter || s.AbandonedAfter > 0 || byOperator && wanted.AbandonedAfter < 0),
+	}
+}
