@@ -31,21 +31,21 @@ type GroupConfig struct {
 	// Start is the position from which a new group reads. Use [End] or [PositionAt] if the group must not handle old
 	// events, for example because it sends email. The setting has no effect on an existing group. Default: [Beginning].
 	Start Position `json:"start"`
-	// Ordering determines which events may be handled concurrently. Set [OrderingKey] if events with the same key
-	// must be handled in order. To change it for an existing group, call [Group.SetOrdering]. Default:
-	// [OrderingNone].
+	// Ordering determines which events may be handled concurrently. Set [OrderingNone] if a key stands for a tenant or
+	// a class of jobs, whose events should run in parallel. Once you have chosen an ordering, only [Group.SetOrdering]
+	// changes it. Default: [OrderingKey], or [OrderingNone] if you set MaxPerKey.
 	Ordering Ordering `json:"ordering"`
 	// StrictOrder makes a failed event block its key, or its partition, until the event succeeds or you call
 	// [Group.GiveUp]. Other keys continue. Set it for a read model, which would be wrong if later events overtook a
-	// dead letter. It requires you to set Ordering to [OrderingKey] or [OrderingPartition], and it sets MaxAttempts to
-	// -1. Default: false.
+	// dead letter. It implies [OrderingKey] unless you set [OrderingPartition], and it sets MaxAttempts to -1.
+	// Default: false.
 	//
 	// The group retries forever and treats [Reject] like any other error, so only a poison message that keeps crashing
 	// the process still becomes a dead letter by itself. To turn StrictOrder off for an existing group, replace it with
 	// a positive MaxAttempts.
 	StrictOrder bool `json:"strict_order,omitempty"`
 	// MaxPerKey limits how many events with the same key are handled at once across all processes, so that one
-	// customer cannot occupy every handler. It requires [OrderingNone]. Set it to -1 to remove the limit. Default:
+	// customer cannot occupy every handler. It implies [OrderingNone]. Set it to -1 to remove the limit. Default:
 	// no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
 	// MaxConcurrent limits how many handlers run at once across all processes. Set it if your handler calls a service
@@ -137,6 +137,8 @@ type GroupInfo struct {
 	// LastChange is the most recent change to Config. It is nil if there has been none, or if the store or the
 	// process that made the change did not record it.
 	LastChange *ConfigChange `json:"last_change,omitempty"`
+	// HasDefaultOrdering is true if the group has [OrderingKey] only because nobody has chosen an ordering.
+	HasDefaultOrdering bool `json:"default_ordering,omitempty"`
 	// FilterSetBy records who set Config.Filter: "program" or "operator" (see [Options].IsOperator). It is empty if
 	// that is unknown, in which case the filter applies to all programs, as an operator's does.
 	FilterSetBy string `json:"filter_set_by,omitempty"`
@@ -274,6 +276,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		return err
 	}
 	if c.StrictOrder {
+		c.Ordering = cmp.Or(c.Ordering, OrderingKey)
 		c.MaxAttempts = -1 // stores and older releases ignore StrictOrder, but obey MaxAttempts
 	}
 	var before *GroupInfo
@@ -324,8 +327,22 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // with a revision, logIgnored warns instead
 		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; upgrade the store")
 	}
-	// Apply a changed RatePerKey even if err is set, because a retried call would no longer see the change.
-	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), err)
+	// Follow the changes even if err is set, because a retried call would no longer see them.
+	orderingErr := g.followOrderingChange(ctx, result)
+	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), orderingErr, err)
+}
+
+// followOrderingChange lets the store free the events that were waiting under the default ordering, once EnsureGroup has
+// replaced it.
+func (g *Group) followOrderingChange(ctx context.Context, result *changes.Result[GroupConfig]) error {
+	if result.IsNew || result.Before.Ordering == result.After.Ordering {
+		return nil
+	}
+	err := g.stream.client.store.SetOrdering(ctx, g.stream.name, g.name, result.After.Ordering)
+	if errors.Is(err, ErrUnsupported) {
+		return nil // consumers learn of the change when they next read the settings
+	}
+	return markAmbiguous(err, true)
 }
 
 // storeConfig calls the store's EnsureGroup, and records and logs what the call changed. A new group starts after the
@@ -376,8 +393,11 @@ func listIgnored(stored, wanted GroupConfig) []changes.Setting {
 
 // listUnset returns the stored non-default settings that the program did not specify.
 func listUnset(stored, wanted GroupConfig) []changes.Setting {
+	if wanted.MaxPerKey != 0 {
+		wanted.Ordering = OrderingNone
+	}
 	defaults := GroupConfig{
-		Ordering: OrderingNone, MaxAttempts: changes.DefaultMaxAttempts, MinRetryDelay: changes.DefaultMinRetryDelay,
+		Ordering: OrderingKey, MaxAttempts: changes.DefaultMaxAttempts, MinRetryDelay: changes.DefaultMinRetryDelay,
 		MaxRetryDelay: max(changes.DefaultMaxRetryDelay, stored.MinRetryDelay),
 	}
 	if stored.Filter.covers(&Filter{}) {
@@ -395,10 +415,10 @@ func (c *GroupConfig) checkLimits() error {
 	if err := checkRange("GroupConfig.MaxAttempts", int64(c.MaxAttempts), -1, maxAttempts); err != nil {
 		return err
 	}
-	if err := checkOrdering("GroupConfig.Ordering", cmp.Or(c.Ordering, OrderingNone)); err != nil {
+	if err := checkOrdering("GroupConfig.Ordering", cmp.Or(c.Ordering, OrderingKey)); err != nil {
 		return err
 	}
-	if c.StrictOrder && cmp.Or(c.Ordering, OrderingNone) == OrderingNone {
+	if c.StrictOrder && (c.Ordering == OrderingNone || c.Ordering == "" && c.MaxPerKey != 0) {
 		return invalidf("GroupConfig.StrictOrder", "needs an order to keep; set Ordering to %q or %q", OrderingKey, OrderingPartition)
 	}
 	if c.StrictOrder && c.MaxAttempts > 0 {

@@ -208,7 +208,8 @@ func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 // change is logged, and running consumers pick it up within a minute or two. Set [GroupConfig].Revision to keep an old
 // process from reverting a change.
 //
-// EnsureGroup returns [ErrConflict] if config would change the Ordering. Use [Group.SetOrdering] for that.
+// EnsureGroup returns [ErrConflict] if config would change an Ordering that somebody has chosen. Use [Group.SetOrdering]
+// for that.
 func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConfig) (*Group, error) {
 	g := s.Group(name)
 	if err := g.ensureExists(ctx, config); err != nil {

@@ -150,6 +150,11 @@ func (d *diagnosis) checkSpeed() {
 	case key != "" && d.canLimitKeys() && d.usesSlots(d.countHandlers()):
 		f.Advice = joinSentences(f.Advice, "To let other keys overtake this one:")
 		f.Command = d.command("group set", "--max-per-key", strconv.Itoa(max(1, d.countHandlers()/2)))
+	case key != "" && d.idlesForKeyOrder() && d.g.HasDefaultOrdering:
+		f.Advice = joinSentences(f.Advice, "If the events of a key need no order, OrderingNone lets the idle handlers share them:")
+		f.Command = d.command("group set", "--ordering", "none")
+	case key != "" && d.idlesForKeyOrder(): // after the command, a program that names the ordering would fail to start
+		f.Advice = joinSentences(f.Advice, "If the events of a key need no order, change the program and the group to OrderingNone.")
 	}
 	d.add(f)
 }
@@ -220,6 +225,13 @@ func (d *diagnosis) estimateKeyShares() map[string]float64 {
 func (d *diagnosis) canLimitKeys() bool {
 	c := &d.g.Config
 	return c.Ordering == rheo.OrderingNone && max(c.MaxPerKey, c.MaxConcurrent, c.Rate.Events, c.RatePerKey.Events) <= 0
+}
+
+// idlesForKeyOrder reports whether handlers are idle because the events have to wait for earlier ones with their key.
+func (d *diagnosis) idlesForKeyOrder() bool {
+	c := &d.g.Config
+	hasIdleHandlers := d.usesSlots(1) && !d.usesSlots(d.countHandlers())
+	return c.Ordering == rheo.OrderingKey && !c.StrictOrder && d.mayAddLoad() && d.isBoundByOrder() && hasIdleHandlers
 }
 
 // isBoundByOrder reports whether ordering or MaxPerKey would leave an additional process with little to do.

@@ -97,6 +97,9 @@ type queue struct {
 // process that inserts or runs jobs; it is safe for many processes to do so at once. If you create the table with your
 // own migration tool (see [Schema]), New needs no right to create tables.
 //
+// Unless you have chosen an ordering for the group, New changes it to [rheo.OrderingNone], so that jobs with the same
+// key run in parallel.
+//
 // The transactor must be on the store's database, and the table runs its own statements on the transactor's pool. On a
 // store other than pgstore, mysqlstore and sqlitestore, New returns [rheo.ErrUnsupported].
 func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], options *Options) (*Table[X], error) {
@@ -138,7 +141,23 @@ func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	logger, process := rheohook.Jobs.Describe(q.stream.Client())
 	q.logger = logger.With(slog.String("stream", q.stream.Name()), slog.String("group", group.Name()))
 	q.process = process
-	return q, db.ensureTable(ctx)
+	if err := db.ensureTable(ctx); err != nil {
+		return nil, err
+	}
+	return q, removeDefaultOrdering(ctx, group)
+}
+
+// removeDefaultOrdering lets the jobs of one key run in parallel, unless somebody has chosen an ordering.
+func removeDefaultOrdering(ctx context.Context, group *rheo.Group) error {
+	info, err := group.Info(ctx)
+	if err == nil && info.HasDefaultOrdering {
+		err = group.SetOrdering(ctx, rheo.OrderingNone)
+	}
+	// A process that only inserts jobs may start before the group exists, or lack the rights. A worker then does this.
+	if errors.Is(err, rheo.ErrNotFound) || errors.Is(err, rheo.ErrRefused) {
+		return nil
+	}
+	return err
 }
 
 // Stream returns the queue's stream, for example to call [rheo.Stream.Repeat] for a periodic job.

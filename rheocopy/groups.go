@@ -59,9 +59,14 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err := g.to.deleteGroup(ctx, name); err != nil {
 		return err
 	}
+	config := g.group.Config
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
+	if g.group.HasDefaultOrdering {
+		config.Ordering = "" // so that a program can still choose one
+	}
 	// Use a temporary configuration without a filter or an attempt limit, so that every replayed event can be fetched
 	// and a retry can't turn into a dead letter.
-	plain := rheo.GroupConfig{Start: g.group.Config.Start, Ordering: g.group.Config.Ordering, MaxAttempts: -1}
+	plain := rheo.GroupConfig{Start: config.Start, Ordering: config.Ordering, MaxAttempts: -1}
 	if err := to.EnsureGroup(ctx, stream, name, plain, start); err != nil {
 		return err
 	}
@@ -74,7 +79,7 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err := g.replayEvents(ctx, g.open); err != nil {
 		return err
 	}
-	if err := to.EnsureGroup(changes.WithRole(ctx, g.group.FilterSetBy), stream, name, g.group.Config, start); err != nil {
+	if err := to.EnsureGroup(changes.WithRole(ctx, g.group.FilterSetBy), stream, name, config, start); err != nil {
 		return err
 	}
 	if err := g.copyLimits(ctx); err != nil || g.group.Paused == "" {

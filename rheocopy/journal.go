@@ -269,7 +269,7 @@ func (c *copier) protectSource(ctx context.Context) error {
 	}
 	s := c.from.store
 	name := namePrefix + shortHash(c.target.ID)
-	if err := s.EnsureGroup(ctx, c.from.name, name, rheo.GroupConfig{}, make([]int64, len(c.source.Last))); err != nil {
+	if err := s.EnsureGroup(ctx, c.from.name, name, rheo.GroupConfig{Ordering: rheo.OrderingNone}, make([]int64, len(c.source.Last))); err != nil {
 		return err
 	}
 	if err := s.PauseGroup(ctx, c.from.name, name, protectReason, time.Time{}); err != nil {

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -26,9 +27,10 @@ type Group struct {
 	Announced  Announced          `json:"announced,omitzero"`
 	History    store.History      `json:"history,omitzero"`
 
-	filterAuthor filterAuthor
-	filterRecord filterRecord
-	document     string
+	hasDefaultOrdering bool // nobody has chosen the ordering
+	filterAuthor       filterAuthor
+	filterRecord       filterRecord
+	document           string
 }
 
 // groupFields is Group without its JSON methods, which avoids infinite recursion.
@@ -37,8 +39,9 @@ type groupFields Group
 // groupDocument is the stored form of a Group. It adds the fields that are unexported because no store needs them.
 type groupDocument struct {
 	groupFields
-	FilterAuthor filterAuthor `json:"filter_author,omitzero"`
-	FilterRecord filterRecord `json:"filter_record,omitzero"`
+	HasDefaultOrdering bool         `json:"default_ordering,omitempty"`
+	FilterAuthor       filterAuthor `json:"filter_author,omitzero"`
+	FilterRecord       filterRecord `json:"filter_record,omitzero"`
 }
 
 // DecodeGroup parses a group's document. Settings missing from an older release's document get their defaults.
@@ -49,9 +52,11 @@ func DecodeGroup(document string) (Group, error) {
 		return Group{}, fmt.Errorf("%w: cannot decode the configuration of the group: %w", rheo.ErrRefused, err)
 	}
 	g := Group(decoded.groupFields)
+	g.hasDefaultOrdering = decoded.HasDefaultOrdering
 	g.filterAuthor = decoded.FilterAuthor
 	g.filterRecord = decoded.FilterRecord
 	g.document = document
+	g.Ordering = cmp.Or(g.Ordering, rheo.OrderingNone) // the default for a new group doesn't apply to a stored one
 	g.GroupConfig, err = storekit.MergeGroupConfig(nil, g.GroupConfig)
 	return g, err
 }
@@ -65,6 +70,7 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	}
 	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
 	g := Group{GroupConfig: config, History: newHistory(ctx, &config.Filter), filterRecord: newFilterRecord(&config)}
+	g.hasDefaultOrdering = !namesOrdering(&wanted)
 	// Without a filter or a revision there is no author to record, because any program may still set the first filter.
 	if hasFilter(&wanted) || wanted.Revision > 0 {
 		g.filterAuthor = newFilterAuthor(changes.FindRole(ctx), &config.Filter)
@@ -82,12 +88,15 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		if rewrite := changes.FindRewrite(ctx); rewrite != nil { // set only by tests that imitate another release
 			return DecodeGroup(rewrite(g.document))
 		}
-		config, err := storekit.MergeGroupConfig(&g.GroupConfig, wanted)
+		g.filterRecord = g.readFilterRecord()
+		next := g
+		if g.hasDefaultOrdering && namesOrdering(&wanted) && isApplicable(wanted.Revision, g.Revision) {
+			next = g.withOrdering(cmp.Or(wanted.Ordering, rheo.OrderingNone))
+		}
+		config, err := storekit.MergeGroupConfig(&next.GroupConfig, wanted)
 		if err != nil {
 			return Group{}, err
 		}
-		g.filterRecord = g.readFilterRecord()
-		next := g
 		next.GroupConfig = config
 		if hasFilter(&wanted) {
 			caller := changes.FindRole(ctx)
@@ -101,10 +110,19 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 // SetOrdering returns the edit for [rheo.Reorderer.SetOrdering].
 func SetOrdering(ctx context.Context, ordering rheo.Ordering) GroupEdit {
 	return func(g Group) (Group, error) {
-		next := g
-		next.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering)
-		return g.changeTo(ctx, next)
+		return g.changeTo(ctx, g.withOrdering(ordering))
 	}
+}
+
+// namesOrdering reports whether a call chooses an ordering, which MaxPerKey does by implying OrderingNone.
+func namesOrdering(wanted *rheo.GroupConfig) bool {
+	return wanted.Ordering != "" || wanted.MaxPerKey != 0
+}
+
+func (g Group) withOrdering(ordering rheo.Ordering) Group {
+	g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering)
+	g.hasDefaultOrdering = false
+	return g
 }
 
 // PauseGroup returns the edit for [rheo.Store.PauseGroup].
@@ -136,7 +154,7 @@ func (g Group) changeTo(ctx context.Context, next Group) (Group, error) {
 // encode writes the fields into the document. It then decodes the document again, so that the result's filter shares no
 // slices with the caller's.
 func (g Group) encode() (Group, error) {
-	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.filterAuthor, g.filterRecord})
+	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.hasDefaultOrdering, g.filterAuthor, g.filterRecord})
 	if err != nil {
 		return Group{}, fmt.Errorf("%w: cannot encode the configuration of the group: %w", rheo.ErrInvalid, err)
 	}
@@ -152,6 +170,7 @@ func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	const longestSilence = 2 * time.Minute // consumers call KeepAlive once a minute
 	info.Config = g.GroupConfig
 	info.LastChange = cloneChange(g.LastChange)
+	info.HasDefaultOrdering = g.hasDefaultOrdering
 	info.FilterSetBy = g.filterRole()
 	info.History = cloneHistory(g.History)
 	filters := g.listFilters()

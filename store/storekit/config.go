@@ -67,11 +67,11 @@ func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 
 // MergeGroupConfig computes a group's configuration for EnsureGroup. Pass nil as existing for a new group. Zero
 // fields in wanted keep their existing values, and nothing changes if wanted sets a Revision that is not higher
-// than the existing one. Start is ignored for an existing group. It returns [rheo.ErrConflict] if wanted would
-// change the ordering.
+// than the existing one. Start is ignored for an existing group. A new group gets [rheo.OrderingKey] unless wanted
+// names an Ordering or MaxPerKey. It returns [rheo.ErrConflict] if wanted would change the ordering.
 func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo.GroupConfig, error) {
 	merged := rheo.GroupConfig{
-		Start: wanted.Start, Ordering: cmp.Or(wanted.Ordering, rheo.OrderingNone),
+		Start: wanted.Start, Ordering: chooseOrdering(&wanted),
 		MaxAttempts: changes.DefaultMaxAttempts, MinRetryDelay: changes.DefaultMinRetryDelay, MaxRetryDelay: changes.DefaultMaxRetryDelay,
 	}
 	if existing != nil {
@@ -103,6 +103,17 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 		merged.Filter = wanted.Filter
 	}
 	return merged, nil
+}
+
+// chooseOrdering returns the ordering of a new group.
+func chooseOrdering(wanted *rheo.GroupConfig) rheo.Ordering {
+	switch {
+	case wanted.Ordering != "":
+		return wanted.Ordering
+	case wanted.MaxPerKey != 0:
+		return rheo.OrderingNone
+	}
+	return rheo.OrderingKey
 }
 
 // isOtherFilter reports whether wanted is set and may select different events. It compares meanings rather than values,

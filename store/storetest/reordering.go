@@ -18,6 +18,8 @@ func reorderingCases() []testCase {
 		{name: "a partition goes on when its ordering is removed", run: reorderingFreesPartition},
 		{name: "events that wait behind a key follow a new ordering", run: reorderingFreesKeys},
 		{name: "an ordering replaces the limit per key and keeps the other settings", run: reorderingKeepsSettings},
+		{name: "a new group keeps each key's order until somebody chooses an ordering", needs: []ability{recordsChanges}, run: defaultOrderingYields},
+		{name: "a stored group without an ordering stays unordered", needs: []ability{recordsChanges}, run: storedGroupStaysUnordered},
 		{name: "StrictOrder ends with the ordering", run: strictOrderFollowsOrdering},
 	})
 }
@@ -116,4 +118,55 @@ func reorderingKeepsSettings(s *subject) {
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	s.checkError("no ordering", s.stream.Group("g").SetOrdering(s.Context(), ""), rheo.ErrInvalid)
 	s.checkError("a missing group", s.stream.Group("missing").SetOrdering(s.Context(), rheo.OrderingKey), rheo.ErrNotFound)
+}
+
+func defaultOrderingYields(s *subject) {
+	s.createStream(1)
+	ensure := func(group string, config rheo.GroupConfig) error {
+		_, err := s.stream.EnsureGroup(s.Context(), group, &config)
+		return err
+	}
+	for i, c := range []struct {
+		choice      rheo.GroupConfig
+		want, other rheo.Ordering
+	}{
+		{rheo.GroupConfig{Ordering: rheo.OrderingNone}, rheo.OrderingNone, rheo.OrderingKey},
+		{rheo.GroupConfig{MaxPerKey: 200, Revision: 1}, rheo.OrderingNone, rheo.OrderingKey},
+		{rheo.GroupConfig{Ordering: rheo.OrderingPartition}, rheo.OrderingPartition, rheo.OrderingNone},
+		{rheo.GroupConfig{Ordering: rheo.OrderingKey}, rheo.OrderingKey, rheo.OrderingNone},
+		{rheo.GroupConfig{StrictOrder: true}, rheo.OrderingKey, rheo.OrderingNone},
+	} {
+		group := fmt.Sprint("g", i)
+		s.noError(ensure(group, rheo.GroupConfig{Start: rheo.End}))
+		s.noError(ensure(group, rheo.GroupConfig{MaxAttempts: 7}))
+		equal(s, "the default ordering", s.groupInfo(group).Config.Ordering, rheo.OrderingKey)
+		equal(s, "nobody has chosen it", s.groupInfo(group).HasDefaultOrdering, true)
+		want := s.appendNamed(group+" ", 100, rheo.Event{Key: "a"})
+		first := s.fetchEvents(group, 1)
+		s.fetchAll(group)
+
+		s.noError(ensure(group, c.choice))
+		s.noError(ensure(group, rheo.GroupConfig{})) // an old process restarts
+		equal(s, "the chosen ordering", s.groupInfo(group).Config.Ordering, c.want)
+		equal(s, "nobody has chosen it", s.groupInfo(group).HasDefaultOrdering, false)
+		s.checkError("another choice", ensure(group, rheo.GroupConfig{Ordering: c.other}), rheo.ErrConflict)
+		if c.want != rheo.OrderingNone {
+			s.fetchAll(group)
+			s.ack(first...)
+		}
+		equalList(s, "events of "+group, s.finishAll(group), want[1:])
+	}
+
+	s.noError(ensure("limited", rheo.GroupConfig{MaxPerKey: 2}))
+	equal(s, "the ordering of a new group with MaxPerKey", s.groupInfo("limited").Config.Ordering, rheo.OrderingNone)
+	s.noError(ensure("set", rheo.GroupConfig{}))
+	s.setOrdering("set", rheo.OrderingKey)
+	s.checkError("a choice after SetOrdering", ensure("set", rheo.GroupConfig{MaxPerKey: 2}), rheo.ErrConflict)
+}
+
+func storedGroupStaysUnordered(s *subject) {
+	s.createStream(1, "g")
+	s.rewriteDocuments(func(document string) string { return strings.Replace(document, `"none"`, `""`, 1) })
+	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 7})
+	equal(s, "ordering", s.groupInfo("g").Config.Ordering, rheo.OrderingNone)
 }

@@ -26,10 +26,19 @@ func (s *subject) createStream(partitions int, groups ...string) {
 	}
 }
 
+// createGroup ensures a group. Unless c has an ordering, a new group is unordered, which most cases need.
 func (s *subject) createGroup(name string, c rheo.GroupConfig) {
 	s.Helper()
+	if c.Ordering == "" && !c.StrictOrder && !s.hasGroup(name) {
+		c.Ordering = rheo.OrderingNone
+	}
 	_, err := s.stream.EnsureGroup(s.Context(), name, &c)
 	s.noError(err)
+}
+
+func (s *subject) hasGroup(name string) bool {
+	groups, _ := s.store.Groups(store.AllowPending(s.Context()), s.stream.Name(), name)
+	return len(groups) > 0
 }
 
 // setGroup changes a group's settings as an operator.
@@ -42,7 +51,7 @@ func (s *subject) setGroup(name string, c rheo.GroupConfig) {
 // createGroupAfter creates a group that starts after the given sequence in each partition.
 func (s *subject) createGroupAfter(name string, after ...int64) {
 	s.Helper()
-	s.noError(s.store.EnsureGroup(s.Context(), s.stream.Name(), name, rheo.GroupConfig{}, after))
+	s.noError(s.store.EnsureGroup(s.Context(), s.stream.Name(), name, rheo.GroupConfig{Ordering: rheo.OrderingNone}, after))
 }
 
 func newEvent(id string) rheo.Event {

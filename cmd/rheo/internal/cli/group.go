@@ -41,7 +41,10 @@ Switching to --ordering key or --ordering partition also removes any
 
 ` + groupSettingsHelp + "\n\n" + revisionHelp
 
-const groupSettingsHelp = `With --type, --key and --where, the group gets only events that match all of
+const groupSettingsHelp = `A new group handles the events of each key in order. If a key stands for a
+tenant whose events may run in parallel, pass --ordering none or --max-per-key.
+
+With --type, --key and --where, the group gets only events that match all of
 them. Skipping the others costs next to nothing. "rheo query --help" explains
 conditions.
 
@@ -99,7 +102,7 @@ func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *st
 		mostAtOnce   = 10_000
 	)
 	addChoice(cmd, ordering, "ordering", []string{string(rheo.OrderingKey), string(rheo.OrderingPartition), string(rheo.OrderingNone)},
-		"handle the events of each key or each partition in order, one at a time (default none)")
+		"handle the events of each key or each partition in order, one at a time (default key)")
 	cmd.Flags().BoolVar(&config.StrictOrder, "strict-order", false, "retry a failed event forever, so that it blocks its key or partition")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("strict-order") && !config.StrictOrder {
@@ -130,7 +133,7 @@ func (a *app) ensureGroup(
 		return err
 	}
 	existed := err == nil
-	ordering := cmp.Or(config.Ordering, before.Config.Ordering, rheo.OrderingNone)
+	ordering := cmp.Or(config.Ordering, before.Config.Ordering, rheo.OrderingKey)
 	if config.StrictOrder && ordering == rheo.OrderingNone {
 		return usagef("--strict-order needs --ordering key or --ordering partition")
 	}

@@ -13,7 +13,8 @@ import (
 
 const revisionHelp = `A program undoes your change at its next start if it sets the same setting,
 unless it has a Revision. In that case, your change lasts until the program
-raises its Revision.`
+raises its Revision. Without a Revision, a program neither lowers a stream's
+limit nor restores one that you have removed.`
 
 type whenMissing int
 
