@@ -50,7 +50,7 @@
 //	handlers := []rheo.TypeHandler{Placed.Handle(rheo.InTx(txs, bill))}
 //	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
 //		Filter:   rheo.FilterFor(handlers...),
-//		Revision: 1, // increase this when you remove a type or change a setting
+//		Revision: 1, // increase this when you change a setting
 //	})
 //	...
 //	biller := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)
@@ -85,10 +85,10 @@
 // Writes in a handler's transaction take effect exactly once, provided that the store supports transactions and you
 // use [InTx] or [AckTx]. If you replay an event, however, its handler runs and commits again.
 //
-// Groups are unordered by default. With [OrderingKey], a group handles each key's events one at a time and in
-// order, across all processes, while different keys run in parallel. A failing event blocks the later events with
-// its key until it succeeds or becomes a dead letter. For a read model, also set [GroupConfig].StrictOrder, so that
-// later events never continue without a failed one.
+// By default, a group handles each key's events one at a time and in order, across all processes, while different
+// keys run in parallel. A failing event blocks the later events with its key until it succeeds or becomes a dead
+// letter. For a read model, set [GroupConfig].StrictOrder, so that later events never continue without a failed one.
+// If a key's events need no order, set [OrderingNone].
 //
 // Leases are fenced: the store rejects the result of a consumer that has lost its lease.
 //

@@ -16,8 +16,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// SkippedPeriod is a period in which a group's filter had lost events that it selects again now. For example, a
-// rollback removed a type from the filter, and the next deploy brought it back.
+// SkippedPeriod is a period in which a group's filter had lost events that it selects again now. For example, an
+// operator removed a type from the filter by mistake, and put it back later.
 type SkippedPeriod struct {
 	// Began and Ended are the times at which the filter changed. They are zero if unknown.
 	Began time.Time `json:"began,omitzero"`

@@ -298,7 +298,7 @@ func Route(handlers ...TypeHandler) Handler {
 // [OtherTypes], or without any handler, it selects all events.
 //
 //	handlers := []rheo.TypeHandler{Placed.Handle(bill), Refunded.Handle(refund)}
-//	config := &rheo.GroupConfig{Filter: rheo.FilterFor(handlers...), Revision: 1}
+//	config := &rheo.GroupConfig{Filter: rheo.FilterFor(handlers...)}
 //	billing, err := orders.EnsureGroup(ctx, "billing", config)
 //	...
 //	consumer := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)

@@ -139,7 +139,7 @@ func openTable[X any](b *testing.B, store rheo.Store, txs rheo.Transactor[X]) *j
 	b.Helper()
 	stream, err := rheo.New(store, &rheo.Options{Logger: discardLogs()}).EnsureStream(b.Context(), "jobs", nil)
 	mustWork(b, err)
-	group, err := stream.EnsureGroup(b.Context(), "workers", nil)
+	group, err := stream.EnsureGroup(b.Context(), "workers", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	mustWork(b, err)
 	table, err := jobs.New(b.Context(), group, txs, nil)
 	mustWork(b, err)

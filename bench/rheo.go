@@ -101,7 +101,7 @@ func (s *rheoSession) Append(ctx context.Context, batch []Event) error {
 
 // Subscribe implements Session.
 func (s *rheoSession) Subscribe(ctx context.Context) error {
-	_, err := s.stream.EnsureGroup(ctx, rheoGroup, nil)
+	_, err := s.stream.EnsureGroup(ctx, rheoGroup, &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	return err
 }
 

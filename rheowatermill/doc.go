@@ -8,7 +8,7 @@
 //     the message is redelivered to another subscriber.
 //   - Subscribers in the same group share its messages, within and across processes. Each subscription delivers one
 //     message at a time, so subscribe several times to handle messages concurrently.
-//   - With [rheo.OrderingKey], messages with the same key stay in order; see [PublisherConfig].KeyMetadata. A
+//   - By default, messages with the same key stay in order; see [PublisherConfig].KeyMetadata. A
 //     nacked message then blocks later messages with its key until it is acked or becomes a dead letter. With
 //     [rheo.OrderingPartition], the same applies to a whole partition.
 //   - Each nack counts as an attempt. From the fourth nack on, redelivery follows the group's backoff, and after

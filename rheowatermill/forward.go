@@ -30,7 +30,7 @@ type ForwardConfig struct {
 // acknowledged when Publish returns nil, so use a publisher that waits for the broker's confirmation. After an
 // error or a crash, a message can be published twice.
 //
-// To publish messages in order, create the group with [rheo.OrderingKey] or [rheo.OrderingPartition]. If the broker
+// Messages are published in the order that the group keeps, which by default is that of each key. If the broker
 // is down long enough for events to run out of attempts, they become dead letters. The group then continues with
 // later events, so a dead letter that you redrive is published out of order. To prevent that, set
 // [rheo.GroupConfig].StrictOrder.

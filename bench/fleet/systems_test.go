@@ -172,7 +172,7 @@ func (g group) prepareRheo(address, url string, open func(url string) (rheo.Stor
 	writer, _ := newClient(url)
 	orders, err := writer.EnsureStream(g.Context(), "orders", &rheo.StreamConfig{Partitions: g.scene.partitions})
 	g.check(err)
-	var config rheo.GroupConfig
+	config := rheo.GroupConfig{Ordering: rheo.OrderingNone}
 	if g.scene.has(byKey) {
 		config.Ordering = rheo.OrderingKey
 	}

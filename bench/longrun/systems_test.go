@@ -43,7 +43,7 @@ func parseFeatures(list string) error {
 func countHandlers() int { return max(10, *rate/40) }
 
 func configureMails() *rheo.GroupConfig {
-	var config rheo.GroupConfig
+	config := rheo.GroupConfig{Ordering: rheo.OrderingNone}
 	if features["rate"] {
 		config.Rate = rheo.Rate{Events: 5 * *rate, Per: time.Second}
 	}

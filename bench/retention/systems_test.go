@@ -29,7 +29,7 @@ func startRheo(b *testing.B, pool *pgxpool.Pool, keep time.Duration, m *meter) f
 	client := rheo.New(store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
 	stream, err := client.EnsureStream(b.Context(), "events", &rheo.StreamConfig{MaxAge: keep})
 	check(b, err)
-	group, err := stream.EnsureGroup(b.Context(), "handlers", nil)
+	group, err := stream.EnsureGroup(b.Context(), "handlers", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	check(b, err)
 	consumer := rheo.NewConsumer(group, func(_ context.Context, d *rheo.Delivery) error {
 		m.noteHandled(d.Timestamp)

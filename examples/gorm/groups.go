@@ -29,7 +29,7 @@ type worker struct {
 	mail   *log.Logger // stands in for a mail service
 }
 
-// revision must be raised whenever a group's types or settings change. Deploy the handler of a new type before you
+// revision must be raised whenever a group's settings change. Deploy the handler of a new type before you
 // publish it, because a group skips the types that it has no handler for.
 const revision = 1
 

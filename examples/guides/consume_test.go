@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,10 +45,7 @@ func TestFilterOfGroup(t *testing.T) {
 	ctx, orders := t.Context(), newOrders(t, 12)
 	handlers := []rheo.TypeHandler{Placed.Handle(billOrder), Refunded.Handle(refundOrder)}
 	handler := rheo.Route(handlers...)
-	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
-		Filter:   rheo.FilterFor(handlers...),
-		Revision: 1, // raise this when you remove a type
-	})
+	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Filter: rheo.FilterFor(handlers...)})
 	must(t, err)
 	must(t, appendPatiently(ctx, orders, rheo.Event{Type: "order.viewed"}))
 	expect(t, rheotest.Consume(t, billing, handler), "[acknowledge]")
@@ -55,17 +53,26 @@ func TestFilterOfGroup(t *testing.T) {
 
 func TestOrderOfKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, orders := t.Context(), newOrders(t, 1, 2)
-		shipping, err := orders.EnsureGroup(ctx, "shipping", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+		ctx := t.Context()
+		orders := newOrders(t, 1, 2)
+		failFirst := func(group *rheo.Group) (handled []int64) {
+			var mu sync.Mutex
+			rheotest.Consume(t, group, func(_ context.Context, d *rheo.Delivery) error {
+				if d.Sequence == 1 && d.Attempt == 1 {
+					return errors.New("no parcel")
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				handled = append(handled, d.Sequence)
+				return nil
+			})
+			return handled
+		}
+		expect(t, failFirst(newGroup(t, orders, "shipping")), "[1 2]")
+
+		mailer, err := orders.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 		must(t, err)
-		var handled []int64
-		rheotest.Consume(t, shipping, func(_ context.Context, d *rheo.Delivery) error {
-			if handled = append(handled, d.Sequence); len(handled) == 1 {
-				return errors.New("no parcel")
-			}
-			return nil
-		})
-		expect(t, handled, "[1 1 2]")
+		expect(t, failFirst(mailer), "[2 1]")
 	})
 }
 
@@ -85,7 +92,8 @@ func TestStrictOrder(t *testing.T) {
 
 func TestConcurrencyAndTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		billing := newGroup(t, newOrders(t, make([]int, 50)...), "billing")
+		billing, err := newOrders(t, make([]int, 50)...).EnsureGroup(t.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
+		must(t, err)
 		handler := func(ctx context.Context, _ *rheo.Delivery) error { <-ctx.Done(); return nil }
 		consumer := rheo.NewConsumer(billing, handler, &rheo.ConsumerOptions{
 			Concurrency:    50,

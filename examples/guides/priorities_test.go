@@ -73,7 +73,10 @@ func TestPrioritiesInOneStream(t *testing.T) {
 		address := "ada@example.org"
 		userID := "user-7"
 
-		workers, err := mail.EnsureGroup(ctx, "workers", &rheo.GroupConfig{Rate: rheo.Rate{Events: 40, Per: time.Second}})
+		workers, err := mail.EnsureGroup(ctx, "workers", &rheo.GroupConfig{
+			Ordering: rheo.OrderingNone,
+			Rate:     rheo.Rate{Events: 40, Per: time.Second},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +124,7 @@ func TestPrioritiesInTwoStreams(t *testing.T) {
 		client := rheotest.New(t, "urgent", "bulk")
 		var groups []*rheo.Group
 		for _, name := range []string{"urgent", "bulk"} {
-			group, err := client.Stream(name).EnsureGroup(t.Context(), "workers", nil)
+			group, err := client.Stream(name).EnsureGroup(t.Context(), "workers", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 			if err != nil {
 				t.Fatal(err)
 			}

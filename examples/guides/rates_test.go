@@ -13,6 +13,7 @@ import (
 
 func createCRMGroup(ctx context.Context, orders *rheo.Stream) (*rheo.Group, error) {
 	return orders.EnsureGroup(ctx, "crm", &rheo.GroupConfig{
+		Ordering:   rheo.OrderingNone, // a customer's events may run in parallel
 		Rate:       rheo.Rate{Events: 10, Per: time.Second},
 		RatePerKey: rheo.Rate{Events: 100, Per: time.Minute},
 	})

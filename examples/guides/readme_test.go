@@ -28,8 +28,7 @@ func commitOrder(ctx context.Context, pool *pgxpool.Pool, orders *rheo.Stream, o
 }
 
 func billInOrder(ctx context.Context, txs rheo.Transactor[pgx.Tx], orders *rheo.Stream) error {
-	config := &rheo.GroupConfig{Ordering: rheo.OrderingKey}
-	billing, err := orders.EnsureGroup(ctx, "billing", config)
+	billing, err := orders.EnsureGroup(ctx, "billing", nil)
 	if err != nil {
 		return err
 	}
@@ -53,7 +52,7 @@ func TestReasonForRheo(t *testing.T) {
 	must(t, err)
 	orders, err := client.EnsureStream(ctx, "orders", nil)
 	must(t, err)
-	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	billing, err := orders.EnsureGroup(ctx, "billing", nil)
 	must(t, err)
 	running.Go(func() { expect(t, billInOrder(ctx, pgstore.NewTransactor(pool), orders), "<nil>") })
 

@@ -120,15 +120,15 @@ func (f *syncFleet) describeRuns() string {
 }
 
 func TestSlowPeriodicJob(t *testing.T) {
-	inOrder := ensureWith(&rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	unordered := ensureWith(&rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	for name, c := range map[string]struct {
 		version syncVersion
 		want    string
 	}{
 		"no key":      {syncVersion{ensureWorkers, repeatSync("")}, "[5 10 15 20 25 30], 3 at once"},
-		"no limit":    {syncVersion{ensureWith(nil), repeatSync("sync")}, "[5 10 15 20 25 30], 3 at once"},
+		"no limit":    {syncVersion{unordered, repeatSync("sync")}, "[5 10 15 20 25 30], 3 at once"},
 		"MaxPerKey":   {syncVersion{ensureWorkers, repeatSync("sync")}, "[5 10 15], 1 at once"},
-		"OrderingKey": {syncVersion{inOrder, repeatSync("sync")}, "[5 10 15], 1 at once"},
+		"the default": {syncVersion{ensureWith(nil), repeatSync("sync")}, "[5 10 15], 1 at once"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSyncFleet(t, 12*time.Minute, func(f *syncFleet) {

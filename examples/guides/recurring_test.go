@@ -195,7 +195,7 @@ func TestPaymentTimeoutWithAConsumerThatIsBehind(t *testing.T) {
 	}
 	checkout, err := s.orders.EnsureGroup(ctx, "checkout", &rheo.GroupConfig{
 		Filter:      rheo.FilterFor(handlers...),
-		Revision:    1, // raise it when you remove a handler
+		Revision:    1,
 		Ordering:    rheo.OrderingKey,
 		StrictOrder: true, // so that a deadline never overtakes a payment whose handler fails
 	})

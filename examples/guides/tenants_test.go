@@ -70,6 +70,7 @@ func TestQuotaOfATenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, mails := t.Context(), newMails(t)
 		mailer, err := mails.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{
+			Ordering:   rheo.OrderingNone,
 			Rate:       rheo.Rate{Events: 10, Per: time.Second},  // what the mail service allows you
 			RatePerKey: rheo.Rate{Events: 100, Per: time.Minute}, // what you allow each tenant
 		})

@@ -40,7 +40,7 @@ func TestRoute(t *testing.T) {
 	handler := rheo.Route(Placed.Handle(billOrder), Refunded.Handle(refundOrder))
 
 	expect(t, rheotest.Consume(t, newGroup(t, orders, "billing"), handler), "[reject: the total is negative acknowledge]")
-	expect(t, rheotest.Handle(t, handler, rheo.Event{Type: "order.viewed"}), `retry: no handler for events of type "order.viewed"`)
+	expect(t, rheotest.Handle(t, handler, rheo.Event{Type: "order.viewed"}), `retry: no handler for events of type "order.viewed": run a version that handles it, or retire it with rheo.Ignore`)
 }
 
 func TestTypedEvents(t *testing.T) {

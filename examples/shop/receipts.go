@@ -18,7 +18,7 @@ func (s *shop) requestReceipt(ctx context.Context, tx pgx.Tx, cause *rheo.Delive
 
 // addMailer adds the group that sends receipts. All processes together keep the quota, and a tenant that has used it up delays no other.
 func (s *shop) addMailer(ctx context.Context) error {
-	mailer, err := s.receipts.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{RatePerKey: s.quota, Revision: 1})
+	mailer, err := s.receipts.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{Ordering: rheo.OrderingNone, RatePerKey: s.quota, Revision: 1})
 	if err != nil {
 		return err
 	}

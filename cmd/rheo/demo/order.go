@@ -14,11 +14,11 @@ import (
 
 func (t *tour) compareOrderings(ctx context.Context) error {
 	t.printTitle("Order per key")
-	t.printText("A key alone doesn't order your handlers: the group has to ask for that.\n" +
+	t.printText("A group handles each key's events in order, unless you turn that off.\n" +
 		"Suppose that Taiwan and then Alaska each get a warning and an all-clear,\n" +
 		"with the region as the key. Taiwan's warning fails at first, and is retried.")
-	t.printCommand("rheo stream create notices\nrheo group create notices unordered\nrheo group create notices ordered --ordering key",
-		"&rheo.GroupConfig{Ordering: rheo.OrderingKey}")
+	t.printCommand("rheo stream create notices\nrheo group create notices unordered --ordering none\nrheo group create notices ordered",
+		"&rheo.GroupConfig{Ordering: rheo.OrderingNone}")
 	notices, err := t.client.EnsureStream(ctx, noticesName, nil)
 	if err != nil {
 		return err

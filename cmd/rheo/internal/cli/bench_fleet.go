@@ -170,7 +170,7 @@ func (f *fleet) measureConsumers(ctx context.Context) (benchResult, error) {
 			return benchResult{}, err
 		}
 	}
-	if _, err := f.streams[0].EnsureGroup(ctx, "bench", nil); err != nil {
+	if _, err := f.streams[0].EnsureGroup(ctx, "bench", &rheo.GroupConfig{Ordering: rheo.OrderingNone}); err != nil {
 		return benchResult{}, err
 	}
 	running, stop := context.WithCancel(ctx)

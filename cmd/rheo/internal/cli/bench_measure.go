@@ -36,7 +36,7 @@ func (m *measurement) measureRow(ctx context.Context) (benchResult, error) {
 	if m.stream, err = m.connection.EnsureStream(ctx, name, &rheo.StreamConfig{Partitions: m.options.partitions}); err != nil {
 		return benchResult{}, err
 	}
-	if m.group, err = m.stream.EnsureGroup(ctx, "bench", nil); err != nil {
+	if m.group, err = m.stream.EnsureGroup(ctx, "bench", &rheo.GroupConfig{Ordering: rheo.OrderingNone}); err != nil {
 		return benchResult{}, err
 	}
 	if err := m.run(m, ctx); err != nil {

@@ -92,10 +92,7 @@ func (p *purgeAdvice) adviseFilter(current []string) {
 		p.formatForGroup("group set", narrow...), p.formatForGroup("give-up", p.listSelection()...),
 		p.formatForGroup("wait"), p.formatForGroup("group set", restore...))
 	p.app.printNote("Do not replay the skipped events afterwards, even if a warning suggests it.")
-	switch {
-	case p.group.Config.Revision > 0:
-		p.app.printNote("After this, a deploy has to raise Revision to change the filter, even to add a type.")
-	case len(current) > 0:
+	if p.group.Config.Revision == 0 && len(current) > 0 {
 		p.app.printNote("The group has no Revision, so if your program sets a filter and restarts during the wait, the events are delivered. "+
 			"If you can't rule that out, erase them instead, for all groups and for good. %s\n  %s", explainSince, p.formatErase("TIME"))
 	}

@@ -14,7 +14,7 @@ It does not matter whether they were finished, failed or dead letters. Other
 groups are not affected. To preview the selection, use the same flags
 with "rheo query".
 
-If the group's filter has lost a type for a while, for example in a rollback,
+If the group's filter has lost a type for a while, for example through a typo,
 --skipped replays the events that it skipped then and selects again now. It
 takes the latest such period, names any others, and needs no other selection.
 If the group may have handled some of those events, the command says how many,
