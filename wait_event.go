@@ -68,9 +68,9 @@ func (e *awaitedEvent) verifyOffset(sequences map[eventID]int64, ids map[offset]
 }
 
 // For some awaited events, we have only a key and an ID, and must find the sequence number. Each poll looks them up
-// in the store's ID index, but a store may forget an ID while the event is still in the log, as Redis does. Wait
-// therefore scans the log before it reports an event as missing. Because the scan can be slow, it runs on the caller's
-// goroutine and context, while polling continues for the other waiters.
+// in the store's ID index, but a store may forget an ID while the event is still in the log, as Redis does with an
+// idempotency window. Wait therefore scans the log before it reports an event as missing. Because the scan can be slow,
+// it runs on the caller's goroutine and context, while polling continues for the other waiters.
 
 // unknownIDsError hands a waiter's unfinished events back to Wait, so that it can scan the log for the IDs that a poll
 // did not find.

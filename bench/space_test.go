@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -12,28 +13,41 @@ import (
 //
 //	go test -run '^$' -bench Space -benchtime 1x
 func BenchmarkSpace(b *testing.B) {
-	const events, batch = 100_000, 100
 	for _, s := range waitingStores {
-		b.Run(s.name, func(b *testing.B) {
-			for b.Loop() {
-				place := s.start(b)
-				session, err := openRheo(b.Context(), place.direct, 1)
-				closeLater(b, session, err)
-				before, err := place.countBytes(b.Context())
-				for some := range slices.Chunk(makeEvents(events), batch) {
-					if err == nil {
-						err = session.Append(b.Context(), some)
-					}
-				}
-				after, errAfter := place.countBytes(b.Context())
-				if err != nil || errAfter != nil {
-					b.Fatal(err, errAfter)
-				}
-				b.ReportMetric(float64(after-before)/events, "bytes/event")
-			}
-			b.ReportMetric(0, "ns/op")
-		})
+		b.Run(s.name, func(b *testing.B) { measureSpace(b, s.start, makeEvents) })
 	}
+	b.Run("redis-own-ids", func(b *testing.B) { measureSpace(b, placeInRedis, makeEventsWithOwnIDs) })
+}
+
+// makeEventsWithOwnIDs returns events whose IDs are as long as UUIDs, but need an entry in Redis's ID index.
+func makeEventsWithOwnIDs(n int) []Event {
+	events := makeEvents(n)
+	for i := range events {
+		events[i].ID = fmt.Sprintf("invoice-%028d", i)
+	}
+	return events
+}
+
+func measureSpace(b *testing.B, start func(*testing.B) waitingPlace, newEvents func(n int) []Event) {
+	b.Helper()
+	const events, batch = 100_000, 100
+	for b.Loop() {
+		place := start(b)
+		session, err := openRheo(b.Context(), place.direct, 1)
+		closeLater(b, session, err)
+		before, err := place.countBytes(b.Context())
+		for some := range slices.Chunk(newEvents(events), batch) {
+			if err == nil {
+				err = session.Append(b.Context(), some)
+			}
+		}
+		after, errAfter := place.countBytes(b.Context())
+		if err != nil || errAfter != nil {
+			b.Fatal(err, errAfter)
+		}
+		b.ReportMetric(float64(after-before)/events, "bytes/event")
+	}
+	b.ReportMetric(0, "ns/op")
 }
 
 // sizer returns the bytes that a store takes.

@@ -323,8 +323,8 @@ func (c *copier) routeEvent(e *rheo.Event) int {
 }
 
 func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
-	// An interrupted run may have copied some of these events. Search for them ourselves, because Redis deduplicates
-	// IDs only for a limited time.
+	// An interrupted run may have copied some of these events. Search for them ourselves, because a Redis store with an
+	// idempotency window may have forgotten their IDs.
 	if c.isRepeated {
 		found, err := c.findInTarget(ctx, page, c.journal.last.Ends, nil)
 		if err != nil {

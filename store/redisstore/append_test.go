@@ -161,7 +161,7 @@ func TestAscendingIDsAreOnlyInTheLog(t *testing.T) {
 	ids := newIDSource(1, clock)
 	checkHash := func(want int64) {
 		t.Helper()
-		if n := s.do(t, "hlen", s.key("ids:0")); n != want {
+		if n := s.do(t, "hlen", s.key("ids")); n != want {
 			t.Errorf("%v IDs are in a hash, want %d", n, want)
 		}
 	}
@@ -236,25 +236,27 @@ func TestLateBatches(t *testing.T) {
 	}
 	clock.now = start.Add(time.Second)
 	appendIDs(0, 0, 100, 200, 300, 400, 500, 600, 700, 800, 900)
-	appendIDs(0, 2, -7300e3, -7299e3) // older than the window
-	appendIDs(1, 2, 840, 860)
-	appendIDs(2, 2, 820, 830)
-	appendIDs(2, 4, 810, 825) // overlaps others from below
-	appendIDs(2, 6, 855, 870) // and from above
-	appendIDs(2, 8, 805, 895) // surrounds others
-	appendIDs(2, 9, 890, 910) // one ID is the highest
-	appendIDs(2, 9, 1000)
-	appendIDs(3, 9, 950, 960)  // above all IDs in the hash, and late
-	appendIDs(3, 10, 980)      // a single ID needs less memory in the hash
-	appendIDs(3, 12, 970, 975) // below that one
+	appendIDs(1, 0, -7300e3, -7299e3) // older than the window
+	appendIDs(2, 0, 840, 860)
+	appendIDs(3, 0, 820, 830)
+	appendIDs(3, 2, 810, 825) // overlaps others from below
+	appendIDs(3, 4, 855, 870) // and from above
+	appendIDs(3, 6, 805, 895) // surrounds others
+	appendIDs(3, 7, 890, 910) // one ID is the highest
+	appendIDs(3, 7, 1000)
+	appendIDs(4, 7, 950, 960)  // above all IDs in the hash, and late
+	appendIDs(4, 8, 980)       // a single ID needs less memory in the hash
+	appendIDs(4, 10, 970, 975) // below that one
 	for _, batch := range all {
 		if _, duplicates := s.appendDirectly(t, batch...); duplicates != len(batch) {
 			t.Errorf("%d of %d events were stored twice: %v", len(batch)-duplicates, len(batch), batch)
 		}
 	}
 	clock.now = start.Add(3 * time.Hour)
-	appendIDs(3, 12, 3*3600e3-500)
-	appendIDs(1, 12, 3*3600e3-800, 3*3600e3-700)
+	appendIDs(4, 10, 3*3600e3-500)
+	appendIDs(5, 10, 3*3600e3-800, 3*3600e3-700) // late batches outlast the window
+	s.trim(t, 14)                                // ends inside the third late batch
+	appendIDs(3, 10, 3*3600e3)
 }
 
 // The script compares events byte by byte. If the text differs but the JSON values are the same, Append needs a second run of the

@@ -63,13 +63,16 @@ func (rs *redisStore) runCalls(ctx context.Context, e effect, calls ...*call) (s
 	return succeeded, err
 }
 
-// runSteps is like runCalls, but repeats each call for as long as the script replies "again" (see destroy.lua).
+// replyAgain is the reply of a script that has done only a part of its work (see destroy.lua and id_index.lua).
+const replyAgain = "again"
+
+// runSteps is like runCalls, but repeats each call for as long as the script replies with replyAgain.
 func (rs *redisStore) runSteps(ctx context.Context, calls []*call) (succeeded int, err error) {
 	for len(calls) > 0 && err == nil {
 		var n int
 		n, err = rs.runCalls(ctx, mayChange, calls...)
 		succeeded += n
-		calls = slices.DeleteFunc(calls, func(c *call) bool { return c.reply != "again" })
+		calls = slices.DeleteFunc(calls, func(c *call) bool { return c.reply != replyAgain })
 	}
 	return succeeded, err
 }

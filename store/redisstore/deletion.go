@@ -114,7 +114,8 @@ func (rs *redisStore) deletePartitions(ctx context.Context, s *stream) error {
 	for p := range s.partitions {
 		k := &s.partitions[p]
 		calls[p] = newDeleteCall(k.base+"deleted:"+s.deletion, k.log, "", []string{
-			k.meta, k.log, k.late, k.ids[0], k.ids[1], k.foreign, k.erased, k.erasedIDs, k.byKey, k.scheduled(), k.scheduledByTime(), s.timeMarksKey(p),
+			k.meta, k.log, k.late, k.idIndex, k.ids[0], k.ids[1], k.foreign, k.erased, k.erasedIDs, k.byKey,
+			k.scheduled(), k.scheduledByTime(), s.timeMarksKey(p),
 		})
 	}
 	_, err := rs.runCalls(ctx, mayChange, calls...)

@@ -42,7 +42,8 @@ type partitionKeys struct {
 	meta      string    // hash: the last sequence and other metadata (prelude.lua)
 	log       string    // stream: the events
 	late      string    // sorted set: batches of out-of-order IDs (append.lua)
-	ids       [2]string // hashes: ID → sequence
+	idIndex   string    // hash: ID → sequence (id_index.lua)
+	ids       [2]string // hashes: ID → sequence, for Options.IdempotencyWindow
 	foreign   string    // stream: entries that other programs added to the log
 	erased    string    // sorted set: the tombstones of erased events, by sequence
 	erasedIDs string    // hash: an erased event's ID → sequence
@@ -53,13 +54,13 @@ func (rs *redisStore) partitionKeys(stream string, partition int) partitionKeys 
 	base := rs.options.Prefix + ":{" + escapeName(stream) + ":" + strconv.Itoa(partition) + "}:"
 	return partitionKeys{
 		base: base, meta: base + "meta", log: base + "log", late: base + "late", ids: [2]string{base + "ids:0", base + "ids:1"},
-		foreign: base + "foreign", erased: base + "erased", erasedIDs: base + "erased:ids", byKey: base + "bykey",
+		foreign: base + "foreign", erased: base + "erased", erasedIDs: base + "erased:ids", byKey: base + "bykey", idIndex: base + "ids",
 	}
 }
 
 // withGroups returns the KEYS for trim.lua and erase.lua, which need the keys of every group (see all_groups.lua).
 func (p *partitionKeys) withGroups(names []string) []string {
-	keys := []string{p.meta, p.log, p.erased, p.erasedIDs, p.byKey}
+	keys := []string{p.meta, p.log, p.erased, p.erasedIDs, p.byKey, p.idIndex, p.late}
 	for _, name := range names {
 		group := p.forGroup(name)
 		keys = append(keys, group.own()...)

@@ -65,6 +65,22 @@ func TestOldEvents(t *testing.T) {
 	}
 }
 
+// The release that wrote the data forgot IDs after two days, but they are still in the log.
+func TestOldIDsAreRemembered(t *testing.T) {
+	t.Parallel()
+	clock := newTestClock()
+	s := newOldSubject(t, clock)
+	clock.advance(1000 * time.Hour)
+	s.do(t, "del", s.key("ids:0"), s.key("ids:1")) // they have expired
+	events, err := s.Read(t.Context(), store.ReadRequest{Stream: "orders", Limit: 10})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, duplicates := s.appendDirectly(t, events...); duplicates != 6 {
+		t.Errorf("%d of %d events are duplicates", duplicates, len(events))
+	}
+}
+
 func TestOldGroup(t *testing.T) {
 	t.Parallel()
 	clock := newTestClock()

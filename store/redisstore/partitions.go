@@ -37,6 +37,7 @@ type partitionEnds struct {
 	first, last int64
 	hasKept     bool  // the log has trimmed entries that were retained for a group
 	fence       int64 // see fenceTrims
+	indexed     int64 // the sequence up to which the ID index is complete
 }
 
 func (rs *redisStore) readLast(ctx context.Context, parts []part) ([]int64, error) {
@@ -83,21 +84,23 @@ func (rs *redisStore) readEachMeta(ctx context.Context, parts []part) ([]any, er
 
 // readMeta must request the same fields as read_ends.lua.
 func readMeta(ctx context.Context, from redis.Cmdable, p part) *redis.SliceCmd {
-	return from.HMGet(ctx, p.keys().meta, "first", "high", "kept", "fence")
+	return from.HMGet(ctx, p.keys().meta, "first", "high", "kept", "fence", "indexed")
 }
 
 // decodeMeta decodes readMeta's reply. It returns false if the partition has no metadata.
 func decodeMeta(reply []any) (e partitionEnds, exists bool) {
-	const fields = 4
+	const fields = 5
 	if len(reply) != fields {
 		return e, false
 	}
 	// A missing field is nil. For example, "first" is missing until the first trim.
-	first, high, kept, fence := reply[0], reply[1], reply[2], reply[3]
+	first, high, kept, fence, indexed := reply[0], reply[1], reply[2], reply[3], reply[4]
 	if high == nil {
 		return e, false
 	}
-	return partitionEnds{first: max(1, parseInt(first)), last: parseInt(high), hasKept: kept != nil, fence: parseInt(fence)}, true
+	return partitionEnds{
+		first: max(1, parseInt(first)), last: parseInt(high), hasKept: kept != nil, fence: parseInt(fence), indexed: parseInt(indexed),
+	}, true
 }
 
 // findParts returns the partitions of the named streams, skipping streams that don't exist.

@@ -204,8 +204,8 @@ func (p *pageSize) adaptTo(bytes int) {
 	}
 }
 
-// Locate implements [storekit.Source]. It never finds anything, because Redis forgets some IDs before their events, so
-// there is no complete index.
+// Locate implements [storekit.Source]. It never finds anything, because a query must not miss an event, and the ID index
+// lacks those that were appended with an idempotency window.
 func (s source) Locate(context.Context, int, string) (sequence int64, ok bool, err error) {
 	return 0, false, nil
 }

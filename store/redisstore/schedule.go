@@ -164,10 +164,13 @@ func (rs *redisStore) FindIDs(ctx context.Context, name string, ids map[int][]st
 		if c.err != nil {
 			return nil, rs.explainLoss(ctx, s, "", c.err)
 		}
-		var last int64
+		var unindexed int64
 		var duplicates []any
-		if !scanReply(c.reply, &last, &duplicates) {
+		if !scanReply(c.reply, &unindexed, &duplicates) {
 			return nil, appendScript.unexpectedReply()
+		}
+		if unindexed > 0 {
+			rs.missesIDs.Store(true)
 		}
 		for _, item := range duplicates {
 			d := parseDuplicate(item)

@@ -77,8 +77,12 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 			continue
 		}
 		existing.config, err = existing.config.Ensure(ctx, wanted)
-		if err != nil || existing.config.Document() == encoded {
+		if err != nil {
 			return err
+		}
+		rs.completeIDIndex(ctx, existing)
+		if existing.config.Document() == encoded {
+			return nil
 		}
 		swapped, err := rs.replaceField(ctx, rs.streamsKey(), name, encoded, existing.record())
 		if err != nil {

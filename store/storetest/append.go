@@ -25,6 +25,7 @@ func appendCases() []testCase {
 		{name: "an empty batch stores nothing", run: emptyBatch},
 		{name: "a batch can have 10000 events", run: largestBatch},
 		{name: "an ID is stored once", run: idIsStoredOnce},
+		{name: "an ID is remembered for as long as its event is in the log", run: idLastsAsLongAsEvent},
 		{name: "an ID that only resembles a UUID is stored once", run: idsResembleUUID},
 		{name: "an ID that occurs twice in a batch is stored once", run: idTwiceInBatch},
 		{name: "of a batch with some duplicates the rest is stored", run: batchWithDuplicates},
@@ -200,6 +201,30 @@ func idIsStoredOnce(s *subject) {
 	}
 	equalList(s, "log", idsOf(s.readPartition(0)), []string{"e1", "e2"})
 	equal(s, "type in the log", s.readPartition(0)[0].Type, "first")
+}
+
+// A store may treat UUIDv7s differently by their order, so the test has ascending ones, a batch that was overtaken, and
+// a single one that was overtaken.
+func idLastsAsLongAsEvent(s *subject) {
+	const day = 24 * time.Hour
+	s.createStream(1)
+	var batches [][]rheo.Event
+	for _, pause := range []time.Duration{3 * day, 400 * day, 3 * day} {
+		ms := s.clock.Now().UnixMilli()
+		uuid := func(n int) string { return fmt.Sprintf("%08x-%04x-7000-8000-%012x", ms>>16, ms&0xffff, n) }
+		for _, ids := range [][]string{{uuid(10), uuid(50)}, {uuid(20), uuid(30)}, {uuid(40)}, {fmt.Sprint("invoice-", ms)}} {
+			stored, _ := s.appendDirectly(eventsIn(0, ids...)...)
+			batches = append(batches, stored)
+		}
+		s.clock.Advance(pause)
+	}
+	log := idsOf(s.readPartition(0))
+	for _, batch := range batches {
+		again, duplicates := s.appendDirectly(eventsIn(0, idsOf(batch)...)...)
+		equal(s, "duplicates of "+batch[0].ID, duplicates, len(batch))
+		equal(s, "sequence of "+batch[0].ID, again[0].Sequence, batch[0].Sequence)
+	}
+	equalList(s, "log", idsOf(s.readPartition(0)), log)
 }
 
 func idTwiceInBatch(s *subject) {

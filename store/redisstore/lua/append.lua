@@ -2,15 +2,17 @@
 -- the partition is reported as a duplicate instead of being added. With an expected sequence, it is also a
 -- compare-and-swap.
 --
--- KEYS: metadata, log, the two ID hashes, late batches, tombstones, erased IDs, the optional key index
--- ARGV: test clock or ''; idempotency window in ms; expectation; 1 if the timestamps never decrease; 1 if the IDs are
---       ascending UUIDv7s; stream ID; then the events, whose IDs must be distinct
+-- KEYS: metadata, log, the two window hashes, late batches, tombstones, erased IDs, the optional key index, ID index
+-- ARGV: test clock or ''; idempotency window in ms, or 0; expectation; 1 if the timestamps never decrease; 1 if the IDs
+--       are ascending UUIDv7s; stream ID; then the events, whose IDs must be distinct
 -- Expectation: '' for none, 'find' to only look up the IDs, or the expected last sequence followed by a zero byte and
 --       an optional key. With a key, only later events that have this key cause a conflict.
 -- Returns the last sequence before the append, followed by one of:
 --   duplicates      the batch index, sequence and log entry of each event that was already in the partition
 --   duplicates, 1   nothing was appended, because a duplicate's bytes differ; the caller must compare them as JSON
 --   false           nothing was appended, because the expectation failed
+-- With 'find', the first value is instead the number of events that the ID index doesn't cover. The script returns AGAIN
+-- if it has only made progress on completing that index, and has appended nothing.
 --
 -- Most of the script detects duplicates without spending memory on an index entry per ID. A UUIDv7 starts with its
 -- creation time, so most IDs are higher than all earlier ones. Each ID is tracked in one of three ways:
@@ -18,17 +20,18 @@
 --     far in the field mi, so that a binary search on this running maximum finds the ID (find_ids.lua).
 --   - Several ascending IDs below the maximum form a "late batch", for example when another producer overtook this one.
 --     The batch takes a single member of a sorted set, provided that its ID range overlaps no other late batch.
---   - All other IDs go into one of two hashes. After each idempotency window, the older hash is emptied and reused.
+--   - All other IDs go into a hash. That is the ID index (id_index.lua), unless the process has an idempotency window.
+--     It then uses one of two window hashes, and empties and reuses the older one after each window.
 --
 -- For example, of the batches {10, 50}, {20, 30} and {25}, the first is only in the log, the second is a late batch,
 -- and 25 goes into a hash.
 --
 -- Start reading at the function run. Redis doesn't roll back a failed script, so all checks must precede the first
--- write. append_scheduled.lua runs this file as a function, passing two extra KEYS and inspecting the length of the
--- reply.
--- Includes: find_ids.lua, key_index.lua
+-- write, apart from completing the ID index, which is always harmless. append_scheduled.lua runs this file as a
+-- function, passing two extra KEYS and inspecting the length of the reply.
+-- Includes: find_ids.lua, key_index.lua, id_index.lua
 
-local meta, log, late, erased, erased_ids, by_key = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7], KEYS[8]
+local meta, log, late, erased, erased_ids, by_key, id_index = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7], KEYS[8], KEYS[9]
 local argv = ARGV      -- a local is faster than a global in the loops
 local OPTIONS = 6      -- the number of arguments before the events
 -- An ID that is more than this many ms in the future must not become the maximum, because all normal IDs would then
@@ -40,8 +43,8 @@ local ALL_HIGHEST = 1 -- each ID is higher than all earlier ones, so there are n
 local ALL_LATE = 2    -- the IDs form one late batch, and there are no duplicates
 local ONE_BY_ONE = 3
 
--- choose_hashes decides which of the two ID hashes receives new IDs. The hash numbered "generation" (0 or 1) receives
--- them for one idempotency window, starting at the time "since".
+-- choose_hashes decides which of the two window hashes receives new IDs. The hash numbered "generation" (0 or 1)
+-- receives them for one idempotency window, starting at the time "since".
 local function choose_hashes(generation, since, now, window)
   local swaps = now >= since + window -- this append rotates the hashes
   local newer = swaps and 1 - generation or generation
@@ -59,8 +62,8 @@ end
 -- prelude.lua for its fields). On failure it returns nil and an error reply.
 local function new_batch()
   local test_time, window, expectation, times_ascend, ids_ascend, stream_id = unpack(argv, 1, OPTIONS)
-  local high, latest, top, stray, generation, since, first, id = unpack(
-    call('HMGET', meta, 'high', 'latest', 'top', 'stray', 'generation', 'since', 'first', 'id'))
+  local high, latest, top, stray, generation, since, first, id, indexed = unpack(
+    call('HMGET', meta, 'high', 'latest', 'top', 'stray', 'generation', 'since', 'first', 'id', 'indexed'))
   if not high then
     return nil, missing_key('LOSTMETA', meta)
   elseif id and id ~= stream_id then
@@ -80,7 +83,8 @@ local function new_batch()
     times_ascend = times_ascend == '1' and not begins_before_log_ends,
     first = tonumber(first or 1), -- the partition's first and last sequence before the append
     last_before = tonumber(high),
-    hashes = choose_hashes(tonumber(generation), tonumber(since), now, tonumber(window)),
+    indexed = indexed and tonumber(indexed), -- where the ID index ends, or false if the partition has none
+    hashes = window ~= '0' and choose_hashes(tonumber(generation), tonumber(since), now, tonumber(window)),
     find_id = new_finder(log, tonumber(high)),
     -- Fields that the phases update.
     last = tonumber(high),
@@ -89,7 +93,7 @@ local function new_batch()
     top_in_hashes = stray or '', -- an upper bound for the UUIDv7s in the hashes
     ids = {},                    -- batch index → ID, cached by id_at
     duplicates = {},             -- batch index → sequence of the stored event with the same ID
-    hashed = {},                 -- pairs of ID and sequence to add to the newer hash
+    hashed = {},                 -- pairs of ID and sequence to add to a hash
   }
 end
 
@@ -113,6 +117,25 @@ local function find_in_hash(batch, key)
   end
 end
 
+-- find_in_hashes looks up the batch's IDs in every hash that may contain them.
+local function find_in_hashes(batch)
+  if batch.indexed then
+    find_in_hash(batch, id_index)
+  end
+  local hashes = batch.hashes
+  if hashes then
+    if not hashes.swaps then -- a hash that is about to be emptied has only IDs older than the window
+      find_in_hash(batch, hashes.newer)
+    end
+    if hashes.older_counts and call('EXISTS', hashes.older) == 1 then
+      find_in_hash(batch, hashes.older)
+    end
+  elseif batch.indexed ~= batch.last_before then -- 'find' must not write, so it hasn't completed the index
+    find_in_hash(batch, KEYS[3])
+    find_in_hash(batch, KEYS[4])
+  end
+end
+
 -- is_late_batch reports whether a batch of ascending IDs can be tracked as one late batch, which also proves that it
 -- contains no duplicates.
 local function is_late_batch(batch)
@@ -120,9 +143,6 @@ local function is_late_batch(batch)
   if batch.count == 1 or next(batch.duplicates) or highest > batch.top_in_log then
     return false
   elseif lowest <= batch.top_in_hashes then -- a hash may contain one of the IDs
-    return false
-  -- Late batches are dropped once their IDs are two windows old, so this batch's IDs would be forgotten too soon.
-  elseif uuid_time(lowest) < batch.now - batch.window then
     return false
   end
   local _, next_id = batch.find_id(lowest)
@@ -149,12 +169,7 @@ local function find_duplicates(batch)
   if batch.ids_ascend and is_late_batch(batch) then
     return ALL_LATE
   end
-  if not batch.hashes.swaps then -- a hash that is about to be emptied has only IDs older than the window
-    find_in_hash(batch, batch.hashes.newer)
-  end
-  if batch.hashes.older_counts and call('EXISTS', batch.hashes.older) == 1 then
-    find_in_hash(batch, batch.hashes.older)
-  end
+  find_in_hashes(batch)
   local has_late = call('EXISTS', late) == 1
   for i = 1, batch.count do
     local id = id_at(batch, i)
@@ -310,7 +325,7 @@ local function index_keys(batch)
   index_members(by_key, members)
 end
 
-local function save_hashed(batch)
+local function save_in_window_hash(batch)
   local hashes = batch.hashes
   if hashes.swaps then
     call('UNLINK', hashes.newer)
@@ -320,19 +335,28 @@ local function save_hashed(batch)
     call('HSET', meta, 'generation', hashes.generation, 'since', batch.now)
   end
   local is_new = hashes.swaps or call('EXISTS', hashes.newer) == 0
-  for first = 1, #batch.hashed, 2 * PAGE do
-    call('HSET', hashes.newer, unpack(batch.hashed, first, min(#batch.hashed, first + 2 * PAGE - 1)))
-  end
+  call_in_pages('HSET', hashes.newer, batch.hashed)
   if is_new then
     call('PEXPIRE', hashes.newer, 2 * batch.window) -- by then, all its IDs are older than the window
+  end
+end
+
+local function save_hashed(batch)
+  if batch.hashes then
+    save_in_window_hash(batch)
+  else
+    call_in_pages('HSET', id_index, batch.hashed)
   end
   call('HSET', meta, 'stray', batch.top_in_hashes)
 end
 
--- save_late_batch records the batch, and drops late batches whose IDs are two windows old.
-local function save_late_batch(batch)
-  call('ZADD', late, 0, encode_late_batch(id_at(batch, 1), id_at(batch, batch.count), batch.last_before + 1, batch.count))
-  call('ZREMRANGEBYLEX', late, '-', '(' .. uuid_prefix(max(0, batch.now - 2 * batch.window)))
+local function save_ends(batch)
+  local last = format_integer(batch.last)
+  if batch.hashes then
+    call('HSET', meta, 'high', last, 'latest', batch.latest, 'top', batch.top_in_log)
+  else
+    call('HSET', meta, 'high', last, 'latest', batch.latest, 'top', batch.top_in_log, 'indexed', last)
+  end
 end
 
 local function run()
@@ -340,10 +364,17 @@ local function run()
   if failure then
     return failure
   end
+  local needs_index = batch.window == 0 and batch.expectation ~= 'find'
+  if needs_index and batch.indexed ~= batch.last_before then
+    if not index_next_ids(meta, log, id_index) then
+      return AGAIN
+    end
+    batch = new_batch() -- the metadata has changed
+  end
   local id_tracking = find_duplicates(batch)
   local duplicates = describe_duplicates(batch)
   if batch.expectation == 'find' then
-    return {batch.last_before, duplicates}
+    return {batch.last_before - max(batch.indexed or 0, batch.first - 1), duplicates}
   elseif has_other_content(duplicates) then
     return {batch.last_before, duplicates, 1}
   elseif #duplicates == batch.count then -- before the expectation, so that retrying an append isn't a conflict
@@ -356,12 +387,12 @@ local function run()
     index_keys(batch)
   end
   if id_tracking == ALL_LATE then
-    save_late_batch(batch)
+    call('ZADD', late, 0, encode_late_batch(id_at(batch, 1), id_at(batch, batch.count), batch.last_before + 1, batch.count))
   end
   if #batch.hashed > 0 then
     save_hashed(batch)
   end
-  call('HSET', meta, 'high', batch.last, 'latest', batch.latest, 'top', batch.top_in_log)
+  save_ends(batch)
   return {batch.last_before, duplicates}
 end
 

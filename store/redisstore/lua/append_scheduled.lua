@@ -17,7 +17,7 @@ local count = tonumber(ARGV[1])
 -- is_in_log reports whether append added the events or found them already in the log. A third value in the reply means
 -- that a duplicate has different content. An expectation can't fail here, because the caller passes none.
 local function is_in_log(reply)
-  return not reply.err and #reply == 2
+  return reply ~= AGAIN and not reply.err and #reply == 2
 end
 
 local fields, members, gone = {}, {}, {}

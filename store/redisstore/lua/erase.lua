@@ -1,7 +1,7 @@
 -- Erases the key, metadata and payload of events in one partition, for example to remove personal data. It also
 -- finishes the events for every group, and removes their dead letters and error messages. The caller (trim.go) limits
 -- the number of events.
--- KEYS: metadata, log, tombstones, erased IDs, key index, each group's keys (group_keys.lua)
+-- KEYS: metadata, log, tombstones, erased IDs, key index, ID index, late batches, each group's keys (group_keys.lua)
 -- ARGV: the number of ranges, the first and last sequence of each range, the names of all groups
 -- Returns the number of events that still had content, or the names of any groups that the caller left out
 -- (all_groups.lua).
@@ -15,7 +15,7 @@
 -- Includes: entries.lua, key_index.lua, all_groups.lua, lanes.lua
 
 local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)
-local FIRST_GROUP_KEY, FIRST_RANGE = 6, 2
+local FIRST_GROUP_KEY, FIRST_RANGE = 8, 2
 local first_group_name = FIRST_RANGE + 2 * tonumber(ARGV[1])
 
 local high, stored_first = unpack(call('HMGET', meta, 'high', 'first'))

@@ -74,13 +74,18 @@ local function encode_late_batch(first_id, last_id, first, count)
   return last_id .. first_id .. format_integer(first) .. ':' .. format_integer(count)
 end
 
+-- decode_late_batch returns a late batch's first ID, first sequence and size.
+local function decode_late_batch(member)
+  local first, count = string.match(member, '^(%d+):(%d+)$', 2 * UUID_BYTES + 1)
+  return string.sub(member, UUID_BYTES + 1, 2 * UUID_BYTES), tonumber(first), tonumber(count)
+end
+
 -- next_late_batch finds the first late batch whose last ID is at least id, and returns its first ID, first sequence and
 -- size.
 local function next_late_batch(late, id)
   local member = call('ZRANGEBYLEX', late, '[' .. id, '+', 'LIMIT', 0, 1)[1]
   if member then
-    local first, count = string.match(member, '^(%d+):(%d+)$', 2 * UUID_BYTES + 1)
-    return string.sub(member, UUID_BYTES + 1, 2 * UUID_BYTES), tonumber(first), tonumber(count)
+    return decode_late_batch(member)
   end
 end
 
@@ -102,9 +107,4 @@ local function find_in_late_batches(log, late, id)
   end
   local sequence, own = entry_from(log, up)
   return own == id and sequence or nil
-end
-
--- uuid_prefix returns the prefix that all UUIDv7s from one millisecond share.
-local function uuid_prefix(ms)
-  return string.format('%08x-%04x', floor(ms / 65536), ms % 65536)
 end

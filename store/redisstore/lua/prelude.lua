@@ -14,8 +14,9 @@
 --
 -- The remaining fields serve the detection of duplicate IDs, which append.lua explains:
 --   top                the highest UUIDv7 that needed no index entry
---   stray              an upper bound for the UUIDv7s in the two ID hashes
---   generation, since  which of the two hashes receives new IDs, and since when
+--   stray              an upper bound for the UUIDv7s in the ID index and the two window hashes
+--   indexed            the sequence up to which the ID index is complete (id_index.lua)
+--   generation, since  which of the two window hashes receives new IDs, and since when
 --
 -- Three rules apply to every script:
 --   - Processes of the previous release run their own scripts on the same keys, so field names and stored formats must

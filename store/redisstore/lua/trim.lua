@@ -1,6 +1,6 @@
 -- Removes a partition's oldest events, for retention. To avoid blocking the server, each call removes at most PAGE
 -- events, and trim.go repeats it.
--- KEYS: metadata, log, tombstones, erased IDs, key index, each group's keys (group_keys.lua)
+-- KEYS: metadata, log, tombstones, erased IDs, key index, ID index, late batches, each group's keys (group_keys.lua)
 -- ARGV: the last sequence to remove; 1 if the store.TrimRequest has conditions; the metadata's "fence" as the caller
 --       read it; the groups whose cursors to ignore, one per line; the names of all groups
 -- Returns the number of events removed and the partition's first sequence, or the names of any groups that the caller
@@ -14,10 +14,10 @@
 --
 -- Never delete an entry that a group needs, because a fetch would count the event as lost. storetest's "retention"
 -- tests check this.
--- Includes: entries.lua, key_index.lua, all_groups.lua
+-- Includes: entries.lua, key_index.lua, id_index.lua, find_ids.lua, all_groups.lua
 
-local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)
-local FIRST_GROUP_KEY, FIRST_GROUP_NAME = 6, 5
+local meta, log, erased, erased_ids, by_key, id_index, late = unpack(KEYS, 1, 7)
+local FIRST_GROUP_KEY, FIRST_GROUP_NAME = 8, 5
 local wanted, has_conditions, known_fence = tonumber(ARGV[1]), ARGV[2] == '1', ARGV[3]
 local is_ignored = {}
 for name in string.gmatch(ARGV[4], '[^\n]+') do
@@ -87,6 +87,38 @@ local function find_needed(first, last)
   return is_needed
 end
 
+-- unindex_events removes the events from first to last from the key index and the ID index. It returns the sequence up
+-- to which it has done so, which is lower than last if the events are large.
+local function unindex_events(first, last)
+  local has_key_index = call('EXISTS', by_key) == 1
+  if not has_key_index and call('EXISTS', id_index) == 0 then
+    return last
+  end
+  local entries, read_until = read_entries(log, first, last)
+  if has_key_index then
+    unindex_entries(by_key, entries)
+  end
+  local ids = {}
+  for _, entry in ipairs(entries) do
+    ids[#ids + 1] = id_of(fields_of(entry) or '') -- nil for another program's entry
+  end
+  unindex_ids(id_index, ids, read_until)
+  return read_until
+end
+
+-- remove_late_batches removes the late batches that end at or before last. It checks only the PAGE batches with the
+-- lowest IDs, which are usually the oldest. Any that it misses come into view as later trims remove those before them.
+local function remove_late_batches(last)
+  local trimmed = {}
+  for _, member in ipairs(call('ZRANGE', late, 0, PAGE - 1)) do
+    local _, first, count = decode_late_batch(member)
+    if first + count - 1 <= last then
+      trimmed[#trimmed + 1] = member
+    end
+  end
+  call_in_pages('ZREM', late, trimmed)
+end
+
 -- remove_events trims the events from first to last, and returns whether the log has any retained entries afterwards.
 local function remove_events(first, last)
   for _, group in ipairs(groups) do
@@ -96,9 +128,6 @@ local function remove_events(first, last)
   end
   local is_needed = find_needed(first, last)
   local has_kept = had_kept or next(is_needed) ~= nil
-  if call('EXISTS', by_key) == 1 then
-    unindex_entries(by_key, call('XRANGE', log, first, last))
-  end
   if has_kept then -- XTRIM would be faster, but would also remove the retained entries
     local unneeded = {}
     for sequence = first, last do
@@ -122,9 +151,12 @@ local function remove_tombstones(last)
   if call('EXISTS', erased) == 0 then
     return
   end
-  for _, event in ipairs(call('ZRANGEBYSCORE', erased, '-inf', last)) do
-    call('HDEL', erased_ids, id_of(event))
+  local ids = {}
+  for i, event in ipairs(call('ZRANGEBYSCORE', erased, '-inf', last)) do
+    ids[i] = id_of(event)
   end
+  call_in_pages('HDEL', erased_ids, ids)
+  unindex_ids(id_index, ids, last)
   call('ZREMRANGEBYSCORE', erased, '-inf', last)
 end
 
@@ -153,8 +185,10 @@ local first = tonumber(stored_first or 1)
 local last = max(first - 1, min(through, tonumber(high), first + PAGE - 1)) -- first - 1 if there is nothing to remove
 local has_kept = had_kept
 if first <= last then
+  last = unindex_events(first, last)
   has_kept = remove_events(first, last)
   remove_tombstones(last)
+  remove_late_batches(last)
 end
 local is_last_call = last >= through
 if has_kept and is_last_call then

@@ -86,7 +86,7 @@ type savedByProgram struct {
 }
 
 // clockAfterRecording returns a clock that begins a minute after the data was written. Otherwise the result would depend on today's date:
-// Redis forgets IDs after two days, and the leases and retries of the data end after a year.
+// the leases and retries of the data end after a year.
 func (s *savedByProgram) clockAfterRecording() lateClock {
 	recorded := s.Lease.ExpiresAt.Add(-store.MaxDelay)
 	return lateClock{by: time.Since(recorded) - time.Minute}
