@@ -3,12 +3,14 @@ package redisstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -82,25 +84,47 @@ func adviseOnEviction(info map[string]string) string {
 	return ""
 }
 
-// findBadSettings reports the servers that have a maxmemory and may evict keys. It reports nothing if the user isn't
-// allowed to run INFO.
+// findBadSettings reports the servers whose INFO proves that they would lose events. A server that refuses INFO
+// isn't among them.
 func (rs *redisStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
-	texts, err := rs.askMasters(ctx, func(ctx context.Context, c *redis.Client, prefix string) ([]string, error) {
-		text, err := c.Info(ctx, "memory").Result()
-		info := parseInfo(text)
-		advice := adviseOnEviction(info)
-		if advice != "" && info["maxmemory"] != "0" {
-			return []string{prefix + advice}, nil
-		}
-		return nil, err
-	})
-	if errors.Is(err, rheo.ErrRefused) {
+	if rs.options.AllowDataLoss {
 		return nil, nil
 	}
+	texts, err := rs.askMasters(ctx, func(ctx context.Context, c *redis.Client, prefix string) (texts []string, err error) {
+		text, err := c.Info(ctx).Result()
+		for _, loss := range listLosses(parseInfo(text)) {
+			texts = append(texts, prefix+loss)
+		}
+		return texts, err
+	})
+	if err != nil && !errors.Is(err, rheo.ErrRefused) {
+		return nil, err
+	}
+	if len(texts) == 0 {
+		return nil, nil
+	}
+	slices.Sort(texts) // a cluster's masters reply in any order
+	texts[len(texts)-1] += storeparts.DataLossHint
 	for _, text := range texts {
 		found = append(found, storekit.BadSetting{Text: text})
 	}
-	return found, err
+	return found, nil
+}
+
+// listLosses returns the ways in which a server would lose events. Managed servers and proxies leave fields out of
+// INFO, so a missing field proves nothing.
+func listLosses(info map[string]string) (losses []string) {
+	eviction := adviseOnEviction(info)
+	if eviction != "" && info["maxmemory"] != "0" {
+		losses = append(losses, eviction)
+	}
+	// The remedy needs both steps. Redis forgets CONFIG SET when it restarts, and if only the configuration changes,
+	// it restarts from an empty append-only file instead of its snapshot.
+	if info["aof_enabled"] == "0" && info["connected_slaves"] == "0" && info["role"] == "master" {
+		losses = append(losses, "Redis has neither an append-only file nor a replica: a crash loses confirmed events; "+
+			"run CONFIG SET appendonly yes, and add appendonly yes to the server's configuration")
+	}
+	return losses
 }
 
 func (rs *redisStore) hasStreams(ctx context.Context) (bool, error) {

@@ -383,7 +383,7 @@ func BenchmarkWaiting(b *testing.B) {
 	for name, scene := range waitingScenes {
 		for _, waiting := range []int{0, 1_000_000} {
 			b.Run(fmt.Sprint(name, "/", waiting), func(b *testing.B) {
-				s := openSubject(b, newClient(b, testservers.OwnRedis(b, "appendonly", "no").URL()), redisstore.Options{})
+				s := openSubject(b, newClient(b, testservers.OwnRedis(b, "appendonly", "no").URL()), redisstore.Options{AllowDataLoss: true})
 				s.createKeyed(b, scene.config)
 				s.appendKeyed(b, waiting, scene.key)
 				s.failAll(b)

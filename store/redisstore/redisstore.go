@@ -17,10 +17,11 @@
 //
 // # Durability
 //
-// Redis keeps everything in memory, so your events are only as safe as its persistence settings. With appendfsync
-// always, an event is on disk when Append returns. With everysec, a machine crash can lose the last second of
-// events. [Store.Advise] reports risky settings. If Redis does lose data, calls fail with an error that names the
-// key instead of silently starting over with an empty stream.
+// Redis keeps everything in memory, so your events are only as safe as its persistence settings. A new store
+// needs appendonly yes or a replica, unless you set [Options].AllowDataLoss. With appendfsync always, an event is on
+// disk when Append returns. With everysec, a machine crash can lose the last second of events. [Store.Advise] reports
+// risky settings. If Redis does lose data, calls fail with an error that names the key instead of silently starting
+// over with an empty stream.
 //
 // # Limitations
 //
@@ -90,12 +91,16 @@ type Options struct {
 	// append. If you append the same ID after that, for example in a replay, the event may be stored twice. Give all
 	// processes the same window, of at least 1s. Default: an ID is remembered for as long as its event is in the log.
 	IdempotencyWindow time.Duration
+	// AllowDataLoss accepts a server that would lose events, because it may evict keys, or has neither an append-only
+	// file nor a replica. Set it for tests and caches. By default, a store that has no streams yet refuses such a
+	// server, and a store that has streams logs a warning.
+	AllowDataLoss bool
 	// WithoutBlockingReads polls for events from other processes instead of using blocking reads. Set it if Rheo
 	// must not open its own connections.
 	WithoutBlockingReads bool
 	// PollInterval is how often consumers poll for new events when no notification wakes them. Default: 1s.
 	PollInterval time.Duration
-	// Logger receives a warning if Redis may evict keys, or has lost a consumer group. Default: [slog.Default].
+	// Logger receives a warning if Redis may lose events, or has lost a consumer group. Default: [slog.Default].
 	Logger *slog.Logger
 	// Clock replaces the clock in the conformance suite. Default: the Redis server's clock.
 	Clock storekit.Clock

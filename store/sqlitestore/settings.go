@@ -3,44 +3,61 @@ package sqlitestore
 import (
 	"context"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A few SQLite settings silently break a guarantee. With journal_mode = OFF, for example, rollbacks don't work. This
 // file finds such settings, and storekit.SettingsCheck refuses them or logs a warning.
 
-// Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. The
-// store logs these messages at startup. A new store, which has no streams yet, refuses to run with any of these
-// settings except a journal mode other than WAL.
+// Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. A new
+// store, which has no streams yet, refuses to run with any of these settings, and other stores log the messages at
+// startup. [Options].AllowDataLoss exempts the journal mode from that, but Advise still reports it.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	if err := s.sqlite.checkUsable(ctx); err != nil {
 		return nil, err
 	}
-	found, err := s.sqlite.findBadSettings(ctx)
-	return storekit.Texts(found), err
+	advice, err := s.sqlite.readAdvice(ctx)
+	var texts []string
+	for _, text := range []string{advice.journal, advice.encoding} {
+		if text != "" {
+			texts = append(texts, text)
+		}
+	}
+	return texts, err
 }
 
-// findBadSettings checks only one connection of the pool.
-func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+// settingsAdvice has a message for each setting, which is empty if the setting is right.
+type settingsAdvice struct{ journal, encoding string }
+
+// readAdvice checks only one connection of the pool.
+func (s *sqliteStore) readAdvice(ctx context.Context) (advice settingsAdvice, err error) {
 	var file, journal, encoding string
 	if _, err := s.session.queryRow(ctx, "settings", []any{&file, &journal, &encoding}); err != nil {
-		return nil, err
+		return advice, err
 	}
 	const remedy = "run PRAGMA journal_mode = WAL, and remove any other mode from the data source name"
 	switch {
 	case journal == "off":
-		found = append(found, storekit.BadSetting{Text: "journal_mode is OFF: a failed call can leave a partial change; " + remedy})
-	case journal != "wal" && file != "":
-		found = append(found, storekit.BadSetting{
-			Text: "SQLite is not in WAL mode: events can be lost if two processes write; " + remedy, IsTolerated: true,
-		})
+		advice.journal = "journal_mode is OFF: a failed call can leave a partial change; " + remedy
+	case journal != "wal" && file != "": // in-memory and temporary databases have no file, and can't use WAL
+		advice.journal = "SQLite is not in WAL mode: events can be lost if two processes write; " + remedy
 	}
 	if encoding != "UTF-8" {
-		found = append(found, storekit.BadSetting{
-			Text: "the encoding is " + encoding + ": queries compare text in a different order; use a database file with UTF-8",
-		})
+		advice.encoding = "the encoding is " + encoding + ": queries compare text in a different order; use a database file with UTF-8"
 	}
-	return found, nil
+	return advice, nil
+}
+
+func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+	advice, err := s.readAdvice(ctx)
+	if advice.encoding != "" {
+		found = append(found, storekit.BadSetting{Text: advice.encoding})
+	}
+	if advice.journal != "" && !s.options.AllowDataLoss {
+		found = append(found, storekit.BadSetting{Text: advice.journal + storeparts.DataLossHint})
+	}
+	return found, err
 }
 
 func (s *sqliteStore) hasStreams(ctx context.Context) (bool, error) {

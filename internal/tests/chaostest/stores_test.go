@@ -110,7 +110,9 @@ func connect(ctx context.Context, a address) (c *connection, err error) {
 		c.store = mongostore.New(c.mongo, &mongostore.Options{Prefix: a.prefix, PollInterval: a.poll})
 	case sqliteStore:
 		c.db, err = openSQLite(a.place)
-		c.store = sqlitestore.New(c.db, &sqlitestore.Options{Prefix: a.prefix, PollInterval: a.poll})
+		c.store = sqlitestore.New(c.db, &sqlitestore.Options{
+			Prefix: a.prefix, PollInterval: a.poll, AllowDataLoss: strings.Contains(a.place, "DELETE"), // see sqliteVariants
+		})
 	case postgresStore:
 		c.pool, err = pgxpool.New(ctx, a.place)
 		if err != nil {

@@ -45,7 +45,7 @@ func conformance(s setting) storetest.Config {
 	var databases sync.Map // rheo.Store → database
 	open := func(t *testing.T, d database, clock storekit.Clock) rheo.Store {
 		t.Helper()
-		store := sqlitestore.New(d.pool, &sqlitestore.Options{Clock: clock})
+		store := sqlitestore.New(d.pool, &sqlitestore.Options{Clock: clock, AllowDataLoss: s.journal != "WAL"})
 		databases.Store(store, d)
 		return store
 	}

@@ -120,10 +120,13 @@ func newStore(tb testing.TB, db *sql.DB, options *sqlitestore.Options) *sqlitest
 	return s
 }
 
+// anyJournal returns the options for a test that also runs without WAL.
+func anyJournal() *sqlitestore.Options { return &sqlitestore.Options{AllowDataLoss: true} }
+
 // newClient returns a client of a store that has its schema.
 func newClient(tb testing.TB, db *sql.DB) (*rheo.Client, *sqlitestore.Store) {
 	tb.Helper()
-	s := newStore(tb, db, nil)
+	s := newStore(tb, db, anyJournal())
 	if err := s.EnsureSchema(tb.Context()); err != nil {
 		tb.Fatal(err)
 	}

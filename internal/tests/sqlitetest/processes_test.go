@@ -52,7 +52,7 @@ func tryRole(ctx context.Context, role string) error {
 		return err
 	}
 	defer db.Close()
-	store := sqlitestore.New(db, nil)
+	store := sqlitestore.New(db, &sqlitestore.Options{AllowDataLoss: s.journal != "WAL"})
 	defer store.Close()
 	const longest = 2 * time.Minute
 	ctx, cancel := context.WithTimeout(ctx, longest)

@@ -20,7 +20,7 @@ import (
 func TestNoSchema(t *testing.T) {
 	t.Parallel()
 	for _, s := range settings() {
-		store := newStore(t, s.open(t, newPath(t)), nil)
+		store := newStore(t, s.open(t, newPath(t)), anyJournal())
 		client := rheo.New(store, nil)
 		_, err := client.EnsureStream(t.Context(), "s", nil)
 		expectError(t, s.name, err, rheo.ErrRefused, "EnsureSchema")
@@ -65,7 +65,7 @@ func TestConcurrentEnsureSchema(t *testing.T) {
 		errs := make([]error, 8)
 		var all sync.WaitGroup
 		for i := range errs {
-			store := newStore(t, s.open(t, path), nil)
+			store := newStore(t, s.open(t, path), anyJournal())
 			all.Go(func() { errs[i] = store.EnsureSchema(t.Context()) })
 		}
 		all.Wait()

@@ -102,7 +102,8 @@ The store is --store, or else $RHEO_STORE, or else file:./rheo-data:
   memory:          memory, which is gone when the command ends
 Driver connection strings also work, such as "host=db user=app". To set the
 prefix of table, collection or key names, add ?rheo_prefix=NAME to the URL or to
-the SQLite file.
+the SQLite file. For tests and caches, ?rheo_allow_data_loss=true accepts a
+Redis server or a SQLite file whose settings would lose events.
 
 Data goes to stdout, everything else to stderr. With --json, each line of data
 is one JSON object. Exit code: 0 success, 1 failure, 2 invalid command line.`

@@ -69,6 +69,7 @@ func TestPrintedSchemaRefusesAnOlderSQLite(t *testing.T) {
 	t.Parallel()
 	s := newSQLite(t)
 	_, db := s.sqliteFile()
+	s.sql(db, "PRAGMA journal_mode = WAL")
 	for _, first := range sqlitestore.Migrations(nil) {
 		if _, err := db.ExecContext(t.Context(), first); err != nil {
 			t.Fatal(err)

@@ -157,6 +157,19 @@ func TestProveRedis(t *testing.T) {
 	s.checkProofFinds("appendfsync is no")
 }
 
+// A proof creates a new store, which must not be refused on a server that it is meant to examine.
+func TestProveWithSettingsThatLoseEvents(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	for store, want := range map[string]string{
+		testservers.OwnRedis(t, "appendonly", "no").URL(): "appendonly yes",
+		"sqlite:" + writeFile(t, "shop.db", ""):           "not in WAL mode",
+	} {
+		r := (&shellOf{t: t, store: store}).run("prove", "--json", "--only", "deletion")
+		contains(t, r.stdout, want, `"a deleted stream is gone for every call","outcome":"held"`)
+	}
+}
+
 func TestProveOnDisk(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()

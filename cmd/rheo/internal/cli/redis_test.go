@@ -37,6 +37,7 @@ func TestRedisURL(t *testing.T) {
 		"redis+cluster://u:s3cret@h?no_such=1":             {exitUsage, "no_such"},
 		"redis://u:s3cret@h?rheo_window=perhaps":           {exitUsage, "rheo_window"},
 		"redis://u:s3cret@h?rheo_window=1ms":               {exitFailed, "IdempotencyWindow"},
+		"redis://u:s3cret@h?rheo_allow_data_loss=perhaps":  {exitUsage, "must be true or false"},
 		"redis://u:s3cret@h?rheo_prefx=x":                  {exitUsage, "rheo_prefx"},
 		"redis://u:s3cret@h?rheo_prefix=%7Bx%7D":           {exitFailed, "without braces"},
 	} {
@@ -55,6 +56,19 @@ func TestRedisAdvice(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	contains(t, s.ok("migrate", "--print"), "redis: has no schema")
+}
+
+func TestRedisWithoutPersistence(t *testing.T) {
+	t.Parallel()
+	url := testservers.OwnRedis(t, "appendonly", "no").URL()
+	for _, parameters := range []string{"", "?rheo_allow_data_loss=false"} {
+		(&shellOf{t: t, store: url + parameters}).refused(exitFailed, "CONFIG SET appendonly yes", "stream", "create", "n")
+	}
+	(&shellOf{t: t, store: url + "?rheo_allow_data_loss=true"}).ok("stream", "create", "n")
+	r := (&shellOf{t: t, store: url}).run("stream", "create", "other")
+	if r.code != exitDone || !strings.Contains(r.stderr, "neither an append-only file nor a replica") {
+		t.Errorf("a store with streams: %+v", r)
+	}
 }
 
 func TestRedisCluster(t *testing.T) {

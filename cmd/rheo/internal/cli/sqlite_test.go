@@ -80,7 +80,10 @@ func TestExistingSQLite(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.refused(exitFailed, "rheo migrate", "stream", "list")
-	s.store = "sqlite:" + file + "?rheo_prefix=events%5F"
+	for _, args := range [][]string{{"migrate"}, {"stream", "create", "n"}} {
+		s.refused(exitFailed, "run PRAGMA journal_mode = WAL", args...)
+	}
+	s.store = "sqlite:" + file + "?rheo_allow_data_loss=true&rheo_prefix=events%5F"
 	s.ok("stream", "create", "n")
 	s.ok("stream", "info", "n")
 	if got := s.sql(db, "SELECT count(*) FROM orders, events_streams") + s.sql(db, "PRAGMA journal_mode"); got != "1delete" {
@@ -94,6 +97,24 @@ func TestExistingSQLite(t *testing.T) {
 	if _, db := fresh.sqliteFile(); fresh.sql(db, "PRAGMA journal_mode") != "wal" {
 		t.Error("a new file is not in WAL mode")
 	}
+}
+
+// While one command switches a new file to WAL mode, it holds the write lock. Another command must wait for that lock,
+// instead of refusing the file for its journal mode.
+func TestNewSQLiteFileIsLocked(t *testing.T) {
+	t.Parallel()
+	s := newSQLite(t)
+	_, db := s.sqliteFile()
+	db.SetMaxOpenConns(1)
+	if _, err := db.ExecContext(t.Context(), "BEGIN IMMEDIATE"); err != nil {
+		t.Fatal(err)
+	}
+	s.store += "?_pragma=busy_timeout(1)"
+	s.refused(exitFailed, "database is locked", "migrate")
+	if _, err := db.ExecContext(t.Context(), "ROLLBACK"); err != nil {
+		t.Fatal(err)
+	}
+	s.ok("migrate")
 }
 
 func TestSQLiteFromTheFuture(t *testing.T) {
@@ -120,7 +141,7 @@ func TestSQLitePrintedSchema(t *testing.T) {
 	if _, err := os.Stat(file); err == nil {
 		t.Error("migrate --print has created the file")
 	}
-	if _, err := db.ExecContext(t.Context(), printed); err != nil {
+	if _, err := db.ExecContext(t.Context(), "PRAGMA journal_mode = WAL;\n"+printed); err != nil {
 		t.Fatal(err)
 	}
 	s.ok("migrate")

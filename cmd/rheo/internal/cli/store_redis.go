@@ -101,5 +101,9 @@ func parseRedisParameters(query url.Values) (*redisstore.Options, error) {
 		}
 	}
 	query.Del("rheo_window")
-	return options, checkParameters(query, prefixParameter, "rheo_window")
+	var err error
+	if options.AllowDataLoss, err = takeAllowDataLoss(query); err != nil {
+		return nil, err
+	}
+	return options, checkParameters(query, prefixParameter, "rheo_window", dataLossParameter)
 }

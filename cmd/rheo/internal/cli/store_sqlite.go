@@ -8,6 +8,7 @@ import (
 	"iter"
 	"net/url"
 	"os"
+	"strconv"
 	"strings"
 
 	_ "modernc.org/sqlite" // the driver "sqlite", which needs no C compiler
@@ -41,12 +42,25 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 	db.SetMaxIdleConns(sqliteConnections)
 	if isNew && r.purpose != using {
 		// The journal mode is stored in the file, so we only set it for new files and respect the owner's choice
-		// otherwise. Rheo also works without WAL, so we ignore errors.
-		_, _ = db.ExecContext(ctx, "PRAGMA journal_mode = WAL")
+		// otherwise.
+		if err := switchToWAL(ctx, db); err != nil {
+			return nil, nil, errors.Join(fmt.Errorf("cannot create a store in %s: %w", file, err), db.Close())
+		}
 	}
 	l.options.Logger = r.settingsLogger()
 	s := sqlitestore.New(db, l.options)
 	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
+}
+
+// switchToWAL sets the journal mode of a new file. If another command is doing the same, the pragma fails without
+// waiting for the write lock, so we wait with a transaction and try again.
+func switchToWAL(ctx context.Context, db *sql.DB) error {
+	const pragma = "PRAGMA journal_mode = WAL"
+	if _, err := db.ExecContext(ctx, pragma); err == nil {
+		return nil
+	}
+	_, err := db.ExecContext(ctx, "BEGIN IMMEDIATE; ROLLBACK; "+pragma)
+	return err
 }
 
 // sqliteLocation is a parsed "FILE?NAME=VALUE".
@@ -72,7 +86,24 @@ func (l *sqliteLocation) formatDataSource(file string, create bool) string {
 	return "file:" + (&url.URL{Path: file}).EscapedPath() + "?" + settings.Encode()
 }
 
-const prefixParameter = "rheo_prefix"
+const (
+	prefixParameter   = "rheo_prefix"
+	dataLossParameter = "rheo_allow_data_loss"
+)
+
+// takeAllowDataLoss parses the parameter for a store's AllowDataLoss, and removes it from query.
+func takeAllowDataLoss(query url.Values) (bool, error) {
+	if !query.Has(dataLossParameter) {
+		return false, nil
+	}
+	text := query.Get(dataLossParameter)
+	query.Del(dataLossParameter)
+	isAllowed, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, usagef("%s is %q, must be true or false", dataLossParameter, text)
+	}
+	return isAllowed, nil
+}
 
 func parseSQLiteLocation(r request) (*sqliteLocation, error) {
 	file, query, _ := strings.Cut(r.location, "?"+prefixParameter+"=")
@@ -96,7 +127,10 @@ func parseSQLiteLocation(r request) (*sqliteLocation, error) {
 	}
 	l := &sqliteLocation{file, &sqlitestore.Options{Prefix: settings.Get(prefixParameter)}, settings}
 	settings.Del(prefixParameter)
-	return l, checkParameters(settings, prefixParameter)
+	if l.options.AllowDataLoss, err = takeAllowDataLoss(settings); err != nil {
+		return nil, err
+	}
+	return l, checkParameters(settings, prefixParameter, dataLossParameter)
 }
 
 func printSQLiteSchema(r request) (string, error) {

@@ -197,6 +197,7 @@ func (r *redis) Sandbox(name SandboxName) Sandbox {
 			options := r.options
 			options.Prefix = prefix
 			options.Clock = clock
+			options.AllowDataLoss = true // a sandbox is always new, even if the user's store has streams
 			return redisstore.New(r.client, &options)
 		},
 	}

@@ -127,6 +127,7 @@ func (s *sqlite) Sandbox(name SandboxName) Sandbox {
 		Open: func(clock Clock) rheo.Store {
 			options := s.options
 			options.Clock = clock
+			options.AllowDataLoss = true // a sandbox is always new, even if the user's store has streams
 			return sqlitestore.New(db, &options)
 		},
 		BeginTx: func(ctx context.Context) (storetest.Transaction, error) {
