@@ -198,7 +198,7 @@ func TestRefusalNeedsProof(t *testing.T) {
 	}
 	clients := map[string]*redis.Client{
 		"an ACL without INFO":   newClient(t, "redis://blind:secret@"+server.Address()),
-		"a server without INFO": newClient(t, testservers.OwnRedis(t, "appendonly", "no", "rename-command", "INFO HIDDEN").URL()),
+		"a server without INFO": newClient(t, testservers.OwnRedis(t, "appendonly", "no", "rename-command INFO", "HIDDEN").URL()),
 	}
 	for _, field := range []withoutInfoField{"aof_enabled", "connected_slaves"} {
 		client := newClient(t, server.URL())
