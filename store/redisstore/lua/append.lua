@@ -11,8 +11,8 @@
 --   duplicates      the batch index, sequence and log entry of each event that was already in the partition
 --   duplicates, 1   nothing was appended, because a duplicate's bytes differ; the caller must compare them as JSON
 --   false           nothing was appended, because the expectation failed
--- With 'find', the first value is instead the number of events that the ID index doesn't cover. The script returns AGAIN
--- if it has only made progress on completing that index, and has appended nothing.
+-- With 'find', the first value is instead the number of events that the ID index doesn't cover. The script returns
+-- AGAIN if it has only made progress on completing that index, and has appended nothing.
 --
 -- Most of the script detects duplicates without spending memory on an index entry per ID. A UUIDv7 starts with its
 -- creation time, so most IDs are higher than all earlier ones. Each ID is tracked in one of three ways:

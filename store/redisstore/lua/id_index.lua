@@ -1,6 +1,6 @@
--- Maintains the ID index, a hash of ID → sequence for the events that find_ids.lua can't find in the log. An append adds
--- an ID, and the trim that removes the event or its tombstone removes the ID, so that the index lasts as long as the
--- log does.
+-- Maintains the ID index, a hash of ID → sequence for the events that find_ids.lua can't find in the log. An append
+-- adds an ID, and the trim that removes the event or its tombstone removes the ID, so that the index lasts as long as
+-- the log does.
 --
 -- A process with an idempotency window appends without the index, and so did earlier releases. The metadata's field
 -- "indexed" therefore holds the sequence up to which the index is complete, and a process without a window indexes the
