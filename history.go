@@ -35,7 +35,11 @@ func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, range
 	case store.Discard:
 		return g.changeHistory(ctx, store.HistoryChange{Discarded: spans, DiscardedAt: storedTime(time.Now())})
 	case store.Redrive:
-		return g.noteRedriven(ctx, ranges)
+		info, err := g.readInfo(store.AllowPending(ctx))
+		if err != nil {
+			return err
+		}
+		return g.noteRedriven(ctx, &info, ranges)
 	case store.Replay:
 		return g.changeHistory(ctx, store.HistoryChange{Replayed: spans})
 	}
@@ -196,12 +200,8 @@ func (g *Group) completeFilterChange(ctx context.Context, info *GroupInfo) {
 
 // noteRedriven records which of the dead letters in the ranges the filter excludes, because the group may skip those
 // once they are redriven. Call it before each batch of a redrive.
-func (g *Group) noteRedriven(ctx context.Context, ranges map[int][]store.Range) error {
-	info, err := g.readInfo(store.AllowPending(ctx))
-	if err != nil {
-		return err
-	}
-	filters := parseFilterChanges(&info)
+func (g *Group) noteRedriven(ctx context.Context, info *GroupInfo, ranges map[int][]store.Range) error {
+	filters := parseFilterChanges(info)
 	if !skipped.HasLoss(filters) {
 		return nil
 	}

@@ -246,24 +246,30 @@ func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, of
 
 // continueRepair is like repairInSteps, but starts its count at changed.
 func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, offsets iter.Seq2[offset, error]) (int64, error) {
-	report, _ := ctx.Value(progressKey{}).(func(int64))
 	for ranges, err := range splitIntoSteps(action, offsets) {
 		if err == nil {
 			err = g.noteRepair(ctx, action, ranges)
 		}
+		if err == nil {
+			changed, err = g.sendRepair(ctx, changed, action, ranges)
+		}
 		if err != nil {
 			return changed, markAmbiguous(err, changed > 0)
-		}
-		n, err := g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
-		if err != nil {
-			return changed, markAmbiguous(err, changed > 0)
-		}
-		changed += n
-		if report != nil {
-			report(changed)
 		}
 	}
 	return changed, nil
+}
+
+// sendRepair performs one step, adds its events to changed, and reports the progress.
+func (g *Group) sendRepair(ctx context.Context, changed int64, action store.RepairAction, ranges map[int][]store.Range) (int64, error) {
+	n, err := g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
+	if err != nil {
+		return changed, err
+	}
+	if report, _ := ctx.Value(progressKey{}).(func(int64)); report != nil {
+		report(changed + n)
+	}
+	return changed + n, nil
 }
 
 func splitIntoSteps(action store.RepairAction, offsets iter.Seq2[offset, error]) iter.Seq2[map[int][]store.Range, error] {

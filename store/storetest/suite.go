@@ -208,6 +208,7 @@ func allGroups() []group {
 		{"pause", pauseCases()},
 		{"seek", seekCases()},
 		{"deadletters", deadLetterCases()},
+		{"redrive", redriveOrderCases()},
 		{"pending", pendingCases()},
 		{"wait", groupWaitCases()},
 		{"drain", drainCases()},

@@ -122,7 +122,7 @@ func (w *world) fixAndRedrive(ctx context.Context) error {
 	}
 	w.fixedThrough.Store(w.newest.Number)
 	w.setStory("Fixed. The event is still in the log, so it is delivered again.")
-	_, err = w.alarms.Redrive(ctx, letters...)
+	_, err = w.alarms.Redrive(rheo.AllowOutOfOrder(ctx), letters...) // a late warning overwrites nothing
 	return err
 }
 

@@ -1,0 +1,163 @@
+package rheo
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file sends dead letters back to their group. In an ordered group, overtaken.go decides which of them must stay.
+
+// Redrive redelivers dead letters to the group, starting again at attempt 1, and returns the number redriven. It
+// ignores dead letters that no longer exist. You can pass any number, because it works in batches (see
+// [WithProgress]). If it is interrupted between batches, it returns [ErrAmbiguous] and you can retry the call.
+//
+// In an ordered group, Redrive leaves a dead letter that has been overtaken: a later event of its key, or of its
+// partition under [OrderingPartition], is in flight or finished. Events that are waiting, are dead letters themselves or
+// were skipped by the group's filter overtake nothing, so pass all of a key's dead letters in one call, or the oldest
+// first. Redrive also leaves a dead letter if it cannot tell, because later events have been erased or trimmed.
+//
+// If it leaves any, Redrive still redrives the others, and returns their number together with [ErrConflict]. You can
+// then redeliver the rest in order with [Group.Replay], which repeats the later events, or redrive them with
+// [AllowOutOfOrder].
+//
+//	var declined []rheo.DeadLetter
+//	for letter, err := range billing.DeadLetters(ctx, rheo.Filter{}) {
+//		if err != nil {
+//			return err
+//		}
+//		if strings.Contains(letter.Reason, "card service") {
+//			declined = append(declined, letter)
+//		}
+//	}
+//	n, err := billing.Redrive(ctx, declined...)
+func (g *Group) Redrive(ctx context.Context, letters ...DeadLetter) (int, error) {
+	if err := g.checkCall(ctx); err != nil {
+		return 0, g.wrapError("redrive dead letters of", err)
+	}
+	n, err := g.redriveOffsets(ctx, func(yield func(offset, error) bool) {
+		for _, at := range sortOffsets(offsetsOfLetters(letters)) {
+			if !yield(at, nil) {
+				return
+			}
+		}
+	})
+	return int(n), g.wrapError("redrive dead letters of", err)
+}
+
+// RedriveAll is like [Group.Redrive], but redrives every dead letter that matches the filter; see
+// [Group.DeadLetters]. It reads them a page at a time, so their payloads need not fit in memory. An event that fails
+// again during the call is not redriven a second time.
+func (g *Group) RedriveAll(ctx context.Context, filter Filter) (int64, error) {
+	n, err := g.redriveOffsets(ctx, func(yield func(offset, error) bool) {
+		for letter, err := range g.deadLetters(ctx, filter) {
+			if !yield(offset{letter.Partition, letter.Sequence}, err) {
+				return
+			}
+		}
+	})
+	return n, g.wrapError("redrive dead letters of", err)
+}
+
+type outOfOrderKey struct{}
+
+// AllowOutOfOrder returns a context that makes [Group.Redrive] and [Group.RedriveAll] also redrive the dead letters
+// that later events have overtaken. Use it if an old event cannot overwrite newer data, as when your handler sends
+// an email or writes one invoice per order.
+func AllowOutOfOrder(ctx context.Context) context.Context {
+	return context.WithValue(ctx, outOfOrderKey{}, true)
+}
+
+// redriveOffsets requires offsets in log order. If there is an order to keep, it first collects them all, so that one
+// pass over the log can check every dead letter.
+func (g *Group) redriveOffsets(ctx context.Context, offsets iter.Seq2[offset, error]) (int64, error) {
+	r := redrive{group: g}
+	var info GroupInfo
+	toCheck := make(map[int][]store.Range)
+	for ranges, err := range splitIntoSteps(store.Redrive, offsets) {
+		if err == nil && len(toCheck) == 0 {
+			info, err = g.readInfo(store.AllowPending(ctx))
+		}
+		if err != nil {
+			return r.count, markAmbiguous(err, r.count > 0)
+		}
+		if isOrdered(info.Config.Ordering) && ctx.Value(outOfOrderKey{}) == nil {
+			for partition, list := range ranges {
+				toCheck[partition] = append(toCheck[partition], list...)
+			}
+			continue
+		}
+		if err := r.sendStep(ctx, &info, ranges); err != nil {
+			return r.count, markAmbiguous(err, r.count > 0)
+		}
+	}
+	for _, partition := range slices.Sorted(maps.Keys(toCheck)) {
+		if err := r.sendInOrder(ctx, &info, partition, toCheck[partition]); err != nil {
+			return r.count, markAmbiguous(err, r.count > 0)
+		}
+	}
+	if len(r.left.Letters) > 0 {
+		r.left.Unit = string(info.Config.Ordering)
+		return r.count, &r.left
+	}
+	return r.count, nil
+}
+
+func isOrdered(o Ordering) bool { return o == OrderingKey || o == OrderingPartition }
+
+// redrive holds the results of one call.
+type redrive struct {
+	group *Group
+	count int64
+	left  errkind.OvertakenError
+}
+
+// sendInOrder redrives those of a partition's dead letters in the ranges that no event has overtaken.
+func (r *redrive) sendInOrder(ctx context.Context, info *GroupInfo, partition int, ranges []store.Range) error {
+	if partition < 0 || partition >= len(info.Partitions) {
+		return nil
+	}
+	letters, err := r.group.findLetterKeys(ctx, partition, ranges)
+	if err != nil {
+		return err
+	}
+	check := newOrderCheck(r.group, info, partition, letters)
+	for step := range slices.Chunk(letters, repairStep) {
+		// Consumers keep running, so look at what they have done immediately before each step.
+		if err := check.catchUp(ctx); err != nil {
+			return err
+		}
+		var free []store.Range
+		for _, letter := range step {
+			switch {
+			case check.isOvertaken(letter):
+			case check.isUnsure(letter):
+				r.left.Unsure++
+			default:
+				free = store.ExtendRanges(free, letter.sequence)
+				continue
+			}
+			r.left.Letters = append(r.left.Letters, errkind.LeftLetter{Partition: partition, Sequence: letter.sequence, Key: letter.key})
+		}
+		if len(free) == 0 {
+			continue
+		}
+		if err := r.sendStep(ctx, &check.info, map[int][]store.Range{partition: free}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendStep requires an info that has just been read.
+func (r *redrive) sendStep(ctx context.Context, info *GroupInfo, ranges map[int][]store.Range) (err error) {
+	if err := r.group.noteRedriven(ctx, info, ranges); err != nil {
+		return err
+	}
+	r.count, err = r.group.sendRepair(ctx, r.count, store.Redrive, ranges)
+	return err
+}
