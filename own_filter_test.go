@@ -197,7 +197,7 @@ func playCanary(t *testing.T, random *rand.Rand, way string, ordering rheo.Order
 		if err != nil || isOwn(&letter.Event) || letter.Attempts != 10 && !isRejectedEarly(&letter.Event) || !strings.Contains(letter.Reason, "filter") {
 			t.Errorf("dead letter %+v, %v", letter, err)
 		}
-		r.must(canary.Redrive(t.Context(), letter))
+		r.must(canary.Redrive(rheo.AllowOutOfOrder(t.Context()), letter))
 	}
 	r.start(way, canary, anyOrder)
 	r.await(canary, time.Minute)

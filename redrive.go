@@ -23,7 +23,8 @@ import (
 //
 // If it leaves any, Redrive still redrives the others, and returns their number together with [ErrConflict]. You can
 // then redeliver the rest in order with [Group.Replay], which repeats the later events, or redrive them with
-// [AllowOutOfOrder].
+// [AllowOutOfOrder]. The check does not lock out running consumers, so it misses a later event that starts just as a
+// batch is being stored. To rule that out, [Group.Pause] the group during the call.
 //
 //	var declined []rheo.DeadLetter
 //	for letter, err := range billing.DeadLetters(ctx, rheo.Filter{}) {
@@ -118,8 +119,8 @@ type redrive struct {
 
 // sendInOrder redrives those of a partition's dead letters in the ranges that no event has overtaken.
 func (r *redrive) sendInOrder(ctx context.Context, info *GroupInfo, partition int, ranges []store.Range) error {
-	if partition < 0 || partition >= len(info.Partitions) {
-		return nil
+	if partition < 0 || partition >= len(info.Partitions) { // let the store refuse it, as it does in any other group
+		return r.sendStep(ctx, info, map[int][]store.Range{partition: ranges})
 	}
 	letters, err := r.group.findLetterKeys(ctx, partition, ranges)
 	if err != nil {
@@ -133,13 +134,13 @@ func (r *redrive) sendInOrder(ctx context.Context, info *GroupInfo, partition in
 		}
 		var free []store.Range
 		for _, letter := range step {
-			switch {
-			case check.isOvertaken(letter):
-			case check.isUnsure(letter):
-				r.left.Unsure++
-			default:
+			isOvertaken := check.isOvertaken(letter)
+			if !isOvertaken && !check.isUnsure(letter) {
 				free = store.ExtendRanges(free, letter.sequence)
 				continue
+			}
+			if !isOvertaken {
+				r.left.Unsure++
 			}
 			r.left.Letters = append(r.left.Letters, errkind.LeftLetter{Partition: partition, Sequence: letter.sequence, Key: letter.key})
 		}

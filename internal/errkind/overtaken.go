@@ -26,7 +26,10 @@ type LeftLetter struct {
 // Explain says how many dead letters were left and why, in a clause that starts with their number.
 func (e *OvertakenError) Explain() string {
 	const missing = "retention or an erasure has removed later events, which a replay cannot repeat"
-	left := wording.Count(len(e.Letters), "dead letter") + " not redriven, because "
+	left := wording.Count(len(e.Letters), "dead letter") + " were not redriven, because "
+	if len(e.Letters) == 1 {
+		left = "1 dead letter was not redriven, because "
+	}
 	overtaken := "a later event of the same " + e.Unit + " is finished or in flight"
 	switch e.Unsure {
 	case 0:
@@ -38,8 +41,8 @@ func (e *OvertakenError) Explain() string {
 }
 
 func (e *OvertakenError) Error() string {
-	return fmt.Sprintf("%v: %s; to keep the order, pass their %ss to Group.Replay, which repeats the later events; "+
-		"to redrive them out of order, use rheo.AllowOutOfOrder", ErrConflict, e.Explain(), e.Unit)
+	return fmt.Sprintf("%v: %s; to keep the order, use Group.Replay on each such %s, which repeats the later events; "+
+		"to redrive out of order, use rheo.AllowOutOfOrder", ErrConflict, e.Explain(), e.Unit)
 }
 
 func (e *OvertakenError) Unwrap() error { return ErrConflict }

@@ -46,7 +46,8 @@ func TestLongNight(t *testing.T) {
 	format := func(n int) string { return fmt.Sprintf("%d,%03d dead letters", n/1000, n%1000) }
 	s := startShop(t, openFiles(t))
 	orders := s.createOrders(letters, customers)
-	billing := s.startGroup(orders, "billing", &rheo.GroupConfig{MaxAttempts: 1}, func(_ context.Context, d *rheo.Delivery) error {
+	config := &rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxAttempts: 1}
+	billing := s.startGroup(orders, "billing", config, func(_ context.Context, d *rheo.Delivery) error {
 		var discounts map[string]int
 		switch {
 		case s.isFixed.Load():

@@ -213,7 +213,7 @@ func mayBeDead(e *rheo.Event) bool {
 
 func (a *actor) redrive(ctx context.Context) error {
 	a.amend = func(r *record) { r.mayComeLate = r.mayComeLate || mayBeDead(&r.event) }
-	_, err := a.group.RedriveAll(ctx, withSequences(3, 22, 28))
+	_, err := a.group.RedriveAll(rheo.AllowOutOfOrder(ctx), withSequences(3, 22, 28))
 	return err
 }
 

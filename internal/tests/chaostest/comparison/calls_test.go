@@ -160,7 +160,9 @@ func (p *pair) repair() {
 	case 0:
 		p.change("retry now", func(s *side) (string, error) { return "", errorOf(s.group.RetryNow(ctx)) })
 	case 1:
-		p.change("redrive", func(s *side) (string, error) { return formatCount(s.group.RedriveAll(ctx, rheo.Filter{})) })
+		p.change("redrive", func(s *side) (string, error) {
+			return formatCount(s.group.RedriveAll(rheo.AllowOutOfOrder(ctx), rheo.Filter{}))
+		})
 	case 2:
 		if !p.isOrdered { // with order, a store may leave an event unread that another has passed
 			p.change(fmt.Sprint("replay ", chosen.IDs), func(s *side) (string, error) { return formatCount(s.group.Replay(ctx, chosen)) })
