@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/redriveplan"
 )
 
 // An action, such as a redrive, takes three requests:
@@ -227,14 +228,20 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 		n, err = v.runAction(r.Context(), a, s, r.PostForm)
 	}
 	d.reads.forget()
-	if err != nil {
+	left := redriveplan.New(r.Context(), d.group(s.groupID), err)
+	if err != nil && left == nil {
 		http.Error(w, err.Error(), statusOf(err))
 		return
 	}
 	d.options.Logger.LogAttrs(r.Context(), slog.LevelInfo, "somebody has changed events in the dashboard", slog.String("user", v.User),
 		slog.String("action", a.Name), slog.String("stream", s.Stream), slog.String("group", s.Group), slog.Int("events", n),
 		slog.String("reason", s.Reason), slog.String("key", r.Form.Get("key")),
-		slog.String("name", v.Query.Get("name")), slog.String("search", formatCommand(s.Search.flags()...)))
+		slog.String("name", v.Query.Get("name")), slog.String("search", formatCommand(s.Search.flags()...)),
+		slog.Bool("out_of_order", r.PostForm.Get(outOfOrderField) == "yes"))
+	if left != nil {
+		v.serveOvertaken(w, r, s, n, left)
+		return
+	}
 	next, q := s.returnPage(a)
 	if a.Name == redrive && len(s.Events) == 1 {
 		next = "try"
@@ -268,6 +275,9 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 	chosen, err := v.choose(ctx, a, &s)
 	if err != nil {
 		return 0, err
+	}
+	if form.Get(outOfOrderField) == "yes" {
+		ctx = rheo.AllowOutOfOrder(ctx)
 	}
 	done, err := a.run(v.group(s.groupID), ctx, chosen)
 	if err != nil {

@@ -16,9 +16,9 @@ type confirmPage struct {
 	IsPause     bool // the page also asks for a reason and a duration
 	AsksForKey  bool
 	Back        string
-	Dismiss     string // the back link's label, where "Cancel" would be ambiguous
-	TryOne      string // the URL that redrives only the first event
-	Order       *orderWarning
+	Dismiss     string        // the back link's label, where "Cancel" would be ambiguous
+	TryOne      string        // the URL that redrives only the first event
+	Ordering    rheo.Ordering // set only for a redrive in an ordered group
 }
 
 func (v *view) loadConfirm(ctx context.Context) (any, error) {
@@ -54,10 +54,7 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 		Command: v.actionCommand(a.Name, s, chosen), Back: s.returnURL(a),
 	}
 	if a.Name == redrive {
-		page.Order = v.warnOfOrder(ctx, s.groupID)
-	}
-	if page.Order != nil {
-		page.Button += " out of order"
+		page.Ordering = v.findOrdering(ctx, s.groupID)
 	}
 	if a.Name == discard {
 		replayable, err := v.describeReplayable(ctx, s.Stream, chosen)
@@ -67,7 +64,7 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 		page.Text += " " + replayable
 	}
 	if a.Name == redrive && len(chosen) > 1 && len(s.Events) == 0 {
-		page.TryOne = redrive + "?" + s.only(chosen[0].position).query().Encode()
+		page.TryOne = redrive + "?" + s.only(findEarliest(chosen)).query().Encode()
 	}
 	return page, nil
 }

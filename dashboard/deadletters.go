@@ -17,7 +17,6 @@ import (
 type deadLettersPage struct {
 	Title, Text string
 	Warning     string
-	Orders      []*orderWarning // one per ordered group
 	Form        letterForm
 	Reasons     []reasonView
 	MoreReasons int64
@@ -105,12 +104,6 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 		all = append(all, g.failures...)
 		total += g.total
 		page.Warning += g.warning()
-		if len(g.failures) == 0 {
-			continue
-		}
-		if order := v.warnOfOrder(ctx, g.groupID); order != nil {
-			page.Orders = append(page.Orders, order)
-		}
 	}
 	if page.Warning != "" {
 		page.Title = countOf(total, "dead letter")
@@ -128,9 +121,6 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	page.Text = "Events that a group has given up on. Fix the cause, try one, then redrive the rest."
 	if v.User == "" {
 		page.Text = "Events that a group has given up on. Fix the cause, then copy a command to deliver them again."
-	}
-	if len(page.Orders) > 0 {
-		page.Text = "Events that a group has given up on. Fix the cause before you deliver them again."
 	}
 	reasons, page.MoreReasons = limitReasons(reasons)
 	page.Reasons = v.showDeadLetters(reasons)
@@ -168,14 +158,19 @@ func (v *view) offerRepairs(s selection, letters []failure) []offer {
 			offers[i].Why = verb + " all with this reason"
 		}
 	}
-	// "Try one first" skips the confirmation. In an ordered group a redrive can break the order, so the button appears
-	// only on the confirmation page, next to the warning.
 	g := v.Progress.findStream(s.Stream).findGroup(s.Group)
-	if v.User == "" || len(letters) == 1 || g == nil || isOrdered(&g.Config) {
+	if v.User == "" || len(letters) == 1 || g == nil {
 		return offers
 	}
+	trial := letters[0].position
+	if isOrdered(&g.Config) {
+		if !letters[0].isRead() { // a sample may lack the earliest dead letter, so leave the trial to the confirmation
+			return offers
+		}
+		trial = findEarliest(letters)
+	}
 	return append([]offer{{
-		Label: "Try one first", URL: redrive + "?" + s.only(letters[0].position).query().Encode(), IsPost: true, IsMain: true, CanClick: true,
+		Label: "Try one first", URL: redrive + "?" + s.only(trial).query().Encode(), IsPost: true, IsMain: true, CanClick: true,
 	}}, offers...)
 }
 

@@ -21,7 +21,6 @@ type lettersPage struct {
 	groupID
 	Title   string
 	Warning string
-	Order   *orderWarning
 	Form    letterForm
 	Others  []link // other groups with matches
 	Actions []offer
@@ -77,7 +76,6 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 	s.IsAll = s.isEmpty()
 	s.Search = s.Search.withFixedTimes()
 	page.Actions = v.offerRepairs(s, letters)
-	page.Order = v.warnOfOrder(ctx, page.groupID)
 	return page, nil
 }
 

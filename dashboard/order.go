@@ -1,40 +1,61 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
+	"net/http"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/redriveplan"
 )
 
-// orderWarning warns that a redrive would break a group's order, and suggests a command that preserves it.
-type orderWarning struct{ Text, Command string }
+// In an ordered group, a redrive leaves the dead letters that later events have overtaken. Finding them means reading the
+// log, so the confirmation only offers the choice, and the response to the redrive reports what was left.
+
+// outOfOrderField is the form field, defined in confirm.html, that has the value "yes" if the user allows any order.
+const outOfOrderField = "out-of-order"
+
+// overtakenPage follows a redrive that has left dead letters.
+type overtakenPage struct {
+	Title, Text      string
+	Purpose, Command string // the replay in order
+	Button, URL      string // the redrive out of order
+	Back             string
+}
 
 func isOrdered(c *rheo.GroupConfig) bool {
 	return c.Ordering == rheo.OrderingKey || c.Ordering == rheo.OrderingPartition
 }
 
-// warnOfOrder returns nil if redriving the group's dead letters would not break any order.
-func (v *view) warnOfOrder(ctx context.Context, id groupID) *orderWarning {
+// findOrdering returns "key" or "partition", or "" if the group is unordered or unknown.
+func (v *view) findOrdering(ctx context.Context, id groupID) rheo.Ordering {
 	g, err := v.findGroup(ctx, id)
-	if err != nil {
-		return nil
+	if err != nil || !isOrdered(&g.Config) {
+		return ""
 	}
-	plan := redriveplan.New(g)
-	if plan == nil {
-		return nil
+	return g.Config.Ordering
+}
+
+// findEarliest returns the dead letter to try first in an ordered group, where a later one would overtake the others.
+func findEarliest(letters []failure) position {
+	return slices.MinFunc(letters, func(a, b failure) int { return cmp.Compare(a.Sequence, b.Sequence) }).position
+}
+
+// serveOvertaken responds to a redrive that has sent n of the selected dead letters, and left those in plan.
+func (v *view) serveOvertaken(w http.ResponseWriter, r *http.Request, s selection, n int, plan *redriveplan.Plan) {
+	data := &overtakenPage{
+		Title: countOf(len(plan.Left), "dead letter") + " left", Text: plan.Problem + ".",
+		Purpose: plan.Purpose, Command: v.Command(plan.Command, plan.Arguments, plan.Flags...),
+		Button: "Redrive " + countOf(len(plan.Left), "event") + " out of order", URL: redrive + "?" + s.query().Encode(),
+		Back: s.returnURL(actions[redrive]),
 	}
-	warning := plan.Fallback()
-	found, err := v.sampleLetters(ctx, g)
-	if err == nil && !found.isSample && !found.isCut {
-		for i := range found.failures {
-			f := &found.failures[i]
-			plan.Add(f.Partition, f.Sequence, f.Key)
-		}
-		warning = plan.Warning()
+	if n > 0 {
+		data.Text = countOf(n, "event") + " " + actions[redrive].Past + ". " + data.Text
 	}
-	if warning == nil {
-		return nil
-	}
-	return &orderWarning{Text: warning.Text, Command: v.Command(warning.Command, warning.Arguments, warning.Flags...)}
+	load := func(*view, context.Context) (any, error) { return data, nil }
+	html, _ := v.render(r.Context(), page{name: "overtaken", load: load}, false)
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(http.StatusConflict)
+	_, _ = w.Write(html)
 }

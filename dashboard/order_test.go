@@ -3,34 +3,81 @@ package dashboard
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/rheo-go/rheo"
 )
 
-func TestWarningOfOrder(t *testing.T) {
-	withDashboard(t, func(b *testbed) {
-		prices := must(b.client.EnsureStream(b.Context(), "prices", nil))
-		for key := range strings.SplitSeq("aabcda", "") {
-			must(prices.Append(b.Context(), rheo.Event{Key: key}))
-		}
-		for name, ordering := range map[string]rheo.Ordering{"index": rheo.OrderingKey, "mail": rheo.OrderingNone} {
-			group := must(prices.EnsureGroup(b.Context(), name, &rheo.GroupConfig{Ordering: ordering}))
-			b.consume(group, func(_ context.Context, d *rheo.Delivery) error {
-				if d.Sequence == 1 || d.Sequence == 6 {
-					return nil
-				}
-				return rheo.Reject(errors.New("no such price"))
-			})
-		}
-		const warning = "A redrive breaks the order of group index"
-		for _, page := range []string{"dead-letters?", "letters?", "confirm?action=redrive&event=0-3&"} {
-			if text := b.see(page+"stream=prices&group=index", warning, "rheo group seek prices index 1<"); strings.Contains(text, "Try one first") {
-				t.Errorf("%s offers a redrive that acts without a question", page)
+// rejectPrices creates an ordered and an unordered group. In both, events 2 to 5 and 7 are dead letters, and event 6 has
+// overtaken event 2.
+func (b *testbed) rejectPrices() (index *rheo.Group) {
+	prices := must(b.client.EnsureStream(b.Context(), "prices", nil))
+	for key := range strings.SplitSeq("aabcdab", "") {
+		must(prices.Append(b.Context(), rheo.Event{Key: key}))
+	}
+	for name, ordering := range map[string]rheo.Ordering{"index": rheo.OrderingKey, "mail": rheo.OrderingNone} {
+		group := must(prices.EnsureGroup(b.Context(), name, &rheo.GroupConfig{Ordering: ordering}))
+		b.consume(group, func(_ context.Context, d *rheo.Delivery) error {
+			if d.Sequence == 1 || d.Sequence == 6 {
+				return nil
 			}
-			if strings.Contains(b.see(page+"stream=prices&group=mail"), "breaks the order") {
-				t.Errorf("%s warns about an unordered group", page)
+			return rheo.Reject(errors.New("no such price"))
+		})
+	}
+	return prices.Group("index")
+}
+
+func (b *testbed) redriveWith(form string) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "http://localhost/rheo/redrive?stream=prices&group=index&all=yes", strings.NewReader(form))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	r.Header.Set("User", "nadia")
+	w := httptest.NewRecorder()
+	b.dashboard.ServeHTTP(w, r)
+	return w
+}
+
+func TestRedriveLeavesOvertakenLetters(t *testing.T) {
+	for name, form := range map[string]string{"the dialog's default": "out-of-order=no", "a button without a dialog": ""} {
+		t.Run(name, func(t *testing.T) {
+			withDashboard(t, func(b *testbed) {
+				index := b.rejectPrices()
+				w := b.redriveWith(form)
+				if left := must(index.Info(b.Context())).DeadLetters; w.Code != http.StatusConflict || left != 1 {
+					t.Errorf("status %d, and %d dead letters are left", w.Code, left)
+				}
+				for _, want := range []string{
+					"4 events will be delivered again", "1 dead letter was not redriven", "rheo replay prices index --key a --where",
+					`action="redrive?all=yes&amp;group=index&amp;stream=prices"`, `name="out-of-order" value="yes">Redrive 1 event out of order`,
+				} {
+					if !strings.Contains(w.Body.String(), want) {
+						t.Errorf("the response has no %q:\n%s", want, w.Body)
+					}
+				}
+				w = b.redriveWith("out-of-order=yes")
+				if left := must(index.Info(b.Context())).DeadLetters; w.Code != http.StatusSeeOther || left != 0 {
+					t.Errorf("out of order: status %d, and %d dead letters are left", w.Code, left)
+				}
+			})
+		})
+	}
+}
+
+func TestPagesOfOrderedGroup(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		b.rejectPrices()
+		const dialog = "confirm?action=redrive&all=yes&"
+		b.see(dialog+"stream=prices&group=index", "of the same key", `name="out-of-order" value="no" checked`, `name="out-of-order" value="yes">`)
+		if strings.Contains(b.see(dialog+"stream=prices&group=mail"), "out-of-order") {
+			t.Error("the dialog of an unordered group asks about order")
+		}
+		// A trial with a later dead letter would overtake the earlier ones of its key.
+		for _, page := range []string{"dead-letters?", "letters?", dialog} {
+			before, _, _ := strings.Cut(b.see(page+"stream=prices&group=index", "Try one first"), "Try one first")
+			if url := before[strings.LastIndex(before, "redrive?"):]; !strings.Contains(url, "event=0-2&") {
+				t.Errorf("%s tries %s", page, url)
 			}
 		}
 		if strings.Contains(b.see("replay?stream=prices&group=index&key=a"), "before=") {

@@ -168,7 +168,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	})
 	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "pictures.html", "event.html"))
 	all := make(map[string]*template.Template)
-	names := []string{"error"}
+	names := []string{"error", "overtaken"}
 	for _, p := range pages {
 		names = append(names, p.name)
 	}

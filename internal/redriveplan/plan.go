@@ -1,99 +1,119 @@
-// Package redriveplan builds the warning that the command line and the dashboard show before a redrive.
-//
-// In an ordered group, later events continue past a dead letter, so a redrive applies an old event on top of newer
-// ones. The warning says so, and offers a command that redelivers the later events too. It is unconditional, because
-// retention and running consumers make any count of overtaken events unreliable.
+// Package redriveplan builds the advice that the command line and the dashboard show when a redrive has left dead
+// letters that later events have overtaken.
 package redriveplan
 
 import (
-	"math"
+	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/errkind"
 )
 
-// fewKeys is the most keys that a suggested replay lists. For more, the warning suggests a seek.
+// fewKeys is the most keys that a suggested replay lists. For more, the advice is a seek.
 const fewKeys = 3
 
-// Warning is a text, and the unquoted words of the command that it introduces.
-type Warning struct {
-	Text      string
-	Command   string // such as "group seek"
-	Arguments []string
-	Flags     []string // pairs of a flag and its value
-}
-
-// Plan works out how to redeliver a group's dead letters in order.
+// Plan describes the dead letters that a redrive has left, and the command that redelivers them in order.
 type Plan struct {
-	group *rheo.GroupInfo
-	after []int64  // for each partition, the sequence number to seek to
-	first int64    // the lowest sequence number of any dead letter
-	keys  []string // up to fewKeys+1 different keys
+	Left []errkind.LeftLetter
+	// Problem is a clause that starts with the number of dead letters.
+	Problem string
+	// Purpose is a sentence that introduces the command, without its colon.
+	Purpose string
+	// Command, such as "group seek", is followed by Arguments and by Flags, which has pairs of a flag and its value.
+	// None of them is quoted.
+	Command   string
+	Arguments []string
+	Flags     []string
 }
 
-// New returns nil for an unordered group. Read group before you read its dead letters, so that a seek to its
-// frontiers also covers the events that become dead letters in between.
-func New(group *rheo.GroupInfo) *Plan {
-	if group.Config.Ordering != rheo.OrderingKey && group.Config.Ordering != rheo.OrderingPartition {
+// New returns nil unless err is the error of a redrive that has left overtaken dead letters.
+func New(ctx context.Context, group *rheo.Group, err error) *Plan {
+	var overtaken *errkind.OvertakenError
+	if !errors.As(err, &overtaken) {
 		return nil
 	}
-	p := &Plan{group: group, first: math.MaxInt64}
-	for i := range group.Partitions {
-		p.after = append(p.after, group.Partitions[i].Frontier)
+	p := &Plan{
+		Left: overtaken.Letters, Problem: overtaken.Explain(),
+		Purpose: "To replay in order, which repeats the later events",
+		Command: "replay", Arguments: []string{group.Stream().Name(), group.Name()},
 	}
+	// The replay is correct without the reads below, so their errors only make the advice less exact.
+	stream, _ := group.Stream().Info(ctx)
+	if overtaken.Unsure == 0 && p.countTrimmed(&stream) > 1 {
+		p.Purpose += " except those that retention has removed"
+	}
+	keys := p.listKeys()
+	if overtaken.Unit == string(rheo.OrderingKey) && len(keys) <= fewKeys {
+		for _, key := range keys {
+			p.Flags = append(p.Flags, "--key", key)
+		}
+		p.Flags = append(p.Flags, p.selectFromFirst()...)
+		return p
+	}
+	// A seek is atomic. During a large replay, consumers could handle a new event before the old ones are reopened.
+	// However, only a replay reaches the dead letters that have been trimmed from the log.
+	p.Purpose += ", whatever their key"
+	position, err := findSeekPosition(ctx, group)
+	if err != nil || p.countTrimmed(&stream) > 0 {
+		p.Flags = p.selectFromFirst()
+		return p
+	}
+	p.Command = "group seek"
+	p.Arguments = append(p.Arguments, position)
 	return p
 }
 
-// Add records a dead letter.
-func (p *Plan) Add(partition int, sequence int64, key string) {
-	p.after[partition] = min(p.after[partition], sequence-1)
-	p.first = min(p.first, sequence)
-	if len(p.keys) <= fewKeys && !slices.Contains(p.keys, key) {
-		p.keys = append(p.keys, key)
-	}
-}
-
-// Warning returns the warning with the command that redelivers the dead letters and the events after them, or nil if
-// no dead letter has an order to keep.
-//
-// Add all of the group's dead letters first. If there were several commands for parts of the letters, running one seek
-// could skip the events that another was about to redeliver.
-func (p *Plan) Warning() *Warning {
-	isByKey := p.group.Config.Ordering == rheo.OrderingKey
-	if len(p.keys) == 0 || isByKey && slices.Equal(p.keys, []string{""}) {
-		return nil
-	}
-	if isByKey && len(p.keys) <= fewKeys && !slices.Contains(p.keys, "") {
-		w := p.newWarning("replay", ":")
-		for _, key := range p.keys {
-			w.Flags = append(w.Flags, "--key", key)
+// listKeys returns up to fewKeys+1 different keys.
+func (p *Plan) listKeys() (keys []string) {
+	for _, letter := range p.Left {
+		if len(keys) <= fewKeys && !slices.Contains(keys, letter.Key) {
+			keys = append(keys, letter.Key)
 		}
-		w.Flags = append(w.Flags, "--where", "sequence >= "+strconv.FormatInt(p.first, 10))
-		return w
 	}
-	// A seek is atomic. During a large replay, consumers could handle a new event before the old ones are reopened.
-	sequences := make([]string, len(p.after))
-	for partition, sequence := range p.after {
-		sequences[partition] = strconv.FormatInt(sequence, 10)
-	}
-	w := p.newWarning("group seek", ":")
-	w.Arguments = append(w.Arguments, strings.Join(sequences, "."))
-	return w
+	return keys
 }
 
-// Fallback returns the warning for a caller that has not read all the dead letters. It refers to the command that does.
-func (p *Plan) Fallback() *Warning {
-	return p.newWarning("dead-letters", ". This command reads all the dead letters, and tells you how:")
+// countTrimmed returns the most events that retention has removed from a dead letter onwards, including that letter.
+func (p *Plan) countTrimmed(stream *rheo.StreamInfo) (most int64) {
+	for _, letter := range p.Left {
+		if letter.Partition < len(stream.First) {
+			most = max(most, stream.First[letter.Partition]-letter.Sequence)
+		}
+	}
+	return most
 }
 
-func (p *Plan) newWarning(command, ending string) *Warning {
-	text := "A redrive breaks the order of group " + p.group.Name + ": later events have not waited for its dead letters, " +
-		"so an old event can overwrite newer data. "
-	if !p.group.Config.StrictOrder {
-		text += "StrictOrder would make them wait. "
+func (p *Plan) selectFromFirst() []string {
+	first := slices.MinFunc(p.Left, func(a, b errkind.LeftLetter) int { return cmp.Compare(a.Sequence, b.Sequence) })
+	return []string{"--where", "sequence >= " + strconv.FormatInt(first.Sequence, 10)}
+}
+
+// findSeekPosition returns the position before each partition's first dead letter or unfinished event. It considers all
+// of the group's dead letters, because if different selections led to different positions, one seek could skip the
+// events that another was about to redeliver.
+func findSeekPosition(ctx context.Context, group *rheo.Group) (string, error) {
+	// Read the frontiers first, so that they cover the events that become dead letters in between.
+	info, err := group.Info(ctx)
+	if err != nil {
+		return "", err
 	}
-	text += "To repair a read model, fix the cause and then redeliver the later events too, which repeats their effects"
-	return &Warning{Text: text + ending, Command: command, Arguments: []string{p.group.Stream, p.group.Name}}
+	sequences := make([]string, len(info.Partitions))
+	for partition := range info.Partitions {
+		after := info.Partitions[partition].Frontier
+		inPartition := rheo.Filter{Where: []rheo.Condition{{Field: "partition", Op: "=", Value: partition}}}
+		for letter, err := range group.DeadLetters(ctx, inPartition) {
+			if err != nil {
+				return "", err
+			}
+			after = min(after, letter.Sequence-1)
+			break
+		}
+		sequences[partition] = strconv.FormatInt(after, 10)
+	}
+	return strings.Join(sequences, "."), nil
 }

@@ -137,7 +137,7 @@ func checkJSON(s *shellOf) {
 		{[]string{"lag"}, diagnosedFields},
 		{[]string{"group", "seek", "orders", "billing", "beginning", "--confirm"}, groupFields},
 		{[]string{"replay", "orders", "billing", "--since", "24h"}, "group replayed stream"},
-		{[]string{"redrive", "orders", "billing"}, "group redriven stream"},
+		{[]string{"redrive", "orders", "billing"}, "group left redriven stream"},
 		{[]string{"discard", "orders", "billing"}, "discarded group stream"},
 		{[]string{"retry-now", "orders", "billing"}, "group retried stream"},
 		{[]string{"give-up", "orders", "billing"}, "given_up group stream"},

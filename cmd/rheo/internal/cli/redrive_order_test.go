@@ -39,6 +39,29 @@ func expectLastApplied(t *testing.T, applied string, keys int) {
 	}
 }
 
+// overtakePrices creates the ordered group g, in which each key's third event has overtaken its second.
+func (s *shellOf) overtakePrices(ordering string, keys int) {
+	s.t.Helper()
+	s.appendPrices(keys)
+	s.ok("group", "create", "prices", "g", "--ordering", ordering)
+	contains(s.t, s.run("consume", "prices", "g", "--drain", "--exec", rejectSecond).stderr, "run rheo redrive")
+}
+
+// findWayOn returns the arguments of the first suggested command with the given name.
+func findWayOn(t *testing.T, output, command string) []string {
+	t.Helper()
+	_, advice, found := strings.Cut(output, " "+command+" prices g ")
+	if !found {
+		t.Fatalf("%s is not suggested:\n%s", command, output)
+	}
+	advice, _, _ = strings.Cut(advice, "\n")
+	args := append(strings.Fields(command), "prices", "g")
+	for _, word := range regexp.MustCompile(`'[^']*'|\S+`).FindAllString(advice, -1) {
+		args = append(args, strings.Trim(word, "'"))
+	}
+	return args
+}
+
 func TestAdviceToRedeliverInOrder(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -52,45 +75,67 @@ func TestAdviceToRedeliverInOrder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newShell(t)
-			s.appendPrices(c.keys)
-			s.ok("group", "create", "prices", "g", "--ordering", c.ordering)
-			contains(t, s.run("consume", "prices", "g", "--drain", "--exec", rejectSecond).stderr, "a redrive would break the order")
-			contains(t, s.run("dead-letters", "prices", "g").stderr, "A redrive breaks the order of group g", "StrictOrder")
+			s.overtakePrices(c.ordering, c.keys)
+			s.stdin = `{"key":"k0","id":"last-2"}`
+			s.ok("append", "prices", "--id", "id", "--key", "key")
+			s.ok("consume", "prices", "g", "--drain", "--exec", rejectSecond)
 
-			// The advice that a script's redrive prints still repairs the damage afterwards.
-			redriven := s.run("redrive", "prices", "g", "--id", "k0-2")
-			contains(t, redriven.stdout, "1 dead letter")
-			s.ok("consume", "prices", "g", "--drain")
-			_, advice, _ := strings.Cut(redriven.stderr, c.command+" prices g ")
-			args := append(strings.Fields(c.command), "prices", "g")
-			for _, word := range regexp.MustCompile(`'[^']*'|\S+`).FindAllString(advice, -1) {
-				args = append(args, strings.Trim(word, "'"))
+			result := s.run("redrive", "prices", "g", "--confirm")
+			if result.code != exitFailed {
+				t.Errorf("exit %d", result.code)
 			}
-			if c.command == "group seek" {
-				args = append(args, "--confirm")
-			}
-			s.ok(args...)
-			expectLastApplied(t, s.ok("consume", "prices", "g", "--drain", "--exec", "echo $RHEO_ID"), c.keys)
+			contains(t, result.stdout, "1 dead letter of stream prices will be delivered")
+			contains(t, result.stderr, fmt.Sprint(c.keys, " dead letters were not redriven"), "same "+c.ordering, "repeats the later events")
+
+			s.ok(append(findWayOn(t, result.stderr, c.command), "--confirm")...)
+			applied := s.ok("consume", "prices", "g", "--drain", "--exec", "echo $RHEO_ID")
+			expectLastApplied(t, applied, c.keys)
+			contains(t, applied, "last-2")
 			contains(t, s.run("dead-letters", "prices", "g").stderr, "no dead letters")
 		})
 	}
 }
 
-func TestRedriveAsksOnlyInOrderedGroups(t *testing.T) {
+func TestAdviceToRedriveOutOfOrder(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
-	s.appendPrices(1)
-	for ordering, want := range map[string]int{"key": exitFailed, "none": exitDone} {
-		s.ok("group", "create", "prices", ordering, "--ordering", ordering)
-		s.ok("consume", "prices", ordering, "--drain", "--exec", rejectSecond)
-		var text strings.Builder
-		out := &sharedWriter{w: &text}
-		a := &app{stdin: strings.NewReader("n\n"), stdout: out, stderr: out, stores: storeKinds, canAsk: true}
-		if code := a.run(t.Context(), s.args([]string{"redrive", "prices", ordering})); code != want {
-			t.Errorf("ordering %s: exit %d\n%s", ordering, code, &text)
+	s.overtakePrices("key", 2)
+	s.stdin = `{"key":"k9","id":"k9-2"}`
+	s.ok("append", "prices", "--id", "id", "--key", "key")
+	s.ok("consume", "prices", "g", "--drain", "--exec", rejectSecond)
+
+	result := s.run("redrive", "prices", "g", "--id", "k9-2", "--id", "k0-2", "--json")
+	if want := `{"group":"g","left":1,"redriven":1,"stream":"prices"}` + "\n"; result.code != exitFailed || result.stdout != want {
+		t.Errorf("exit %d, output %s", result.code, result.stdout)
+	}
+	result = s.run(append(findWayOn(t, result.stderr, "redrive"), "--json")...)
+	if result.code != exitDone {
+		t.Errorf("with --out-of-order: exit %d", result.code)
+	}
+	contains(t, result.stdout, `"left":0,"redriven":1`)
+	contains(t, result.stderr, "after later events of its key")
+	contains(t, s.ok("consume", "prices", "g", "--drain", "--exec", "echo $RHEO_ID"), "k0-2", "k9-2")
+	contains(t, s.ok("dead-letters", "prices", "g", "--each"), "k1-2")
+}
+
+// A seek would not reach dead letters that are no longer in the log.
+func TestAdviceForTrimmedDeadLetters(t *testing.T) {
+	t.Parallel()
+	const keys = 5
+	s := newShell(t)
+	s.ok("stream", "create", "prices", "--max-events", "5")
+	for n := 2; n <= 3; n++ {
+		for key := range keys {
+			s.stdin += fmt.Sprintf(`{"key":"k%d","id":"k%[1]d-%d"}`+"\n", key, n)
 		}
 	}
-	contains(t, s.ok("dead-letters", "prices", "key", "--each"), "k0-2")
+	s.ok("append", "prices", "--id", "id", "--key", "key")
+	s.ok("group", "create", "prices", "g", "--ordering", "key")
+	s.ok("consume", "prices", "g", "--drain", "--exec", rejectSecond)
+	s.ok("trim", "prices")
+
+	s.ok(findWayOn(t, s.run("redrive", "prices", "g").stderr, "replay")...)
+	expectLastApplied(t, s.ok("consume", "prices", "g", "--drain", "--exec", "echo $RHEO_ID"), keys)
 }
 
 // letterCounter counts the dead letters that are read from a store.
@@ -133,26 +178,11 @@ func TestDeadLettersAreReadOnce(t *testing.T) {
 	for flags, count := range map[string]string{"": "3", "--key k1": "1"} {
 		counter := rejectPrices(t, 3)
 		out := onCall{t, counter}.run(strings.Fields("dead-letters prices g " + flags)...)
-		// The advice covers all the dead letters, even if the table doesn't.
-		contains(t, out, "\n    "+count+"  ", "replay prices g --key k0 --key k1 --key k2")
+		contains(t, out, "\n    "+count+"  ", "redrive prices g")
 		if counter.read != 3 {
 			t.Errorf("with the flags %q, %d dead letters were read, want 3", flags, counter.read)
 		}
 	}
-}
-
-func TestRedriveAmongManyDeadLetters(t *testing.T) {
-	t.Parallel()
-	operator := onCall{t, rejectPrices(t, 1001)}
-	const seek = "rheo --store memory: group seek prices g 0\n"
-
-	out := operator.run("redrive", "prices", "g", "--key", "k7")
-	contains(t, strings.Join(strings.Fields(out), " "), "A redrive breaks the order of group g", "1 dead letter",
-		"their effects. This command reads all the dead letters, and tells you how: rheo --store memory: dead-letters prices g")
-	contains(t, operator.run("dead-letters", "prices", "g"), seek)
-
-	// With 1,000 left, the redrive itself can give the advice.
-	contains(t, operator.run("redrive", "prices", "g", "--key", "k8"), seek)
 }
 
 func TestStrictOrderFlag(t *testing.T) {

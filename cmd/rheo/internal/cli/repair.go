@@ -23,8 +23,6 @@ type repair struct {
 	// warning is the confirmation's format string, which takes the event count and the group. It is empty if the
 	// command destroys nothing.
 	warning string
-	// breaksOrder makes the command warn in an ordered group, and ask for confirmation on a terminal.
-	breaksOrder bool
 	// noteRisks prints further warnings before the confirmation. It is required if warning is set.
 	noteRisks func(ctx context.Context, group *rheo.Group, events []rheo.Event) error
 	// result is the success message's format string, which takes the event count, the stream and the group.
@@ -40,6 +38,8 @@ type repair struct {
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
 	// addFields runs after the change, and adds to the JSON result. It may be nil.
 	addFields func(ctx context.Context, group *rheo.Group, result map[string]any)
+	// explainRest runs after the result is printed, and returns an error if change has left some of the events. Optional.
+	explainRest func(events []rheo.Event) error
 }
 
 func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
@@ -69,11 +69,6 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 					return err
 				}
 			}
-			if r.breaksOrder && len(events) > 0 {
-				if err := a.confirmDisorder(ctx, group, len(events), confirmed); err != nil {
-					return err
-				}
-			}
 			n, err := a.changeInSteps(ctx, name, int64(len(events)), func(ctx context.Context) (int64, error) {
 				return r.change(ctx, c, group, events)
 			})
@@ -87,10 +82,14 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 			if r.addFields != nil {
 				r.addFields(ctx, group, result)
 			}
-			return a.printResult(result, r.result, countOf(n, r.thing), args[0], args[1])
+			err = a.printResult(result, r.result, countOf(n, r.thing), args[0], args[1])
+			if err != nil || r.explainRest == nil {
+				return err
+			}
+			return r.explainRest(events)
 		})
 	})
-	if r.warning != "" || r.breaksOrder {
+	if r.warning != "" {
 		addConfirm(cmd, &confirmed)
 	}
 	return a.refuseEmptyFlags(cmd)
@@ -144,34 +143,6 @@ func (r *repair) explainMissing(ctx context.Context, group *rheo.Group, id strin
 		}
 	}
 	return fmt.Errorf("there is no such %s with the ID %q; nothing has changed", r.thing, id)
-}
-
-const redriveHelp = `Redelivers dead letters to the group, starting with attempt 1. Without
-flags, it selects all of the group's dead letters. To preview the selection,
-use the same flags with "rheo dead-letters".
-
-In an ordered group, a redrive breaks the order, because later events have not
-waited for the dead letters. The command then shows how to redeliver them in
-order. On a terminal it also asks before it acts; in a script it does not.
-
-` + deadLetterFilterHelp
-
-func (a *app) newRedriveCommand() *cobra.Command {
-	var filter deadLetterFilter
-	cmd := a.newRepairCommand("redrive", "Redeliver dead letters to the group", &repair{
-		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven", breaksOrder: true,
-		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
-		noteSelection: func(args []string) { a.noteFailureTimes(&filter, "redrive", args) },
-		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
-			n, err := group.Redrive(ctx, lettersOf(events)...)
-			return int64(n), err
-		},
-	})
-	cmd.Long = redriveHelp
-	cmd.Example = `  rheo redrive orders billing --reason 'card service'
-  rheo redrive orders billing --failed-since 1h`
-	filter.addFlags(cmd)
-	return cmd
 }
 
 const discardHelp = `Removes dead letters. Their events count as finished by the group, and you can

@@ -302,7 +302,7 @@ func redeliverInOrder(r *reader) {
 	r.add("behind", 2, acme, placed)
 	r.rheo("wait", "orders", "billing")
 	r.fixHandler()
-	advised := r.listAdvised(r.run("rheo dead-letters"), 1)
+	advised := r.listAdvised(r.expectExit(exitFailed, "redrive", "orders", "billing"), 2)
 	r.paste(advised[0])
 	r.rheo("wait", "orders", "billing")
 	r.checkOrder("b", "behind-1", "behind-2", "bad-1", "behind-1", "behind-2")

@@ -331,6 +331,11 @@ func (s *shop) checkNeverRun(prefix string) {
 // rheo runs a command that must succeed, for an operator who answers yes. It returns stdout and stderr together.
 func (s *shop) rheo(args ...string) string {
 	s.t.Helper()
+	return s.expectExit(exitDone, args...)
+}
+
+func (s *shop) expectExit(want int, args ...string) string {
+	s.t.Helper()
 	var output strings.Builder
 	both := &sharedWriter{w: &output}
 	a := &app{
@@ -342,8 +347,8 @@ func (s *shop) rheo(args ...string) string {
 	code := a.run(ctx, append([]string{"--store", s.url}, args...))
 	text := strings.ReplaceAll(output.String(), "--store "+quoteWord(a.hidePasswords(s.url))+" ", "")
 	s.t.Logf("$ rheo %s\n%s", strings.Join(args, " "), text)
-	if code != exitDone && args[0] != "doctor" { // the doctor objects to the test servers' settings
-		s.t.Fatalf("the command has failed with exit code %d", code)
+	if code != want && args[0] != "doctor" { // the doctor objects to the test servers' settings
+		s.t.Fatalf("the command has exited with %d, want %d", code, want)
 	}
 	return text
 }
