@@ -219,10 +219,6 @@ func describeReasons(errors []string) (intro, most string) {
 	return fmt.Sprintf("There are %d different errors. The most common one affects %s:", len(counts), wording.Count(counts[most], "event")), most
 }
 
-// reorderAdvice introduces "rheo dead-letters", which reads all dead letters to work out where redelivery must start.
-const reorderAdvice = "A redrive would break this group's order, because later events do not wait for dead letters. " +
-	"To see them, and how to redeliver them in order:"
-
 func (d *diagnosis) isOrdered() bool {
 	return d.g.Config.Ordering == rheo.OrderingKey || d.g.Config.Ordering == rheo.OrderingPartition
 }
@@ -235,9 +231,6 @@ func (d *diagnosis) checkDeadLetters() {
 	f := Finding{
 		Cause: DeadLetters, Severity: Info, Summary: "has " + wording.Count(total, "dead letter"),
 		Advice: "Fix the cause, then redrive or discard them. To see them:", Command: d.command("dead-letters"),
-	}
-	if d.isOrdered() {
-		f.Advice = "Fix the cause first. " + reorderAdvice
 	}
 	switch {
 	case len(d.DeadLetters) > 0:

@@ -139,10 +139,6 @@ func (d *diagnosis) describeMassRejection() Finding {
 		Advice:  "Fix the handler or roll back the last deploy, then redrive the dead letters:",
 		Command: d.command("redrive"),
 	}
-	if d.isOrdered() {
-		f.Advice = "Fix the handler or roll back the last deploy. " + reorderAdvice
-		f.Command = d.command("dead-letters")
-	}
 	first := d.rejected[len(d.rejected)-1].FailedAt
 	f.Detail, f.Error = describeLetters(d.rejected)
 	count := fmt.Sprintf("At least %s have become dead letters since %s.", wording.Count(len(d.rejected), "event"), d.formatTime(first))

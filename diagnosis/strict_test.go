@@ -63,11 +63,7 @@ func TestVerdictWithStrictOrder(t *testing.T) {
 	simulate(t, "dead letters in an ordered group", rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(s *service) {
 		s.add(50, "acme")
 		s.start(rejectPrice, nil)
-		for _, f := range s.expect(6*time.Minute, diagnosis.Critical, "all_failing", "would break this group's order").Findings {
-			if f.Command == nil || f.Command.Name != "dead-letters" {
-				s.Errorf("%s recommends %+v", f.Cause, f.Command)
-			}
-		}
+		s.expect(6*time.Minute, diagnosis.Critical, "all_failing", "then redrive the dead letters")
 	})
 }
 
