@@ -32,7 +32,7 @@ type ForwardConfig struct {
 //
 // Messages are published in the order that the group keeps, which by default is that of each key. If the broker
 // is down long enough for events to run out of attempts, they become dead letters. The group then continues with
-// later events, so a dead letter that you redrive is published out of order. To prevent that, set
+// later events, so those are published before the dead letter. To prevent that, set
 // [rheo.GroupConfig].StrictOrder.
 func Forward(publisher message.Publisher, topic string, config *ForwardConfig) rheo.Handler {
 	var c ForwardConfig
