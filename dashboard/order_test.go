@@ -40,6 +40,7 @@ func (b *testbed) redriveWith(form string) *httptest.ResponseRecorder {
 }
 
 func TestRedriveLeavesOvertakenLetters(t *testing.T) {
+	t.Parallel()
 	for name, form := range map[string]string{"the dialog's default": "out-of-order=no", "a button without a dialog": ""} {
 		t.Run(name, func(t *testing.T) {
 			withDashboard(t, func(b *testbed) {
