@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"time"
@@ -98,16 +99,22 @@ func (b *backend) bind(tx Tx) (*backend, error) {
 	return &backend{direct: found, observer: b.observer, inTx: true}, nil
 }
 
-// explainTxError adds the store's advice, if it has any, to the error that a handler returned from tx.
-func (b *backend) explainTxError(tx Tx, err error) error {
-	bound, bindErr := b.bind(tx)
-	if bindErr != nil { // the handler's error matters more
-		return err
+// handlerWorkRunner is a bound store that wants to run a handler's own statements, so that it can explain their errors
+// or detect that the server has rolled them back.
+type handlerWorkRunner interface {
+	RunHandlerWork(ctx context.Context, pool *sql.DB, work func() error) error
+}
+
+// runHandlerWork calls work, which is a handler's part of tx. The transaction must have just begun on pool.
+func (b *backend) runHandlerWork(ctx context.Context, tx Tx, pool *sql.DB, work func() error) error {
+	bound, err := b.bind(tx)
+	if err != nil { // the acknowledgement will report it, unless the handler has an error of its own
+		return work()
 	}
-	if explainer, ok := bound.direct.store.(interface{ ExplainError(err error) error }); ok {
-		return explainer.ExplainError(err)
+	if runner, ok := bound.direct.store.(handlerWorkRunner); ok {
+		return runner.RunHandlerWork(ctx, pool, work)
 	}
-	return err
+	return work()
 }
 
 // innermost strips all wrappers, so that the store's own package can recognize its type.

@@ -219,9 +219,10 @@ func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveri
 		dbpool.TakeTurns(t.pool)
 	}
 	return dbpool.RunHandlerTx(ctx, t.pool, describeHandler(deliveries, s), begin, func(tx dbpool.OwnedTx[X]) error {
-		if err := work(tx.Value); err != nil {
-			client := groupOf(consumer.RunOf(deliveries[0].held)).stream.client
-			return client.store.explainTxError(t.Tx(tx.Value), resultAfterRollback(err))
+		client := groupOf(consumer.RunOf(deliveries[0].held)).stream.client
+		err := client.store.runHandlerWork(ctx, t.Tx(tx.Value), t.pool, func() error { return resultAfterRollback(work(tx.Value)) })
+		if err != nil {
+			return err
 		}
 		return AckTx(ctx, t.Tx(tx.Value), deliveries...)
 	})

@@ -33,6 +33,7 @@ package inbox
 //	note          inserts notes in the user's transaction, and must return only the new rows
 //	note_mysql    inserts notes with a random token, and must leave existing rows unchanged
 //	noted_mysql   runs next in the same transaction, and finds the new rows by that token
+//	has_note*     checks on MySQL that a note has survived the handler
 //	remove_old    implements RemoveOld in its own transaction; $1 is in Unix seconds, and becomes ? on MySQL
 
 import (
@@ -53,7 +54,7 @@ import (
 // EnsureTable creates the rheo_inbox table if it does not exist. Call it at startup. If the table is missing and
 // your role cannot create it, the error includes the statement to run.
 func EnsureTable(ctx context.Context, db *sql.DB) error {
-	d, err := findDialect(ctx, db)
+	d, _, err := findDialect(ctx, db)
 	if err != nil {
 		return fmt.Errorf("rheo: create the table rheo_inbox: %w", err)
 	}
@@ -83,7 +84,7 @@ func RemoveOld(ctx context.Context, db *sql.DB, age time.Duration) (int64, error
 }
 
 func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, error) {
-	d, err := findDialect(ctx, db)
+	d, _, err := findDialect(ctx, db)
 	if err != nil {
 		return 0, err
 	}
@@ -126,10 +127,13 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 			dbpool.TakeTurns(db)
 		}
 		return storekit.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
-			if err := rheo.AckTx(ctx, inboxTx{tx, known}, d); err != nil {
+			if err := rheo.AckTx(ctx, inboxTx{tx, &kind}, d); err != nil {
 				return err
 			}
-			return handle(ctx, tx, d, payload)
+			if err := handle(ctx, tx, d, payload); err != nil || kind != mysql {
+				return err
+			}
+			return checkStillNoted(ctx, tx, d)
 		})
 	})
 }
@@ -159,8 +163,11 @@ func (k *knownDialect) findForHandler(ctx context.Context, db *sql.DB, d *rheo.D
 // Call AckTx at the beginning of the transaction. If the event has already been handled, AckTx returns an error.
 // Return it from your handler, so that the transaction rolls back and the consumer acknowledges the event.
 //
+// On MySQL and MariaDB, return the error of every later statement too. A deadlock rolls the transaction back but lets
+// its commit succeed, and only [HandleSQLTx] can check for that.
+//
 // [rheo.Stream.AppendTx] returns [rheo.ErrUnsupported], because the stream is not in your database.
-func SQLTx(tx SQLExecutor) rheo.Tx { return inboxTx{tx, new(knownDialect)} }
+func SQLTx(tx SQLExecutor) rheo.Tx { return inboxTx{tx: tx} }
 
 // SQLExecutor runs statements in your transaction. The value must also have a Commit method, so that you cannot
 // pass a connection pool by mistake.
@@ -170,7 +177,14 @@ type SQLExecutor interface {
 
 type inboxTx struct {
 	tx      SQLExecutor
-	dialect *knownDialect
+	dialect *dialect // set only if Rheo has just begun the transaction, which then needs no check
+}
+
+func (t inboxTx) checkOpen(ctx context.Context) (dialect, error) {
+	if t.dialect != nil {
+		return *t.dialect, nil
+	}
+	return checkOpenTx(ctx, t.tx)
 }
 
 // Bind implements [rheo.Tx].
@@ -188,12 +202,9 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err
 	}
-	d, err := t.dialect.find(ctx, t.tx)
+	d, err := t.checkOpen(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("record the event in the table rheo_inbox: %w", err)
-	}
-	if d == sqlite && hasEnded(ctx, t.tx) {
-		return nil, storekit.ErrRolledBack
 	}
 	note := noteReturning
 	if d == mysql {

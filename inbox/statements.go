@@ -10,7 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // An event is recorded with an insert that does nothing if the row exists, and the caller must find out which rows were
@@ -30,6 +33,8 @@ var (
 	insertNotesMySQL string
 	//go:embed sql/noted_mysql.sql
 	selectNotesMySQL string
+	//go:embed sql/has_note_mysql.sql
+	selectNoteMySQL string
 	//go:embed sql/remove_old.sql
 	removeOld string
 )
@@ -42,10 +47,11 @@ const (
 	mysql  dialect = 2
 )
 
-// findDialect has to run a query, because a transaction doesn't expose its driver.
-func findDialect(ctx context.Context, db SQLExecutor) (d dialect, err error) {
-	err = queryRows(ctx, db, selectDialect, nil, []any{&d}, func() {})
-	return d, err
+// findDialect has to run a query, because a transaction doesn't expose its driver. On MariaDB, the same query can
+// confirm that a transaction is open, in which case mayHaveEnded is false.
+func findDialect(ctx context.Context, db SQLExecutor) (d dialect, mayHaveEnded bool, err error) {
+	err = queryRows(ctx, db, selectDialect, nil, []any{&d, &mayHaveEnded}, func() {})
+	return d, mayHaveEnded, err
 }
 
 // knownDialect caches one database's dialect across transactions.
@@ -55,23 +61,42 @@ func (k *knownDialect) find(ctx context.Context, db SQLExecutor) (dialect, error
 	if d := k.found.Load(); d != nil {
 		return *d, nil
 	}
-	d, err := findDialect(ctx, db)
+	d, _, err := findDialect(ctx, db)
 	if err == nil {
 		k.found.Store(&d)
 	}
 	return d, err
 }
 
-// hasEnded reports whether SQLite has rolled the transaction back on its own. Our insert would then be autocommitted,
-// recording the event as handled without the handler's writes.
-func hasEnded(ctx context.Context, tx SQLExecutor) bool {
-	ctx = context.WithoutCancel(ctx)
-	if runStatement(ctx, tx, "BEGIN") != nil { // BEGIN fails inside a transaction
-		return false
+// checkOpenTx returns the dialect of a user's transaction, and fails if the database has rolled it back. Our insert
+// would then be autocommitted, recording the event as handled without the handler's writes.
+func checkOpenTx(ctx context.Context, tx SQLExecutor) (dialect, error) {
+	d, mayHaveEnded, err := findDialect(ctx, tx)
+	if err != nil || !mayHaveEnded {
+		return d, err
 	}
-	// If this fails, the caller's rollback ends the empty transaction.
-	_ = runStatement(ctx, tx, "ROLLBACK")
-	return true
+	exec := func(ctx context.Context, statement string) error { return runStatement(ctx, tx, statement) }
+	switch {
+	case d == mysql:
+		return d, storeparts.CheckMySQLTx(ctx, exec)
+	case d == sqlite && storeparts.HasSQLiteTxEnded(ctx, exec):
+		return d, storekit.ErrRolledBack
+	}
+	return d, nil
+}
+
+// checkStillNoted fails if MySQL has rolled back the event's note, and with it the handler's writes. Unlike on the other
+// databases, the commit would succeed after that.
+func checkStillNoted(ctx context.Context, tx SQLExecutor, d *rheo.Delivery) error {
+	isNoted := false
+	args := []any{d.Stream, d.Group, d.Partition, d.ID}
+	if err := queryRows(ctx, tx, selectNoteMySQL, args, []any{&isNoted}, func() {}); err != nil {
+		return fmt.Errorf("rheo: check the event in the table rheo_inbox: %w", err)
+	}
+	if !isNoted {
+		return fmt.Errorf("rheo: record the event in the table rheo_inbox: %w", storeparts.ErrMySQLTxEnded)
+	}
+	return nil
 }
 
 // eventRef identifies an event within a stream.

@@ -82,11 +82,12 @@ func (q sqlQuerier) Exec(ctx context.Context, statement string, parameters []any
 
 // database is one SQL table on a pool.
 type database struct {
-	pool     pool
-	dialect  dialect
-	name     string
-	names    *strings.Replacer // fills in the placeholders of the sql directory
-	compiled sync.Map          // a *statement for each statementKey
+	pool      pool
+	dialect   dialect
+	isMariaDB bool // the dialect is mysql
+	name      string
+	names     *strings.Replacer // fills in the placeholders of the sql directory
+	compiled  sync.Map          // a *statement for each statementKey
 
 	writer            *combiner[writeFunc]  // for SQLite
 	starts, successes *combiner[*rowUpdate] // for PostgreSQL
@@ -94,11 +95,14 @@ type database struct {
 
 func openDatabase(ctx context.Context, p pool, name string) (*database, error) {
 	var number int
-	err := p.Query(ctx, sources["dialect"], nil, func(row storeparts.Row) error { return row.Scan(&number) })
+	var mariaDB int
+	err := p.Query(ctx, sources["dialect"], nil, func(row storeparts.Row) error { return row.Scan(&number, &mariaDB) })
 	if err != nil {
 		return nil, err
 	}
-	return newDatabase(p, []dialect{sqlite, postgres, mysql}[number], name)
+	db, err := newDatabase(p, []dialect{sqlite, postgres, mysql}[number], name)
+	db.isMariaDB = mariaDB == 1
+	return db, err
 }
 
 func newDatabase(p pool, d dialect, name string) (*database, error) {
@@ -210,6 +214,22 @@ func (s session) query(ctx context.Context, name string, parameters []any, scan 
 	return s.querier.Query(ctx, compiled.text, compiled.arrange(parameters), scan)
 }
 
+// checkTxIsOpen fails if the database has rolled back the user's transaction, after which it would commit each of our
+// statements on its own. PostgreSQL refuses such statements instead.
+func (s session) checkTxIsOpen(ctx context.Context) error {
+	exec := func(ctx context.Context, statement string) error {
+		_, err := s.querier.Exec(ctx, statement, nil)
+		return err
+	}
+	switch {
+	case s.db.dialect == mysql:
+		return storeparts.CheckMySQLTx(ctx, exec)
+	case s.db.dialect == sqlite && storeparts.HasSQLiteTxEnded(ctx, exec):
+		return storekit.ErrRolledBack
+	}
+	return nil
+}
+
 func (s session) readRecords(ctx context.Context, name string, parameters ...any) (records []*record, err error) {
 	err = s.query(ctx, name, parameters, func(row storeparts.Row) error {
 		r := new(record)
@@ -270,6 +290,7 @@ func (db *database) compile(name string, parameters int) *statement {
 	if !ok {
 		text = sources[name]
 	}
+	text = strings.Replace(text, "{save}", sources["save"], 1)
 	numberOf := func(placeholder string) int {
 		number, _ := strconv.Atoi(placeholder[1:]) // it has only digits
 		return number

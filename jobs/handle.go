@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -193,12 +194,18 @@ func completeTx(ctx context.Context, tx rheo.Tx) error {
 	}
 	// The new version doesn't depend on the call, so that a second call in the same transaction succeeds too.
 	c := &change{id: r.id, from: r.version, to: ^r.version, status: Succeeded, result: r.result.Load()}
-	rows, err := session{r.queue.db, inTx}.exec(ctx, "save", c.listValues()...)
+	s := session{r.queue.db, inTx}
+	if !s.db.isMariaDB { // there, the statement has the check
+		if err := s.checkTxIsOpen(ctx); err != nil {
+			return err
+		}
+	}
+	rows, err := s.exec(ctx, "complete", c.listValues()...)
 	if err != nil {
 		return err
 	}
 	if rows == 0 {
-		return errTakenOver
+		return cmp.Or(s.checkTxIsOpen(ctx), errTakenOver)
 	}
 	r.hasCompleteTx.Store(true)
 	return nil

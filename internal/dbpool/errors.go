@@ -16,7 +16,7 @@ func IsContention(err error) bool {
 		mysqlDeadlock         = 1213
 	)
 	state := findSQLState(err)
-	number := findMySQLNumber(err)
+	number := FindMySQLNumber(err)
 	return state == postgresSerialization || state == postgresDeadlock || number == mysqlRecordChanged || number == mysqlDeadlock ||
 		sqliteerr.IsLocked(err)
 }

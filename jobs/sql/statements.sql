@@ -6,10 +6,12 @@
 --   {columns}        the columns of a record, in the order of its methods listValues and scan
 --   {finished}       the three last statuses; NOT IN keeps the planner away from the index on status
 --   {list}           all parameters after the numbered ones
+--   {save}           the statement of that name
 
 -- name: dialect
 -- Only SQLite considers '1' different from 1, and only MySQL executes a comment that starts with an exclamation mark.
-SELECT CASE WHEN '1' = 1 THEN 1 /*! + 1 */ ELSE 0 END
+-- The second column is 1 on MariaDB.
+SELECT CASE WHEN '1' = 1 THEN 1 /*! + 1 */ ELSE 0 END, 0 /*M! + 1 */
 
 -- name: probe
 SELECT {columns}, unique_key FROM {table} WHERE 1 = 0
@@ -132,6 +134,10 @@ UPDATE {by_id} SET status = $4, version = $3, cancel_requested = FALSE, updated_
     result = CASE WHEN args = '' THEN '' ELSE COALESCE($6, result) END,
     unique_key = CASE WHEN $8 THEN NULL ELSE unique_key END
 WHERE id = $1 AND (version = $2 OR version = $3) AND (cancel_requested = FALSE OR $7)
+
+-- name: complete
+-- Saves a success in the handler's transaction. On MariaDB, it changes nothing if a deadlock has rolled that back.
+{save} /*M! AND @@in_transaction */
 
 -- name: list_unfinished_of_key
 SELECT id FROM {table} WHERE job_key = $1 AND job_key <> '' AND status NOT IN ({finished})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -126,7 +127,7 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 		return s, cmp.Or(err, storekit.ErrNoGroup)
 	}
 	if len(rows) > 0 && !isInTx {
-		return s, errTxEnded
+		return s, storeparts.ErrMySQLTxEnded
 	}
 	// This is a separate statement because the first non-locking read may create the transaction's snapshot, which must
 	// happen after the locks are granted.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -29,8 +30,9 @@ import (
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		return storekit.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
-			if err := handle(ctx, tx, d, payload); err != nil {
-				return explainLostTx(err)
+			work := func() error { return handle(ctx, tx, d, payload) }
+			if err := runHandlerWork(ctx, db, tx, d, work); err != nil {
+				return err
 			}
 			var last lastWrite
 			if err := rheo.AckTx(ctx, sqlTx{tx: tx, last: &last}, d); err != nil {
@@ -39,6 +41,18 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 			return last.writeLedger(ctx, db)
 		})
 	})
+}
+
+// runHandlerWork calls work through the delivery's store, as a [rheo.Transactor] does.
+func runHandlerWork(ctx context.Context, db *sql.DB, tx *sql.Tx, d *rheo.Delivery, work func() error) error {
+	s, err := storeparts.StoreOf(d)
+	if err == nil {
+		s, err = SQLTx(tx).Bind(s)
+	}
+	if err != nil { // AckTx will report it, unless the handler has an error of its own
+		return work()
+	}
+	return s.(*txStore).RunHandlerWork(ctx, db, work)
 }
 
 // lastWrite delays the write of a locked ledger (the group's progress) so that it can be sent with the commit, which
@@ -68,6 +82,3 @@ func (l *lastWrite) writeLedger(ctx context.Context, db *sql.DB) error {
 func (m *mysqlStore) BindSQL(tx rheo.SQLExecutor) (rheo.Store, error) {
 	return SQLTx(tx).Bind(&Store{mysql: m})
 }
-
-// ExplainError lets [rheo.NewTransactor] explain an error of the handler's own statements, which Rheo doesn't send.
-func (*txStore) ExplainError(err error) error { return explainLostTx(err) }

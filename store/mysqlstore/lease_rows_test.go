@@ -93,7 +93,7 @@ func TestBatchIsAcknowledgedWithOneStatement(t *testing.T) {
 		tx := beginTx(t, p.db)
 		before := proxy.Trips()
 		noError(t, p.ackInTx(tx, leases))
-		checkEqual(t, "round trips", proxy.Trips()-before, 1)
+		checkEqual(t, "round trips", proxy.Trips()-before, 1+tripsToCheckTx())
 		noError(t, tx.Commit())
 		p.finishTx(leases...)
 		checkEqual(t, "lease rows", p.countLeaseRows(), 0)
@@ -327,9 +327,6 @@ func TestCommitBetweenTheStatementsOfATaker(t *testing.T) {
 
 func TestAckTxFailsAfterTheServerHasRolledBack(t *testing.T) {
 	p := newProcess(t, newDatabase(t), nil)
-	if !queryValue[bool](t, p.db, "SELECT VERSION() LIKE '%MariaDB%'") {
-		t.Skip("MySQL cannot tell whether a transaction is open")
-	}
 	for _, layout := range []mysqlstore.Layout{mysqlstore.Rows, mysqlstore.Ledgers} {
 		p.switchTo(layout)
 		for n := 1; n <= 2; n++ {

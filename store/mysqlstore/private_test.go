@@ -142,7 +142,7 @@ func TestRoundTripsWithPreparedStatements(t *testing.T) {
 		}
 		p.appendTo(0)
 		checkTrips("append", appendTrips, func() { p.appendTo(make([]int, 100)...) })
-		checkTrips("BEGIN, AppendTx and COMMIT", 5, func() { p.commitEvents(rheo.Event{Key: "k"}) })
+		checkTrips("BEGIN, AppendTx and COMMIT", 5+tripsToCheckTx(), func() { p.commitEvents(rheo.Event{Key: "k"}) })
 	}
 }
 

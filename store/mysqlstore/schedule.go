@@ -35,6 +35,9 @@ func (m *mysqlStore) Schedule(ctx context.Context, r store.ScheduleRequest, even
 
 // Schedule implements [rheo.Scheduler].
 func (t *txStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	if err := t.checkOpen(ctx); err != nil {
+		return err
+	}
 	return t.tx.insertScheduled(ctx, r, events)
 }
 
@@ -117,6 +120,9 @@ func (m *mysqlStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 
 // Unschedule implements [rheo.Scheduler]. The client never passes versions in a transaction.
 func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+	if err := t.checkOpen(ctx); err != nil {
+		return nil, err
+	}
 	s, err := t.tx.readScheduleStream(ctx, r)
 	for i := 0; i < len(events) && err == nil; i++ {
 		_, err = t.tx.exec(ctx, "reserve-name", s.id, private(events[i].Key), private(events[i].Name))

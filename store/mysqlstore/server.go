@@ -19,6 +19,7 @@ import (
 
 type server struct {
 	version      string
+	isMariaDB    bool
 	maxStatement int    // in bytes
 	prefix       string // MariaDB's SET STATEMENT prefix, if any setting needs an override
 	hints        string // the same overrides as optimizer hints, for MySQL
@@ -80,15 +81,15 @@ func newServer(settings map[string]string) (*server, error) {
 	}
 	const reserve = 1024 // for protocol overhead
 	s := &server{version: settings["version"], maxStatement: packet - reserve, isSerializable: level == "SERIALIZABLE"}
-	isMariaDB := strings.Contains(settings["version"], "MariaDB")
+	s.isMariaDB = strings.Contains(settings["version"], "MariaDB")
 	// Compound statements have a different syntax in ORACLE mode, and Galera may rerun their statements by itself after
 	// a conflict.
-	if isMariaDB && settings["wsrep_on"] != "ON" && !strings.Contains(settings["sql_mode"], "ORACLE") {
+	if s.isMariaDB && settings["wsrep_on"] != "ON" && !strings.Contains(settings["sql_mode"], "ORACLE") {
 		s.form.Store(int32(asBlock))
 	}
 	switch {
 	case len(overrides) == 0:
-	case isMariaDB:
+	case s.isMariaDB:
 		s.prefix = "SET STATEMENT " + strings.Join(overrides, ", ") + " FOR "
 	default:
 		s.hints = "/*+ SET_VAR(" + strings.Join(overrides, ") SET_VAR(") + ") */"

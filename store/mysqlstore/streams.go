@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -53,11 +54,15 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 		statement = "find-stream-in-tx"
 	}
 	var document string
+	var isInTx bool
 	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error {
-		return rows.Scan(&r.id, &r.createdAt, &document, &r.hasStaged)
+		return rows.Scan(&r.id, &r.createdAt, &document, &r.hasStaged, &isInTx)
 	}, statement, name)
 	if err != nil || len(rows) == 0 {
 		return streamRow{}, cmp.Or(err, storekit.ErrNoStream)
+	}
+	if q.isUsersTx && !isInTx {
+		return streamRow{}, storeparts.ErrMySQLTxEnded
 	}
 	rows[0].config, err = settings.DecodeStream(document)
 	return rows[0], err

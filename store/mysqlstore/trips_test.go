@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
+// tripsToCheckTx is what a call in the user's transaction spends on checking that the transaction is still open.
+func tripsToCheckTx() int64 { return onServer[int64](0, 2) }
+
 func TestRoundTrips(t *testing.T) {
 	p, proxy := newProxiedProcess(t, newDatabase(t)+inOneTrip)
 	checkTrips := func(what string, want int64, call func()) {
@@ -49,8 +52,10 @@ func TestRoundTrips(t *testing.T) {
 		checkTrips("fetch known events", 2, func() { leases = p.fetchLeases(1) })
 	}
 	tx := beginTx(t, p.db)
-	checkTrips("AppendTx", 2, func() { noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), make([]rheo.Event, 100)...)) })
-	checkTrips("AckTx of a lease without a row", 2, func() { noError(t, p.ackInTx(tx, leases)) })
+	checkTrips("AppendTx", 2+tripsToCheckTx(), func() {
+		noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), make([]rheo.Event, 100)...))
+	})
+	checkTrips("AckTx of a lease without a row", 2+tripsToCheckTx(), func() { noError(t, p.ackInTx(tx, leases)) })
 }
 
 // After a failover, the database may lack its last changes. A process that still knows of the lost events must not pass their sequences.

@@ -31,7 +31,7 @@ import (
 // layout, it blocks all of the group's consumers on that partition.
 //
 // Roll back if a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused]. After a deadlock, MySQL has already
-// aborted your transaction and would autocommit every later statement. On MariaDB, AckTx detects this and fails.
+// aborted your transaction and would autocommit every later statement, so Rheo's calls fail with ErrUnavailable.
 func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx: tx} }
 
 // SQLExecutor runs statements in your transaction. The value must also have a Commit method, so that you cannot
@@ -98,6 +98,9 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	if len(r.Expected) > 0 {
 		return nil, 0, fmt.Errorf("%w: an append in your transaction cannot expect a sequence, because events get theirs after the commit",
 			rheo.ErrUnsupported)
+	}
+	if err := t.checkOpen(ctx); err != nil {
+		return nil, 0, err
 	}
 	s, err := t.readStreamInTx(ctx, r.Stream)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -20,14 +21,13 @@ import (
 // errNeedsLedger means that the lease rows can't decide a request, and were left unchanged.
 var errNeedsLedger = errors.New("the acknowledgement needs the ledger")
 
-var errTxEnded = fmt.Errorf("%w: the server has already ended the transaction, either after a deadlock or "+
-	"because a statement such as TRUNCATE or CREATE TABLE committed it; avoid such statements, check the error of each statement, "+
-	"roll back, and try again", rheo.ErrUnavailable)
-
 // Settle implements [rheo.Store].
 func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
 		return nil, fmt.Errorf("%w: a transaction can only acknowledge events", rheo.ErrUnsupported)
+	}
+	if err := t.checkOpen(ctx); err != nil {
+		return nil, err
 	}
 	g, err := t.findGroup(ctx, r.Stream, r.Group, false, t.readGroupInTx)
 	if err != nil {
@@ -197,7 +197,7 @@ func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 		switch {
 		// The update skips an open row with the right fencing token only if the transaction has already ended.
 		case row.claim == item.claim && row.state == rowOpen:
-			return nil, errTxEnded
+			return nil, storeparts.ErrMySQLTxEnded
 		case row.claim == item.claim && row.state == rowGivenUp:
 			results[item.index] = storekit.ErrGivenUp
 		case row.claim != item.claim || row.state != a.state || isAccepted[item.id]:

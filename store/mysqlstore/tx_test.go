@@ -133,7 +133,7 @@ func TestLibrariesGetFewTexts(t *testing.T) {
 		noError(t, p.ackInTx(tx, leases))
 		noError(t, tx.Commit())
 	}
-	checkEqual(t, "different statements", len(texts), 4)
+	checkEqual(t, "different statements", len(texts), onServer(4, 6)) // MySQL also gets a savepoint and its release
 }
 
 func TestValuesComeBackUnchanged(t *testing.T) {

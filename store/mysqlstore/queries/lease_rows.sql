@@ -53,8 +53,8 @@ SELECT id, version, expires FROM {limits} FORCE INDEX (PRIMARY) WHERE group_id =
 DELETE r FROM {limits} r FORCE INDEX (PRIMARY) WHERE group_id = $1;
 
 -- name: acknowledge-one
--- If a deadlock has rolled back the user's transaction, this update would autocommit. Only MariaDB can detect that, so
--- the check is in a /*M! comment, which MySQL ignores.
+-- If a deadlock has rolled back the user's transaction, this update would autocommit. Only MariaDB can detect that
+-- within a statement, so the check is in a /*M! comment, which MySQL ignores. tx_check.go has the check for MySQL.
 UPDATE {limits} FORCE INDEX (PRIMARY) SET expires = $4 WHERE group_id = $1 AND id = $2 AND version = $3 AND expires = 0 /*M! AND @@in_transaction */;
 
 -- name: acknowledge-many

@@ -6,10 +6,11 @@
 -- consumers when the result of count-changes changes.
 
 -- name: find-stream
-SELECT s.id, s.created_at, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id) FROM {streams} s WHERE s.name = $1;
+SELECT s.id, s.created_at, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id), TRUE FROM {streams} s WHERE s.name = $1;
 
 -- name: find-stream-in-tx
-SELECT id, created_at, config, FALSE FROM {streams} WHERE name = $1;
+-- The last column detects a transaction that the server has rolled back; see acknowledge-one.
+SELECT id, created_at, config, FALSE, TRUE /*M! AND @@in_transaction */ FROM {streams} WHERE name = $1;
 
 -- name: create-stream
 INSERT INTO {streams} (id, name, config, created_at) VALUES ($1, $2, $3, $4);

@@ -14,6 +14,10 @@ SHOW SESSION VARIABLES WHERE Variable_name IN (
     'wsrep_on', 'wsrep_sync_wait', 'sql_select_limit', 'max_join_size', 'sql_safe_updates', 'sql_auto_is_null', 'unique_checks',
     'max_sort_length', 'log_bin', 'binlog_format', 'sql_mode');
 
+-- name: autocommit
+-- The LIMIT overrides any sql_select_limit in the user's transaction.
+SELECT @@SESSION.autocommit LIMIT 1;
+
 -- name: any-stream
 SELECT id FROM {streams} LIMIT 1;
 
