@@ -66,6 +66,7 @@ const (
 	codeAccountLocked      = 3118 // MySQL
 	codeNeedsTLS           = 3159
 	codeCheckFailed        = 3819 // MySQL
+	codeIdleTimeout        = 4031 // MySQL
 	codeUserLocked         = 4151 // MariaDB
 )
 
@@ -108,10 +109,10 @@ func storeError(ctx context.Context, err error, does intent) error {
 	return fmt.Errorf("%w: cannot reach MySQL: %w", rheo.ErrUnavailable, err)
 }
 
-// explainLostTx adds advice to err if it shows that a user's transaction has lost its connection. The driver reports
-// only "bad connection", and cannot tell whether the server's idle timeout or the network was the cause.
+// explainLostTx adds advice to err if it shows that a user's transaction has lost its connection. On MariaDB, the
+// driver reports only "bad connection", and cannot tell whether the server's idle timeout or the network was the cause.
 func explainLostTx(err error) error {
-	isLost := errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn)
+	isLost := errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn) || errorCode(err) == codeIdleTimeout
 	if !isLost || errors.Is(err, errMayHaveIdled) {
 		return err
 	}
