@@ -2,11 +2,12 @@
 // group is, which events it has finished, why events are failing, and the events themselves. Mount it in your own
 // server, behind your own authentication:
 //
-//	pages := dashboard.New(client, nil)
+//	pages := dashboard.New(client, &dashboard.Options{Hosts: []string{"admin.example.com"}})
 //	defer pages.Close()
 //	http.Handle("/rheo/", requireLogin(pages))
 //
-// To reach it under a host name other than localhost, list that name in [Options].Hosts.
+// Until you set [Options].Hosts or [Options].User, the dashboard answers only requests from a loopback address that no
+// proxy has forwarded. Either option opens it to everyone whom your authentication lets through.
 //
 // The dashboard is read-only by default. People identified by [Options].User can also pause groups, and redrive,
 // discard, retry and replay events.
@@ -56,12 +57,14 @@ type Options struct {
 	// Name is shown at the top of each page, for example "shop, production". Optional.
 	Name string
 	// User returns the name of the authenticated user who sent a request. Named users get buttons to act on groups
-	// and events, and their actions are logged. If it returns "", the pages show commands to copy instead. Default:
-	// the dashboard is read-only for everyone.
+	// and events, and their actions are logged. If it returns "", the pages show commands to copy instead, so User
+	// is no substitute for a login. Setting it opens the dashboard to other machines. Default: the dashboard is
+	// read-only for everyone.
 	User func(r *http.Request) string
 	// Hosts lists the host names under which the dashboard is served, such as "admin.example.com". Requests for other
 	// names are refused, so that a malicious website cannot use DNS rebinding to read your events through a colleague's
-	// browser. Localhost and IP addresses are always allowed. Optional.
+	// browser. Localhost and IP addresses are always accepted as names. Listing any name or address opens the dashboard
+	// to other machines, so put it behind your login first. Default: only this machine is served, unless User is set.
 	Hosts []string
 	// ShowPayload transforms an event's payload for display, for example to mask personal data or decode Protobuf.
 	// The dashboard shows and searches only the result, which may be JSON or plain text. The function must not

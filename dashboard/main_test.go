@@ -147,6 +147,7 @@ func (b *testbed) pass(d time.Duration) { time.Sleep(d) }
 func (b *testbed) send(method, path string, header ...string) *httptest.ResponseRecorder {
 	b.Helper()
 	r := httptest.NewRequestWithContext(b.Context(), method, "http://localhost/rheo/"+path, http.NoBody)
+	r.RemoteAddr = "127.0.0.1:50000"
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 		if header[i] == "Host" {

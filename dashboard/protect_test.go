@@ -3,11 +3,13 @@ package dashboard
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/memstore"
 )
 
 const redriveAll = "redrive?stream=orders&group=billing&reason=no+address+for+%E2%80%A6"
@@ -55,6 +57,57 @@ func TestHosts(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestClosedUntilOpened(t *testing.T) {
+	const secret = "ada@example.org"
+	client := rheo.New(memstore.New(nil), nil)
+	must(must(client.EnsureStream(t.Context(), "orders", nil)).Append(t.Context(), rheo.Event{Payload: rheo.JSON(secret)}))
+	for _, o := range []struct {
+		options *Options
+		isOpen  bool
+	}{
+		{nil, false},
+		{&Options{Name: secret, Hosts: []string{}}, false},
+		{&Options{Hosts: []string{""}}, false},
+		{&Options{Hosts: []string{"admin.example.com"}}, true},
+		{&Options{User: func(*http.Request) string { return "" }}, true},
+	} {
+		d := New(client, o.options)
+		t.Cleanup(d.Close)
+		for _, c := range []struct {
+			from, header, value string
+			isLocal             bool
+		}{
+			{from: "127.0.0.1:50000", isLocal: true},
+			{from: "[::1]:50000", isLocal: true},
+			{from: "[::ffff:127.0.0.1]:50000", isLocal: true},
+			{from: "198.51.100.7:50000"},
+			{from: "10.0.0.2:50000"},
+			{from: "@"},         // a proxy on a Unix socket
+			{from: "127.0.0.1"}, // middleware has copied this from a header
+			{from: "127.0.0.1:50000", header: "Forwarded", value: "for=198.51.100.7"},
+			{from: "127.0.0.1:50000", header: "X-Forwarded-For", value: "127.0.0.1"},
+			{from: "127.0.0.1:50000", header: "X-Forwarded-For"},
+			{from: "127.0.0.1:50000", header: "X-Real-IP", value: "198.51.100.7"},
+		} {
+			for _, path := range []string{"payload?stream=orders&event=0-1", "stream?stream=orders"} {
+				r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/rheo/"+path, http.NoBody)
+				r.RemoteAddr = c.from
+				if c.header != "" {
+					r.Header.Set(c.header, c.value)
+				}
+				w := httptest.NewRecorder()
+				d.ServeHTTP(w, r)
+				isShown := strings.Contains(w.Body.String(), secret)
+				isRefused := w.Code == http.StatusForbidden && strings.Contains(w.Body.String(), "Options.Hosts")
+				want := o.isOpen || c.isLocal
+				if isShown != want || isRefused == want {
+					t.Errorf("%s with %+v, %+v: status %d, shown %t, want %t", path, o.options, c, w.Code, isShown, want)
+				}
+			}
+		}
+	}
 }
 
 func TestActions(t *testing.T) {

@@ -98,7 +98,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	board := dashboard.New(client, nil)
 	defer board.Close()
 	mux := newRoutes(&calendar{txs: requestDB.txs, stream: stream})
-	mux.Handle("/rheo/", board) // shows payloads, so put it behind your login in production
+	mux.Handle("/rheo/", board) // answers only this machine; to share it, add your login and set Options.Hosts
 	mux.Handle("GET /metrics", metrics)
 	mux.Handle("GET /ready", rheohttp.NewReadinessHandler(client))
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", *address)

@@ -101,7 +101,7 @@ func commands() []call {
 
 // loadPage uses a new dashboard, which remembers nothing. So the cost of each page includes the progress of all groups.
 func (s *shop) loadPage(ctx context.Context, address string) error {
-	board := dashboard.New(s.client, nil)
+	board := dashboard.New(s.client, &dashboard.Options{Hosts: []string{"localhost"}})
 	defer board.Close()
 	response := httptest.NewRecorder()
 	board.ServeHTTP(response, httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/"+address, http.NoBody))

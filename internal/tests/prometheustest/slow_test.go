@@ -94,7 +94,7 @@ func TestScrapeSurvivesSlowGroups(t *testing.T) {
 func TestPagesSurviveSlowGroups(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		board := dashboard.New(stageSlowGroups(t, nil), nil)
+		board := dashboard.New(stageSlowGroups(t, nil), &dashboard.Options{Hosts: []string{"localhost"}})
 		defer board.Close()
 		expectPage(t, board, "", "Some details of 3 groups", "could not be checked", "error of quick")
 		expectPage(t, board, "group?stream=orders&group=hanging-1", "health is unknown", "1 event is unfinished", "only shows their counts")

@@ -20,9 +20,10 @@ const (
 // dashboardAccess says who may use "rheo dashboard", and for what. Package dashboard checks the host and origin of a
 // request even if the password is right, because a browser also sends the password with other websites' requests.
 type dashboardAccess struct {
-	hosts     []string
-	password  string // empty if there is no login
-	canChange bool
+	hosts         []string
+	password      string // empty if there is no login
+	hasProxyLogin bool
+	canChange     bool
 }
 
 var domainName = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
@@ -64,11 +65,43 @@ func (d *dashboardAccess) identifyUser() string {
 	return "somebody"
 }
 
-// requirePassword adds HTTP basic authentication to next, if a password is set.
-func (d *dashboardAccess) requirePassword(next http.Handler) http.Handler {
-	if d.password == "" {
+// checkAddress refuses an address that other machines could reach without logging in.
+func (d *dashboardAccess) checkAddress(address *net.TCPAddr) error {
+	if d.password != "" || d.hasProxyLogin || address.IP.IsLoopback() {
+		return nil
+	}
+	return usagef("anyone who can reach %s could read your events; set a password in %s, or pass --proxy-login if only a proxy "+
+		"that does the login can reach the address", address, dashboardPasswordVariable)
+}
+
+// protect lets only the permitted users through to next.
+func (d *dashboardAccess) protect(next http.Handler) http.Handler {
+	switch {
+	case d.password != "":
+		return d.requirePassword(next)
+	case d.hasProxyLogin:
 		return next
 	}
+	return refuseForwarded(next)
+}
+
+// refuseForwarded keeps a proxy on this machine from passing strangers to a loopback address. It looks for the same
+// headers as package dashboard does while it is closed.
+func refuseForwarded(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Real-Ip"} {
+			if len(r.Header.Values(name)) > 0 {
+				http.Error(w, "the dashboard has no login, so it refuses requests that a proxy has forwarded; set "+
+					dashboardPasswordVariable+", or pass --proxy-login if the proxy does the login", http.StatusForbidden)
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// requirePassword adds HTTP basic authentication to next.
+func (d *dashboardAccess) requirePassword(next http.Handler) http.Handler {
 	// We compare hashes because ConstantTimeCompare returns early if the lengths differ.
 	want := sha256.Sum256([]byte(dashboardUser + ":" + d.password))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -81,19 +114,4 @@ func (d *dashboardAccess) requirePassword(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-func (a *app) warnIfExposed(address net.Addr, access *dashboardAccess) {
-	if access.password != "" {
-		return
-	}
-	if tcp, ok := address.(*net.TCPAddr); ok && tcp.IP.IsLoopback() {
-		return
-	}
-	verbs := "read"
-	if access.canChange {
-		verbs = "read, replay and discard"
-	}
-	a.printNote("Warning: anyone who can reach %s can %s your events.\nSet %s to require a password.",
-		address, verbs, dashboardPasswordVariable)
 }

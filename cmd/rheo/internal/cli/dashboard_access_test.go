@@ -72,6 +72,7 @@ func TestDashboardWithPassword(t *testing.T) {
 	for r, want := range map[dashboardRequest]int{
 		{route: "GET /"}: http.StatusOK,
 		{route: "GET /", host: "ops.example.com:8443"}:              http.StatusOK,
+		{route: "GET /", header: "X-Forwarded-For: 198.51.100.7"}:   http.StatusOK,
 		{route: "GET /", host: "other.example.com"}:                 http.StatusForbidden,
 		{route: "GET /", header: "Accept: text/event-stream"}:       http.StatusOK,
 		{route: pause, header: "Sec-Fetch-Site: same-site"}:         http.StatusForbidden,
@@ -149,17 +150,46 @@ func TestDashboardRefusesBadAccessSettings(t *testing.T) {
 	}
 }
 
-func TestDashboardWarnsBeyondLoopback(t *testing.T) {
+func TestDashboardNeedsLoginBeyondLoopback(t *testing.T) {
 	t.Parallel()
 	for address, isExposed := range map[string]bool{"127.0.0.1:80": false, "[::1]:80": false, "[::]:80": true, "192.0.2.1:80": true} {
-		for _, password := range []string{"", testDashboardPassword} {
-			var log strings.Builder
-			a := &app{stderr: &log}
-			a.warnIfExposed(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)), &dashboardAccess{password: password})
-			want := isExposed && password == ""
-			if strings.Contains(log.String(), dashboardPasswordVariable) != want {
-				t.Errorf("%s with password %q: logged %q, want a warning: %t", address, password, &log, want)
+		for _, access := range []dashboardAccess{{}, {hosts: []string{"rheo.example.com"}}, {password: "secret"}, {hasProxyLogin: true}} {
+			err := access.checkAddress(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)))
+			wantsError := isExposed && access.password == "" && !access.hasProxyLogin
+			if (err != nil) != wantsError {
+				t.Errorf("%s with %+v: got %v, want an error: %t", address, access, err, wantsError)
 			}
 		}
+	}
+	s := newShell(t) // it has no store, so the command would fail before it listens if it accepted an address
+	for _, address := range []string{"", ":0", "0.0.0.0:0"} {
+		s.refused(exitUsage, dashboardPasswordVariable, "dashboard", "--listen", address)
+	}
+}
+
+func TestDashboardBehindProxyWithoutPassword(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.createOne(t)
+	for flags, want := range map[string]int{
+		"":                        http.StatusForbidden,
+		"--allow-changes":         http.StatusForbidden,
+		"--host rheo.example.com": http.StatusForbidden,
+		"--proxy-login":           http.StatusOK,
+	} {
+		p := s.start(strings.Fields("dashboard --listen localhost:0 " + flags)...)
+		url := p.line()
+		for _, header := range []string{"X-Forwarded-For: 198.51.100.7", "Forwarded: for=198.51.100.7", "X-Real-IP: 198.51.100.7"} {
+			page := dashboardRequest{route: "GET /", host: "localhost", header: header}.send(t, url)
+			health := dashboardRequest{route: "GET /healthz", header: header}.send(t, url)
+			if page.StatusCode != want || health.StatusCode != http.StatusOK {
+				t.Errorf("%q with %s: the page is %s and /healthz is %s, want %d and 200", flags, header, page.Status, health.Status, want)
+			}
+			body := value(io.ReadAll(page.Body))(t)
+			if want == http.StatusForbidden {
+				contains(t, string(body), dashboardPasswordVariable, "--proxy-login")
+			}
+		}
+		terminateDashboard(t, p)
 	}
 }
