@@ -80,7 +80,7 @@ func writeFile(dir string, events []*rheo.Delivery) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	file, err := os.Create(filepath.Join(dir, events[0].ID+".ndjson"))
+	file, err := os.OpenFile(filepath.Join(dir, events[0].ID+".ndjson"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

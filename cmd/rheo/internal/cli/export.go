@@ -20,7 +20,7 @@ name. Additional lines contain only the field "scheduled" with a scheduled
 event, or "erased" with the ID of an erased one. "rheo import" reads the file.
 
 FILE changes only when the export is complete. It keeps its mode and owner, and
-a new one follows your umask. FILE may be a link or a named pipe.
+a new one gets mode 0600. FILE may be a link or a named pipe.
 
 ` + filterHelp
 

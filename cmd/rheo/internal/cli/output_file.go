@@ -1,8 +1,8 @@
 package cli
 
-// Output files behave as they would with "> FILE" in a shell: a new file follows the umask, an existing file keeps its
-// mode and owner, a link stays a link, and a pipe receives the data. Unlike in a shell, a regular file is only replaced
-// once the new content is complete, so that a failed export doesn't destroy the previous one.
+// Output files behave as they would with "> FILE" in a shell: an existing file keeps its mode and owner, a link stays a
+// link, and a pipe receives the data. Unlike in a shell, a new file is private, because it has payloads. A regular file
+// is only replaced once the new content is complete, so that a failed export doesn't destroy the previous one.
 
 import (
 	"context"
@@ -70,11 +70,7 @@ func openPipe(ctx context.Context, name string) (*os.File, error) {
 // exist yet.
 func writeRegularFile(name string, old fs.FileInfo, write func(io.Writer) error) error {
 	target := followLinks(name)
-	mode := fs.FileMode(0o666) // the umask applies
-	if old != nil {
-		mode = 0o600 // stay private until we have copied the old file's owner
-	}
-	temporary, err := os.OpenFile(target+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	temporary, err := os.OpenFile(target+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func TestExportTargets(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ script, want string }{
 		"strict umask":  {"umask 077; export_to f; ls -l f", "-rw-------"},
-		"loose umask":   {"umask 002; export_to f; ls -l f", "-rw-rw-r--"},
+		"loose umask":   {"umask 002; export_to f; ls -l f", "-rw-------"},
 		"old mode":      {"umask 077; touch f; chmod 640 f; export_to f; grep -q e-1 f; ls -l f", "-rw-r-----"},
 		"link":          {"mkdir d; touch d/f; ln -s d/f l; export_to l; test -L l; cat d/f", "e-1"},
 		"link to none":  {"mkdir -p d/e; ln -s d/e e; ln -s ../f d/e/l; export_to e/l; test -L e/l; cat d/f", "e-1"},
@@ -58,6 +58,13 @@ func TestExportTargets(t *testing.T) {
 			contains(t, exportInShell(t, c.script), c.want)
 		})
 	}
+}
+
+func TestNewStoresArePrivate(t *testing.T) {
+	t.Parallel()
+	const script = `umask 022; mkdir new; "$0" --store sqlite:new/s.db stream create s; "$0" --store file:new/f stream create s; ` +
+		`test -s new/s.db; echo "readable: $(find new/* -perm -040 -o -perm -004)."`
+	contains(t, exportInShell(t, script), "readable: .")
 }
 
 func TestExportKeepsOwner(t *testing.T) {

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"io/fs"
 	"iter"
 	"net/url"
 	"os"
@@ -34,6 +36,9 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 		return nil, nil, fmt.Errorf("%s is a directory; sqlite: needs a database file", file)
 	}
 	isNew := err != nil || info.Size() == 0
+	if errors.Is(err, fs.ErrNotExist) && cmp.Or(l.settings.Get("mode"), "rwc") == "rwc" {
+		createPrivateFile(file)
+	}
 	db, err := sql.Open("sqlite", l.formatDataSource(file, r.purpose != using))
 	if err != nil {
 		return nil, nil, err
@@ -61,6 +66,15 @@ func switchToWAL(ctx context.Context, db *sql.DB) error {
 	}
 	_, err := db.ExecContext(ctx, "BEGIN IMMEDIATE; ROLLBACK; "+pragma)
 	return err
+}
+
+// createPrivateFile creates an empty database, because SQLite would make it readable for everyone. The write-ahead log
+// inherits its mode. If this fails, so does SQLite, which then reports the error.
+func createPrivateFile(name string) {
+	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err == nil {
+		_ = file.Close() // nothing was written
+	}
 }
 
 // sqliteLocation is a parsed "FILE?NAME=VALUE".
