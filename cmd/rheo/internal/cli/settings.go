@@ -41,7 +41,13 @@ func (a *app) asSetCommand(cmd *cobra.Command) *cobra.Command {
 	return a.refuseEmptyFlags(cmd)
 }
 
-// noteRevision tells the user how long their change to the settings will last.
+// noteStreamRevision tells the user how long their change to a stream's limits will last.
+func (a *app) noteStreamRevision(revision int) {
+	a.printNote("This stays until a program starts with a Revision above %d. A program without a Revision can only raise a limit, "+
+		"remove one or set a first one.", revision)
+}
+
+// noteRevision tells the user how long their change to a group's settings will last.
 func (a *app) noteRevision(revision int) {
 	if revision == 0 {
 		a.printNote("A program without a Revision may undo this at its next start.")

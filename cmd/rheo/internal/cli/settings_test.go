@@ -23,7 +23,7 @@ func TestSet(t *testing.T) {
 			s.t.Errorf("a wrong name was created:\n%s", lists)
 		}
 
-		contains(s.t, s.run("stream", "set", "orders", "--max-age", "30d").stderr, "MaxAge, old 7d, new 30d", "may undo this")
+		contains(s.t, s.run("stream", "set", "orders", "--max-age", "30d").stderr, "MaxAge, old 7d, new 30d", "can only raise a limit")
 		contains(s.t, s.ok("stream", "info", "orders"), "last changed ", "- MaxAge from 7d to 30d")
 		contains(s.t, s.run("group", "set", "orders", "billing", "--max-attempts", "3").stderr, "dead letters sooner")
 		contains(s.t, s.ok("group", "info", "orders", "billing"), "- MaxAttempts from 25 to 3")

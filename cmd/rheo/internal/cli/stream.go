@@ -95,7 +95,7 @@ func (a *app) ensureStream(ctx context.Context, c *connection, name string, conf
 	switch {
 	case existed && before.Config != info.Config:
 		text = "changed the limits of stream %s with %s"
-		defer a.noteRevision(info.Config.Revision)
+		defer a.noteStreamRevision(info.Config.Revision)
 	case ifMissing == refuseMissing:
 		text = "stream %s with %s already has these limits"
 	case existed:
