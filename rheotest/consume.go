@@ -122,7 +122,8 @@ func newTestGroup(tb testing.TB, client *rheo.Client, events ...rheo.Event) *rhe
 	}
 	stream, err := client.EnsureStream(tb.Context(), name, nil)
 	requireNoError(tb, err)
-	group, err := stream.EnsureGroup(tb.Context(), "test", nil)
+	// An ordered group would sort a batch by key, so that its results no longer match the caller's events.
+	group, err := stream.EnsureGroup(tb.Context(), "test", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	requireNoError(tb, err)
 	_, err = stream.Append(tb.Context(), events...)
 	requireNoError(tb, err)

@@ -1,6 +1,7 @@
 package rheotest_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ func returnError(err error) rheo.Handler {
 func newGroup(tb testing.TB, config *rheo.GroupConfig, events ...rheo.Event) *rheo.Group {
 	tb.Helper()
 	orders := rheotest.New(tb, "orders").Stream("orders")
+	config = cmp.Or(config, new(rheo.GroupConfig))
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	group, err := orders.EnsureGroup(tb.Context(), "billing", config)
 	if err != nil {
 		tb.Fatal(err)
@@ -240,6 +243,22 @@ func TestConsumeReportsInterruptions(t *testing.T) {
 			t.Errorf("got %s", got)
 		}
 	})
+}
+
+func TestHandleBatchKeepsTheOrderOfEvents(t *testing.T) {
+	rejectBob := func(_ context.Context, batch []*rheo.Delivery) error {
+		errs := make(rheo.BatchErrors, len(batch))
+		for i, d := range batch {
+			if d.Key == "bob" {
+				errs[i] = rheo.Reject(errDown)
+			}
+		}
+		return errs
+	}
+	results := rheotest.HandleBatch(t, rejectBob, rheo.Event{Key: "ann"}, rheo.Event{Key: "bob"}, rheo.Event{Key: "ann"})
+	if got := fmt.Sprint(results); got != "[acknowledge reject: down acknowledge]" {
+		t.Errorf("got %s", got)
+	}
 }
 
 func TestHandleBatch(t *testing.T) {
