@@ -86,19 +86,12 @@ func TestRoleWithoutRightToCreateTables(t *testing.T) {
 		ctx := t.Context()
 		role := "app_" + strings.ToLower(rand.Text()[:8])
 		var options jobs.Options
-		var db *sql.DB
-		var err error
 		if isPostgres(b.url) {
 			b.exec("CREATE SCHEMA work; CREATE ROLE " + role + "; GRANT USAGE ON SCHEMA work TO " + role +
 				"; GRANT ALL ON ALL TABLES IN SCHEMA public TO " + role + "; GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO " + role +
 				"; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO " + role +
 				"; ALTER DEFAULT PRIVILEGES IN SCHEMA work GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO " + role)
 			options.Table = "work.jobs"
-			separator := "?"
-			if strings.Contains(b.url, "?") {
-				separator = "&"
-			}
-			db, err = sql.Open("pgx", b.url+separator+"role="+role)
 		} else {
 			_, database, _ := strings.Cut(b.url, ")/")
 			for _, host := range []string{"'localhost'", "'%'"} {
@@ -106,8 +99,8 @@ func TestRoleWithoutRightToCreateTables(t *testing.T) {
 				b.exec("GRANT SELECT, INSERT, UPDATE, DELETE ON " + database + ".* TO " + role + "@" + host)
 			}
 			options.Table = database + ".jobs"
-			db, err = sql.Open("mysql", strings.Replace(b.url, "root@", role+"@", 1))
 		}
+		db, err := openDB(b.urlWithRole(role), "")
 		must(t, err)
 		t.Cleanup(func() { must(t, db.Close()) })
 		txs := rheo.NewTransactor(db, db.BeginTx, nil)
@@ -119,6 +112,16 @@ func TestRoleWithoutRightToCreateTables(t *testing.T) {
 		must(t, err)
 		b.tryEverything()
 	})
+}
+
+func (b *testbed) urlWithRole(role string) string {
+	switch {
+	case !isPostgres(b.url):
+		return strings.Replace(b.url, "root@", role+"@", 1)
+	case strings.Contains(b.url, "?"):
+		return b.url + "&role=" + role
+	}
+	return b.url + "?role=" + role
 }
 
 // migrate runs the schema as a migration tool would.

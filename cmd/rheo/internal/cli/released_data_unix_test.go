@@ -199,7 +199,7 @@ func writeReleasedData(t *testing.T, d dumpedStore, dir string) {
 func (s releasedStore) writeOrders(client *rheo.Client) map[int64]store.Lease {
 	t, ctx := s.T, s.Context()
 	value(client.EnsureStream(ctx, "orders", &rheo.StreamConfig{MaxEvents: 1000, IndexKeys: true}))(t)
-	value(s.orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{MaxAttempts: 7}))(t)
+	value(s.orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxAttempts: 7}))(t)
 	for n := 1; n <= 12; n++ {
 		value(s.orders.Append(ctx, releasedOrder(n)))(t)
 	}
@@ -319,6 +319,10 @@ func (s releasedStore) checkBilling(again ...string) {
 	expect(t, "redriven events", s.drain("orders", "billing"), "o-2/1", "o-4/1")
 	if info := value(billing.Info(ctx))(t); info.Config.MaxAttempts != 7 || info.DeadLetters != 0 || info.Missed != 0 {
 		t.Errorf("billing: %+v", info)
+	}
+	value(s.orders.EnsureGroup(ctx, "billing", nil))(t) // a restart must not give a stored group the default of a new one
+	if info := value(billing.Info(ctx))(t); info.Config.Ordering != rheo.OrderingNone || info.HasDefaultOrdering {
+		t.Errorf("billing is no longer unordered: %+v", info)
 	}
 }
 

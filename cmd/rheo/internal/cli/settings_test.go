@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/filestore"
@@ -13,7 +14,7 @@ func TestSet(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		s.ok("stream", "create", "orders", "--max-age", "7d")
-		s.ok("group", "create", "orders", "billing")
+		s.ok("group", "create", "orders", "billing", "--ordering", "none")
 		s.refused(exitFailed, `no stream "ordres"; did you mean orders?`, "stream", "set", "ordres", "--max-age", "30d")
 		s.refused(exitFailed, `no group "biling"; did you mean billing?`, "group", "set", "orders", "biling", "--max-attempts", "3")
 		s.refused(exitUsage, "at least one setting", "stream", "set", "orders", "--json")
@@ -34,6 +35,25 @@ func TestSet(t *testing.T) {
 		if c := info.LastChange; c == nil || c.Process == "" || c.Settings[0] != (rheo.SettingChange{Name: "Ordering", Old: "none", New: "key"}) {
 			s.t.Errorf("the last change is %+v", c)
 		}
+	})
+}
+
+func TestSetLowersAndRestoresLimits(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(s *shellOf) {
+		s.ok("stream", "create", "orders", "--max-age", "30d", "--max-events", "100", "--abandoned-after", "30d")
+		setLowLimits := func() {
+			s.t.Helper()
+			s.ok("stream", "set", "orders", "--max-age", "1h", "--max-events", "10", "--abandoned-after", "2h")
+			var info rheo.StreamInfo
+			s.json(&info, "stream", "info", "orders")
+			if c := info.Config; c.MaxAge != time.Hour || c.MaxEvents != 10 || c.AbandonedAfter != 2*time.Hour {
+				s.t.Errorf("the stream has %+v", c)
+			}
+		}
+		setLowLimits()
+		s.ok("stream", "set", "orders", "--max-age", "none", "--max-events", "none", "--abandoned-after", "none")
+		setLowLimits()
 	})
 }
 
