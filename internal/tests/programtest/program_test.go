@@ -82,7 +82,7 @@ type order struct {
 
 var (
 	placed = rheo.NewType[order]("order.placed")
-	viewed = rheo.NewType[order]("cart.viewed") // one deploy adds its handler, and the next one removes it
+	viewed = rheo.NewType[order]("cart.viewed") // one deploy adds its handler, and the next one retires it
 )
 
 const noticeType = "invoice.written"
@@ -100,7 +100,7 @@ type process struct {
 	orders, notices *rheo.Stream
 	group           *rheo.Group
 	options         rheo.ConsumerOptions
-	handlesViews    bool
+	version         int
 	// stop shuts the process down gracefully, and waits for it.
 	stop func()
 }
@@ -108,11 +108,14 @@ type process struct {
 // route adds the handlers that the process's version has for other types.
 func (p *process) route(handler rheo.Handler) []rheo.TypeHandler {
 	handlers := []rheo.TypeHandler{placed.HandleWith(handler)}
-	if p.handlesViews {
+	switch p.version {
+	case 2:
 		handlers = append(handlers, viewed.Handle(func(_ context.Context, _ *rheo.Delivery, cart order) error {
 			p.views.Store(cart.ID, true)
 			return nil
 		}))
+	case 3:
+		handlers = append(handlers, retire(viewed.Names()...)...)
 	}
 	return handlers
 }

@@ -82,7 +82,7 @@ func (s *shop) start(version int) *process {
 func (s *shop) prepare(version int) *process {
 	t := s.t
 	t.Helper()
-	p := &process{shop: s, name: fmt.Sprint(s.id, "-", len(s.processes)+1), options: s.processOptions, handlesViews: version == 2}
+	p := &process{shop: s, name: fmt.Sprint(s.id, "-", len(s.processes)+1), options: s.processOptions, version: version}
 	store := s.newStore()
 	t.Cleanup(func() { must(t, store.Close()) })
 	logger := slog.New(slog.NewTextHandler(&s.log, nil)).With("version", version)

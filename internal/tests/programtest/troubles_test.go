@@ -109,7 +109,7 @@ func playRestart(s *shop) {
 }
 
 // playDeploy plays two rolling deploys while orders keep arriving. The first one adds a handler, and the second one
-// removes it again. As in any rolling deploy, the last old process stops after the last new one has started.
+// retires its type. As in any rolling deploy, the last old process stops after the last new one has started.
 func playDeploy(s *shop) {
 	first := s.startAndAwait(1)
 	s.placeOrders(1)
