@@ -34,7 +34,7 @@ func TestEraseListsOnlyTrimmedWaitingEvents(t *testing.T) {
 	}
 	stream, err := rheo.New(s, nil).EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: partitions})
 	check(err)
-	_, err = stream.EnsureGroup(ctx, "billing", nil)
+	_, err = stream.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	check(err)
 	events := make([]rheo.Event, waiting)
 	events[0].Key, events[waiting-1].Key = "ada", "ada"

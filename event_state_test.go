@@ -217,7 +217,7 @@ func TestStateUnderHold(t *testing.T) {
 	for reason, want := range map[string]string{circuits.SlowReason: " are slow: ", "no VAT ID": " fail: "} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTraceShop(t)
-			group, err := s.orders.EnsureGroup(t.Context(), "g", nil)
+			group, err := s.orders.EnsureGroup(t.Context(), "g", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 			s.check(err)
 			s.add(s.orders, rheo.Event{Key: "ann"})
 			fetch := store.FetchRequest{Stream: "orders", Group: "g", Consumer: "c", Max: 1, LeaseDuration: time.Minute}

@@ -81,9 +81,9 @@ func TestTypeHandlesAllItsVersions(t *testing.T) {
 		rheo.Route(sold.HandleWith(rheo.HandleJSON(tellPayload[sale]))),
 	} {
 		for want, event := range map[string]rheo.Event{
-			"got rheo_test.sale{1 USD}":            sold.New("k", sale{1, "USD"}),
-			"got rheo_test.sale{2 EUR}":            soldV2.New("k", saleV2{2}),
-			"got rheo_test.sale{300 EUR}":          soldV1.New("k", saleV1{3}),
+			"got rheo_test.sale{1 USD}":   sold.New("k", sale{1, "USD"}),
+			"got rheo_test.sale{2 EUR}":   soldV2.New("k", saleV2{2}),
+			"got rheo_test.sale{300 EUR}": soldV1.New("k", saleV1{3}),
 			`no handler for events of type "lost": run a version that handles it, or retire it with rheo.Ignore`: {Type: "lost"},
 
 			`cannot decode the payload as rheo_test.sale: upgrade from "sold": negative`: soldV1.New("k", saleV1{-1}),
@@ -372,7 +372,7 @@ func TestFilterForSurvivesRestartOfOldVersion(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				r := &rollout{t: t, store: memstore.New(nil)}
-				oldConfig := rheo.GroupConfig{Filter: rheo.FilterFor(bookedV1.Handle(ignoreNumber)), Revision: 1}
+				oldConfig := rheo.GroupConfig{Ordering: rheo.OrderingNone, Filter: rheo.FilterFor(bookedV1.Handle(ignoreNumber)), Revision: 1}
 				newConfig := rheo.GroupConfig{Filter: rheo.FilterFor(bookedV1.Handle(ignoreNumber), tt.added), Revision: tt.revision}
 				r.ensure(oldConfig, rheo.Options{})
 				deployed := r.ensure(newConfig, rheo.Options{})

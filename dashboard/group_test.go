@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ func (b *testbed) createBilling(partitions int, config *rheo.GroupConfig, keys .
 	for _, key := range keys {
 		must(orders.Append(b.Context(), rheo.Event{Key: key}))
 	}
+	config = cmp.Or(config, new(rheo.GroupConfig))
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	return must(orders.EnsureGroup(b.Context(), "billing", config))
 }
 

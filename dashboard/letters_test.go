@@ -26,7 +26,7 @@ func (b *testbed) fillLetters() *rheo.Group {
 			Payload: fmt.Appendf(nil, `{"customer":{"email":"c%d@example.com"},"total":%d,"a.b":true}`, i%10, i),
 		}))
 	}
-	billing := must(orders.EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{MaxAttempts: 1}))
+	billing := must(orders.EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxAttempts: 1}))
 	b.consume(billing, rheo.HandleJSON(func(_ context.Context, d *rheo.Delivery, order struct{ Total int }) error {
 		if order.Total%5 == 4 {
 			return rheo.Reject(fmt.Errorf("handler panicked: no item %d\nmain.bill\n\tbill.go:42\nmain.run\n\tmain.go:7", order.Total))

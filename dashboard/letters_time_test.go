@@ -16,7 +16,7 @@ import (
 // are a day old.
 func (b *testbed) failInThreeHours() *rheo.Group {
 	orders := must(b.client.EnsureStream(b.Context(), "orders", nil))
-	billing := must(orders.EnsureGroup(b.Context(), "billing", nil))
+	billing := must(orders.EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 	for i := range 15 {
 		must(orders.Append(b.Context(), rheo.Event{ID: fmt.Sprint(i), Timestamp: time.Now().Add(-24 * time.Hour), Payload: []byte(`{"total":1}`)}))
 		if i%5 == 4 {

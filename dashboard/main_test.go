@@ -109,8 +109,8 @@ func (b *testbed) fill() {
 	b.Helper()
 	ctx := b.Context()
 	orders := must(b.client.EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 2}))
-	billing := must(orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{MinRetryDelay: time.Hour}))
-	must(orders.EnsureGroup(ctx, "reports", nil))
+	billing := must(orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone, MinRetryDelay: time.Hour}))
+	must(orders.EnsureGroup(ctx, "reports", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 	for i := range 20 {
 		must(orders.Append(ctx, rheo.Event{
 			ID: fmt.Sprintf("o-%d", i), Type: "OrderPlaced", Key: fmt.Sprintf("customer-%d", i), Payload: rheo.JSON(map[string]int{"total": i}),

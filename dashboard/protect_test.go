@@ -227,7 +227,7 @@ func TestHostileInput(t *testing.T) {
 		const html = `</pre></script><script>alert(1)</script><img src=x onerror=alert(2)>`
 		const leftward = "\u202e\u2066gnp.exe\u2069"
 		long := strings.Repeat("0123456789ab ", 80_000)
-		group := must(must(b.client.EnsureStream(b.Context(), "orders", nil)).EnsureGroup(b.Context(), "billing", nil))
+		group := must(must(b.client.EnsureStream(b.Context(), "orders", nil)).EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 		for _, text := range []string{html, leftward, long, strings.Repeat("[", 5000), "a\r\ndata: b\r\n\r\n"} {
 			short := text[:min(len(text), 200)]
 			must(group.Stream().Append(b.Context(), rheo.Event{

@@ -18,7 +18,7 @@ func TestSearchAndEventShowTheTrace(t *testing.T) {
 		must(payments.Append(ctx, rheo.Event{ID: "p-1", Type: "charged"}.CausedBy(placed)))
 		must(orders.EnsureGroup(ctx, "late", &rheo.GroupConfig{Start: rheo.End}))
 		must(orders.EnsureGroup(ctx, "refunds", &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"refunded"}}}))
-		tax := must(orders.EnsureGroup(ctx, "tax", nil))
+		tax := must(orders.EnsureGroup(ctx, "tax", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 		b.consume(tax, rejectAll)
 		must(tax.Discard(ctx, must(rheo.Collect(tax.DeadLetters(ctx, rheo.Filter{})))...))
 		b.consume(must(payments.EnsureGroup(ctx, "bank", nil)), rejectAll)

@@ -1,6 +1,7 @@
 package diagnosis_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -88,6 +89,7 @@ func simulate(t *testing.T, name string, config rheo.GroupConfig, play func(*ser
 			t.Cleanup(s.running.Wait)
 			stream, err := s.newClient().EnsureStream(t.Context(), "orders", nil)
 			s.must(err)
+			config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 			s.group, err = stream.EnsureGroup(t.Context(), "billing", &config)
 			s.must(err)
 			play(s)

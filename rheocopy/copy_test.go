@@ -154,7 +154,11 @@ func (s *dyingStore) Settle(ctx context.Context, r store.SettleRequest) ([]error
 }
 
 var groupConfigs = map[string]rheo.GroupConfig{
-	"free": {}, "keys": {Ordering: rheo.OrderingKey}, "limited": {MaxPerKey: 1}, "filtered": {Filter: rheo.Filter{Types: []string{"t1"}}}, "idle": {},
+	"free":     {Ordering: rheo.OrderingNone},
+	"keys":     {Ordering: rheo.OrderingKey},
+	"limited":  {MaxPerKey: 1},
+	"filtered": {Ordering: rheo.OrderingNone, Filter: rheo.Filter{Types: []string{"t1"}}},
+	"idle":     {Ordering: rheo.OrderingNone},
 }
 
 // work does what a service does.
@@ -210,7 +214,7 @@ func TestCopySurvivesKills(t *testing.T) {
 				t.Errorf("seed %d: dead letters of %s\n%v, want\n%v", seed, name, got, want)
 			}
 			isSame := func(a, b []string) bool {
-				return slices.Equal(a, b) || config.Ordering == "" && slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+				return slices.Equal(a, b) || config.Ordering != rheo.OrderingKey && slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 			}
 			if got, want := to.finishAll(ctx, name), from.finishAll(ctx, name); !maps.EqualFunc(got, want, isSame) {
 				t.Errorf("seed %d: group %s gets\n%v, want\n%v", seed, name, got, want)
@@ -231,7 +235,7 @@ func TestLastRunNoticesEachChange(t *testing.T) {
 		},
 	} {
 		from, to := newSource(t, rheo.StreamConfig{}), newWorld()
-		must(from.stream.EnsureGroup(ctx, "g", nil))
+		must(from.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 		from.appendKeys(ctx, "alice", "bob")
 		target := &dyingStore{Store: to.Store, left: 100}
 		target.onCall = func() { target.onCall = nil; change(from) }
@@ -276,7 +280,7 @@ func TestDeadLetterThatTheLogHasLost(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	from, to := newSource(t, rheo.StreamConfig{MaxEvents: 1}), newWorld()
-	must(from.stream.EnsureGroup(ctx, "g", nil))
+	must(from.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 	from.appendKeys(ctx, "alice", "bob", "carol")
 	from.handle(ctx, "g", 1, func(*rheo.Delivery) store.Settlement {
 		return store.Settlement{Outcome: store.Reject, Reason: "no card"}

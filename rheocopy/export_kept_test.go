@@ -16,7 +16,7 @@ import (
 
 // keepKey makes dead letters of the events of the key "kept", and finishes all others.
 func (w *world) keepKey(ctx context.Context) {
-	must(w.stream.EnsureGroup(ctx, "g", nil))
+	must(w.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 	decide := func(d *rheo.Delivery) store.Settlement {
 		if d.Key == "kept" {
 			return store.Settlement{Outcome: store.Reject, Reason: "no card"}

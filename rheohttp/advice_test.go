@@ -26,7 +26,7 @@ func withGoneEndpoint(t *testing.T, test func(g *goneEndpoint)) {
 	synctest.Test(t, func(t *testing.T) {
 		stream := must(rheo.New(memstore.New(nil), &rheo.Options{Logger: quiet}).EnsureStream(t.Context(), "webhooks", nil))
 		must(stream.Append(t.Context(), rheo.Event{Key: "ann"}))
-		test(&goneEndpoint{T: t, group: must(stream.EnsureGroup(t.Context(), "sender", nil))})
+		test(&goneEndpoint{T: t, group: must(stream.EnsureGroup(t.Context(), "sender", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))})
 	})
 }
 

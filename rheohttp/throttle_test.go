@@ -1,6 +1,7 @@
 package rheohttp_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,6 +33,7 @@ func must[T any](value T, err error) T {
 func startSender(t *testing.T, config *rheo.GroupConfig, handler rheo.Handler, concurrency int) *rheo.Group {
 	t.Helper()
 	stream := must(rheo.New(memstore.New(nil), &rheo.Options{Logger: quiet}).EnsureStream(t.Context(), "webhooks", nil))
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	group := must(stream.EnsureGroup(t.Context(), "sender", config))
 	ended := make(chan error)
 	go func() {
@@ -93,7 +95,7 @@ func TestWaitOfAnEndpointOutlastsItsProcess(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		stream := must(rheo.New(memstore.New(nil), &rheo.Options{Logger: quiet}).EnsureStream(t.Context(), "webhooks", nil))
-		group := must(stream.EnsureGroup(t.Context(), "sender", nil))
+		group := must(stream.EnsureGroup(t.Context(), "sender", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 		for i := range 100 {
 			must(stream.Append(t.Context(), rheo.Event{Key: strconv.Itoa(i)}))
 		}

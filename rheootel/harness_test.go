@@ -1,6 +1,7 @@
 package rheootel_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -58,6 +59,7 @@ func (p *process) createGroup(config rheo.GroupConfig) {
 	p.t.Helper()
 	_, err := p.client.EnsureStream(p.t.Context(), "orders", &rheo.StreamConfig{Partitions: 1})
 	p.must(err)
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	_, err = p.orders.EnsureGroup(p.t.Context(), "billing", &config)
 	p.must(err)
 }

@@ -1,6 +1,7 @@
 package rheowatermill_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 func inBubble(t *testing.T, config rheowatermill.SubscriberConfig, test func(ps *pubsub)) {
 	t.Helper()
 	t.Parallel()
+	config.GroupConfig = cmp.Or(config.GroupConfig, &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	synctest.Test(t, func(t *testing.T) { test(newPubSub(t, rheowatermill.PublisherConfig{}, config)) })
 }
 

@@ -80,7 +80,7 @@ func BenchmarkHistory(b *testing.B) {
 			}
 			s := openBench(b)
 			fillBench(b, s, history)
-			if err := s.EnsureGroup(b.Context(), "s", "g", rheo.GroupConfig{}, []int64{int64(history)}); err != nil {
+			if err := s.EnsureGroup(b.Context(), "s", "g", rheo.GroupConfig{Ordering: rheo.OrderingNone}, []int64{int64(history)}); err != nil {
 				b.Fatal(err)
 			}
 			for b.Loop() { // an iteration is a thousand events
@@ -100,7 +100,7 @@ func BenchmarkGroups(b *testing.B) {
 		b.Run(fmt.Sprintf("groups=%d", groups), func(b *testing.B) {
 			s := openBench(b)
 			for g := range groups {
-				if err := s.EnsureGroup(b.Context(), "s", fmt.Sprint(g), rheo.GroupConfig{}, []int64{0}); err != nil {
+				if err := s.EnsureGroup(b.Context(), "s", fmt.Sprint(g), rheo.GroupConfig{Ordering: rheo.OrderingNone}, []int64{0}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -1,6 +1,7 @@
 package filestore_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ func newStore(t *testing.T, partitions int, config rheo.GroupConfig) *testStore 
 // createGroup creates a group that reads the stream from the beginning.
 func (s *testStore) createGroup(name string, partitions int, config rheo.GroupConfig) {
 	s.Helper()
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	s.must(s.EnsureGroup(s.Context(), "s", name, config, make([]int64, partitions)))
 }
 

@@ -51,6 +51,7 @@ func TestEventThatWaitsForItsRateIsWrittenThreeTimes(t *testing.T) {
 			if name == "RatePerKey" {
 				config = &rheo.GroupConfig{RatePerKey: rate}
 			}
+			config.Ordering = rheo.OrderingNone
 			db := &rowCounter{faultyDB: newDB(storekit.SystemClock())}
 			stream, err := rheo.New(kvstore.New(db, nil), &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).EnsureStream(t.Context(), "s", nil)
 			must(err)

@@ -120,7 +120,7 @@ func (s *process) create(tb testing.TB, stream string, partitions int, groups ..
 		tb.Fatal(err)
 	}
 	for _, group := range groups {
-		if _, err := created.EnsureGroup(tb.Context(), group, nil); err != nil {
+		if _, err := created.EnsureGroup(tb.Context(), group, &rheo.GroupConfig{Ordering: rheo.OrderingNone}); err != nil {
 			tb.Fatal(err)
 		}
 	}

@@ -137,7 +137,7 @@ func (p *process) useStream(name string, indexKeys bool) {
 	var err error
 	p.stream, err = p.client.EnsureStream(p.tb.Context(), name, &rheo.StreamConfig{Partitions: 2, IndexKeys: indexKeys})
 	noError(p.tb, err)
-	_, err = p.stream.EnsureGroup(p.tb.Context(), "g", nil)
+	_, err = p.stream.EnsureGroup(p.tb.Context(), "g", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	noError(p.tb, err)
 }
 

@@ -20,7 +20,7 @@ func TestTrialRedriveDoesNotWaitForDueRetries(t *testing.T) {
 	clock := storetest.NewClock()
 	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{Clock: clock}, nil)
 	orders := d.createStream(t, "orders", 1)
-	group, err := orders.EnsureGroup(ctx, "g", nil)
+	group, err := orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	failOn(t, err)
 	events := make([]rheo.Event, 200)
 	for i := range events {

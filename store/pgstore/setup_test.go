@@ -156,7 +156,7 @@ func (d *database) createStream(tb testing.TB, name string, partitions int, grou
 		tb.Fatal(err)
 	}
 	for _, group := range groups {
-		if _, err := stream.EnsureGroup(tb.Context(), group, nil); err != nil {
+		if _, err := stream.EnsureGroup(tb.Context(), group, &rheo.GroupConfig{Ordering: rheo.OrderingNone}); err != nil {
 			tb.Fatal(err)
 		}
 	}

@@ -1,6 +1,7 @@
 package redisstore_test
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -20,6 +21,7 @@ import (
 func (s *subject) createKeyed(tb testing.TB, config rheo.GroupConfig) {
 	tb.Helper()
 	s.createStream(tb, "orders", 1)
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	if _, err := s.orders.EnsureGroup(tb.Context(), "g", &config); err != nil {
 		tb.Fatal(err)
 	}

@@ -89,7 +89,7 @@ func (s *subject) createStream(tb testing.TB, name string, partitions int, group
 		tb.Fatal(err)
 	}
 	for _, g := range groups {
-		if _, err := stream.EnsureGroup(tb.Context(), g, nil); err != nil {
+		if _, err := stream.EnsureGroup(tb.Context(), g, &rheo.GroupConfig{Ordering: rheo.OrderingNone}); err != nil {
 			tb.Fatal(err)
 		}
 	}

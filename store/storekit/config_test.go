@@ -48,7 +48,7 @@ func TestLimitsOfStreams(t *testing.T) {
 
 func TestMergeGroupConfig(t *testing.T) {
 	t.Parallel()
-	defaults := rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxAttempts: 25, MinRetryDelay: time.Second, MaxRetryDelay: time.Hour}
+	defaults := rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 25, MinRetryDelay: time.Second, MaxRetryDelay: time.Hour}
 	full := rheo.GroupConfig{
 		Start: rheo.End, Ordering: rheo.OrderingPartition, MaxAttempts: 3, MinRetryDelay: time.Minute, MaxRetryDelay: 2 * time.Minute,
 	}

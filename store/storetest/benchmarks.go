@@ -79,7 +79,7 @@ func newBenchmark(b *testing.B, open func(b *testing.B) rheo.Store, partitions i
 	if err != nil {
 		b.Fatal(err)
 	}
-	group, err := stream.EnsureGroup(ctx, "group", nil)
+	group, err := stream.EnsureGroup(ctx, "group", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -30,7 +30,7 @@ func benchmarkFilter(b *benchmark, filter rheo.Filter) {
 			b.Fatal(err)
 		}
 	}
-	group, err := b.stream.EnsureGroup(b.Context(), "filtered", &rheo.GroupConfig{Filter: filter})
+	group, err := b.stream.EnsureGroup(b.Context(), "filtered", &rheo.GroupConfig{Ordering: rheo.OrderingNone, Filter: filter})
 	if err != nil {
 		b.Fatal(err)
 	}

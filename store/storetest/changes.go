@@ -109,7 +109,7 @@ func PrepareChanges(t *testing.T, s rheo.Store, clock *Clock) (leased []*rheo.De
 		}
 	}
 	must(s.EnsureStream(ctx, changedStream, rheo.StreamConfig{Partitions: 2}))
-	must(s.EnsureGroup(ctx, changedStream, changedGroup, rheo.GroupConfig{}, []int64{0, 0}))
+	must(s.EnsureGroup(ctx, changedStream, changedGroup, rheo.GroupConfig{Ordering: rheo.OrderingNone}, []int64{0, 0}))
 	for p := range 2 {
 		for sequence := range 8 {
 			_, _, err := s.Append(ctx, store.AppendRequest{Stream: changedStream}, []rheo.Event{changedEvent(p, fmt.Sprint(sequence))})

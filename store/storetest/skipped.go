@@ -172,7 +172,7 @@ func (m *filterModel) chooseOutcome() store.Outcome {
 }
 
 func (m *filterModel) setFilter(filter rheo.Filter) {
-	m.setGroup("g", rheo.GroupConfig{Filter: filter})
+	m.setGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingNone, Filter: filter})
 	selects, err := filter.Matcher()
 	m.noError(err)
 	m.filters = append(m.filters, selects)

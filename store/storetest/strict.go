@@ -228,7 +228,7 @@ func strictOrderIsKept(s *subject) {
 	s.checkStrict("after removing the limit", false, -1)
 
 	for field, c := range map[string]rheo.GroupConfig{
-		"GroupConfig.StrictOrder": {StrictOrder: true},
+		"GroupConfig.StrictOrder": {StrictOrder: true, Ordering: rheo.OrderingNone},
 		"GroupConfig.MaxAttempts": {StrictOrder: true, Ordering: rheo.OrderingKey, MaxAttempts: 7},
 	} {
 		_, err := s.stream.EnsureGroup(s.Context(), "g", &c)

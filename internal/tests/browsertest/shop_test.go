@@ -1,6 +1,7 @@
 package browsertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,6 +80,8 @@ func (s *shop) createStream(name string, config *rheo.StreamConfig, events ...rh
 }
 
 func (s *shop) startGroup(stream *rheo.Stream, name string, config *rheo.GroupConfig, handler rheo.Handler) *rheo.Group {
+	config = cmp.Or(config, new(rheo.GroupConfig))
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	group, err := stream.EnsureGroup(s.Context(), name, config)
 	must(s.T, err)
 	s.running.Go(func() {

@@ -1,6 +1,7 @@
 package chaostest_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -109,6 +110,7 @@ const troubleType = "trouble"
 // that has none of the other partitions.
 func openShop(t *testing.T, server *sharedServer, number int, config rheo.GroupConfig) *shop {
 	t.Helper()
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	config.MaxAttempts = -1
 	config.MinRetryDelay = 10 * time.Millisecond
 	config.MaxRetryDelay = 100 * time.Millisecond

@@ -47,7 +47,7 @@ var (
 	txServers = []string{postgresStore, mysqlStore, mongoStore}
 
 	byKey       = rheo.GroupConfig{Ordering: rheo.OrderingKey}
-	onlyHealthy = rheo.GroupConfig{Filter: rheo.Filter{Types: []string{healthy}}}
+	onlyHealthy = rheo.GroupConfig{Ordering: rheo.OrderingNone, Filter: rheo.Filter{Types: []string{healthy}}}
 	twoPerKey   = rheo.GroupConfig{MaxPerKey: 2}
 	oneAtOnce   = rheo.GroupConfig{MaxConcurrent: 1}
 	lowRate     = rheo.GroupConfig{Rate: rheo.Rate{Events: 10, Per: time.Second}}

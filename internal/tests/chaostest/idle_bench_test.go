@@ -58,7 +58,7 @@ func runIdleGroups(b *testing.B, kind, place string, maxAge time.Duration) {
 	var running, handled sync.WaitGroup
 	b.Cleanup(running.Wait)
 	for i := range 200 {
-		group, err := stream.EnsureGroup(ctx, fmt.Sprint("group-", i), &rheo.GroupConfig{Start: rheo.End})
+		group, err := stream.EnsureGroup(ctx, fmt.Sprint("group-", i), &rheo.GroupConfig{Ordering: rheo.OrderingNone, Start: rheo.End})
 		must(group, err)
 		handled.Add(1)
 		done := sync.OnceFunc(handled.Done)

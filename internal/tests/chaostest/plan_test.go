@@ -64,7 +64,7 @@ func newLimits(events int) limits {
 	l := limits{
 		group: rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 25, MinRetryDelay: 10 * time.Millisecond, MaxRetryDelay: time.Second},
 		// Its attempts last for hours, so the failing customer has no dead letter unless a delay is cut short.
-		search:         rheo.GroupConfig{MaxPerKey: maxPerKey, MinRetryDelay: 10 * time.Millisecond},
+		search:         rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxPerKey: maxPerKey, MinRetryDelay: 10 * time.Millisecond},
 		handlerTimeout: 300 * time.Millisecond,
 		lease:          2 * time.Second,
 	}

@@ -27,7 +27,7 @@ var ratedKeys = []string{"ann", "bob", "cid", "dan"}
 
 // ratedGroups run one after the other. On MongoDB, twenty processes of one group already need one core.
 var ratedGroups = map[string]rheo.GroupConfig{
-	"rate":         {Rate: rheo.Rate{Events: 10, Per: time.Second}},
+	"rate":         {Rate: rheo.Rate{Events: 10, Per: time.Second}, Ordering: rheo.OrderingNone},
 	"rate-per-key": {RatePerKey: rheo.Rate{Events: 2, Per: time.Second}, Ordering: rheo.OrderingKey},
 }
 

@@ -95,7 +95,7 @@ func (k *soak) run() {
 	if k.stream, err = k.client.EnsureStream(k.Context(), "soak", &rheo.StreamConfig{Partitions: 4, MaxEvents: max(limit, appendedOnce)}); err != nil {
 		k.Fatal(err)
 	}
-	group, err := k.stream.EnsureGroup(k.Context(), "soak", &rheo.GroupConfig{MaxAttempts: -1, MaxRetryDelay: 5 * time.Second})
+	group, err := k.stream.EnsureGroup(k.Context(), "soak", &rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxAttempts: -1, MaxRetryDelay: 5 * time.Second})
 	if err == nil {
 		err = group.PauseKey(k.Context(), pausedCustomer, "has not paid", time.Time{})
 	}

@@ -110,8 +110,10 @@ func TestAdviceToRaiseTheRevision(t *testing.T) {
 }
 
 func TestAdviceToReplayWhatAFilterHasSkipped(t *testing.T) {
-	withConfig(t, 1, rheo.GroupConfig{Revision: 2}, func(b *testbed) {
-		b.deployGroup(rheo.GroupConfig{Filter: ofTypes("placed")}) // an operator, whose filter no program widens
+	withConfig(t, 1, rheo.GroupConfig{Filter: ofTypes("placed", "paid"), Revision: 2}, func(b *testbed) {
+		operator := b.newClient(&rheo.Options{IsOperator: true})
+		_, err := operator.Stream("stream").EnsureGroup(b.t.Context(), "group", &rheo.GroupConfig{Filter: ofTypes("placed")})
+		b.must(err)
 		b.deployGroup(rheo.GroupConfig{Filter: ofTypes("placed", "paid"), Revision: 1})
 		b.appendTypes("placed", "paid")
 		expectEqual(b.t, "handled at first", b.handleForAMinute(nil, nil), []string{"placed"})

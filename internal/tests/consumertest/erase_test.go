@@ -67,7 +67,7 @@ func (s *memoryStream) countEverywhere() int {
 func (s *memoryStream) appendDeadLetters(events ...rheo.Event) {
 	s.t.Helper()
 	ctx := s.t.Context()
-	s.must(s.EnsureGroup(ctx, "group", nil))
+	s.must(s.EnsureGroup(ctx, "group", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))
 	s.must(s.Append(ctx, events...))
 	deliveries, _, err := s.store.Fetch(ctx, store.FetchRequest{Stream: "stream", Group: "group", Max: len(events), LeaseDuration: time.Hour})
 	s.must(nil, err)

@@ -78,7 +78,8 @@ func TestUnknownEventsBecomeDeadLetters(t *testing.T) {
 		run.stop()
 		dead := sorted(b.deadLetters())
 		if len(dead) != 3 || !strings.HasPrefix(dead[0], "list: cannot decode the payload as consumertest.placed: json:") ||
-			!strings.Contains(dead[1], "Go struct field placed.total") || dead[2] != `type: no handler for events of type "strange"` {
+			!strings.Contains(dead[1], "Go struct field placed.total") ||
+			dead[2] != `type: no handler for events of type "strange": run a version that handles it, or retire it with rheo.Ignore` {
 			b.t.Errorf("dead letters %v", dead)
 		}
 		if n := len(seen.list()); n != 1+3*10 {

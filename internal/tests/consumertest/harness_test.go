@@ -1,6 +1,7 @@
 package consumertest
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -49,7 +50,7 @@ type testbed struct {
 	ids map[[2]int64]string // event IDs by partition and sequence
 }
 
-// withGroup runs a test with a stream of one partition, and a group with the defaults.
+// withGroup runs a test with a stream of one partition, and an unordered group with the other defaults.
 func withGroup(t *testing.T, test func(b *testbed)) {
 	t.Helper()
 	withConfig(t, 1, rheo.GroupConfig{}, test)
@@ -89,6 +90,7 @@ func newTestbed(t *testing.T, kind storeKind, partitions int, config rheo.GroupC
 	b := &testbed{t: t, kind: kind, store: faultstore.New(inner), inner: inner, logs: &logRecords{}, ids: make(map[[2]int64]string)}
 	stream, err := inOwnProcess(rheo.New(b.connect(inner), nil)).EnsureStream(t.Context(), "stream", &rheo.StreamConfig{Partitions: partitions})
 	b.must(err)
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	b.direct, err = stream.EnsureGroup(t.Context(), "group", &config)
 	b.must(err)
 	b.client = b.newClient(nil)

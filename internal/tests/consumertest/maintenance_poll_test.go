@@ -128,8 +128,8 @@ func TestIdleStreamGetsShorterMaxAge(t *testing.T) {
 	withGroup(t, func(b *testbed) {
 		b.append("e")
 		run := b.start(finishEvent, nil)
-		for _, maxAge := range []time.Duration{time.Hour, time.Minute} {
-			_, err := b.client.EnsureStream(b.t.Context(), "stream", &rheo.StreamConfig{MaxAge: maxAge})
+		for i, maxAge := range []time.Duration{time.Hour, time.Minute} {
+			_, err := b.client.EnsureStream(b.t.Context(), "stream", &rheo.StreamConfig{MaxAge: maxAge, Revision: i + 1})
 			b.must(err)
 			b.pass(2 * time.Minute)
 		}

@@ -54,7 +54,7 @@ func (b *scheduleBed) newProcessClient() *rheo.Client {
 func (b *scheduleBed) ensureGroup(client *rheo.Client, streamName string) *rheo.Group {
 	stream, err := client.EnsureStream(b.t.Context(), streamName, nil)
 	b.must(err)
-	group, err := stream.EnsureGroup(b.t.Context(), "group", nil)
+	group, err := stream.EnsureGroup(b.t.Context(), "group", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	b.must(err)
 	return group
 }

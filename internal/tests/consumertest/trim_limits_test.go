@@ -145,7 +145,8 @@ func TestTrimmerWakesUpForNewWork(t *testing.T) {
 			rheo.StreamConfig{MaxAge: 10 * time.Hour}, func(s *memoryStream) { s.appendAged(1, "o") }, [2]string{"yy"},
 		},
 		"a lower limit": {
-			rheo.StreamConfig{MaxAge: 10 * time.Hour}, func(s *memoryStream) { s.ensure(rheo.StreamConfig{Partitions: 2, MaxAge: time.Minute}) }, [2]string{},
+			rheo.StreamConfig{MaxAge: 10 * time.Hour},
+			func(s *memoryStream) { s.ensure(rheo.StreamConfig{Partitions: 2, MaxAge: time.Minute, Revision: 1}) }, [2]string{},
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -31,7 +31,7 @@ func (s *pendingCounter) Pending(ctx context.Context, r store.PendingRequest) ([
 // startWithPause runs a group whose key "paused" is paused.
 func (s *limitedStream) startWithPause() (*rheo.Group, *pendingCounter) {
 	own := &pendingCounter{Store: s.store}
-	group, err := quietClient(own).Stream("stream").EnsureGroup(s.Context(), "mailer", nil)
+	group, err := quietClient(own).Stream("stream").EnsureGroup(s.Context(), "mailer", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	s.must(err)
 	s.must(s.stream.Group("group").Delete(s.Context()))
 	s.must(group.PauseKey(s.Context(), "paused", "has not paid", time.Time{}))

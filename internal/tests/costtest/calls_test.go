@@ -145,12 +145,12 @@ func groupCalls() []call {
 	return []call{
 		{"EnsureGroup at a time", func(ctx context.Context, s *shop, measure func(func() error)) {
 			measure(func() error {
-				return errorOf(s.orders.EnsureGroup(ctx, "new", &rheo.GroupConfig{Start: rheo.PositionAt(s.middle().Since)}))
+				return errorOf(s.orders.EnsureGroup(ctx, "new", &rheo.GroupConfig{Ordering: rheo.OrderingNone, Start: rheo.PositionAt(s.middle().Since)}))
 			})
 			check(s.t, s.orders.Group("new").Delete(ctx))
 		}},
 		{"Group.Delete", func(ctx context.Context, s *shop, measure func(func() error)) {
-			group, err := s.orders.EnsureGroup(ctx, "new", nil)
+			group, err := s.orders.EnsureGroup(ctx, "new", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 			check(s.t, err)
 			measure(func() error { return group.Delete(ctx) })
 		}},

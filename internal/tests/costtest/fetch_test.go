@@ -53,7 +53,9 @@ func TestFetchSendsLittleMoreThanMaxBytes(t *testing.T) {
 			check(t, errorOf(stream.AppendTo(ctx, partition, slices.Repeat([]rheo.Event{large}, each)...)))
 		}
 		for name, config := range map[string]rheo.GroupConfig{
-			"plain": {}, "ordered": {Ordering: rheo.OrderingKey}, "filtered": {Filter: rheo.Filter{Types: []string{"document"}}},
+			"plain":    {Ordering: rheo.OrderingNone},
+			"ordered":  {Ordering: rheo.OrderingKey},
+			"filtered": {Ordering: rheo.OrderingNone, Filter: rheo.Filter{Types: []string{"document"}}},
 		} {
 			check(t, errorOf(stream.EnsureGroup(ctx, name, &config)))
 			r := newFetchRequest(name)

@@ -34,7 +34,7 @@ func checkStandby(t *testing.T, busy, idle rheo.Store, partitions int) {
 	client := rheo.New(busy, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
 	stream, err := client.EnsureStream(ctx, fmt.Sprint("orders-", partitions), &rheo.StreamConfig{Partitions: partitions})
 	check(t, err)
-	check(t, errorOf(stream.EnsureGroup(ctx, "billing", nil)))
+	check(t, errorOf(stream.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone})))
 	fetch := func(s rheo.Store) {
 		_, _, err := s.Fetch(ctx, store.FetchRequest{Stream: stream.Name(), Group: "billing", Max: 100, LeaseDuration: time.Hour})
 		check(t, err)

@@ -60,11 +60,11 @@ func newShop(t *testing.T, storeName, program string, sizes map[size]int) *shop 
 	}
 	s.database = openDatabase(t, storeName, &s.clock)
 	s.rowsOfCounting = s.measure(func() {}).least(s.measure(func() {})).rows
-	s.client = rheo.New(s.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), Observer: &s.observer})
+	s.client = rheo.New(s.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), Observer: &s.observer, IsOperator: true}) // resize lowers MaxAge
 	var err error
 	s.orders, err = s.client.EnsureStream(t.Context(), "orders", &rheo.StreamConfig{Partitions: sizes[partitions]})
 	check(t, err)
-	s.billing, err = s.orders.EnsureGroup(t.Context(), "billing", nil)
+	s.billing, err = s.orders.EnsureGroup(t.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	check(t, err)
 	for _, what := range []size{groups, events, deadLetters, scheduled, streams, deleted} {
 		s.resize(what, sizes[what])
@@ -100,7 +100,7 @@ func (s *shop) resize(what size, n int) {
 		}
 	case groups:
 		for i := before; i < n; i++ {
-			check(s.t, errorOf(s.orders.EnsureGroup(ctx, fmt.Sprint("group-", i), nil)))
+			check(s.t, errorOf(s.orders.EnsureGroup(ctx, fmt.Sprint("group-", i), &rheo.GroupConfig{Ordering: rheo.OrderingNone})))
 		}
 		for i := n; i < before; i++ {
 			check(s.t, s.orders.Group(fmt.Sprint("group-", i)).Delete(ctx))
@@ -126,7 +126,7 @@ func (s *shop) createStream(name string) *rheo.Stream {
 	check(s.t, err)
 	_, err = stream.Append(s.t.Context(), rheo.Event{})
 	check(s.t, err)
-	_, err = stream.EnsureGroup(s.t.Context(), "billing", &rheo.GroupConfig{Start: rheo.End})
+	_, err = stream.EnsureGroup(s.t.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone, Start: rheo.End})
 	check(s.t, err)
 	return stream
 }

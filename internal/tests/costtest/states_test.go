@@ -124,7 +124,7 @@ func (g *busyGroup) has(state groupState) bool { return slices.Contains(g.states
 func (g *busyGroup) hasKeys() bool             { return g.has(hotOrderedKey) || g.has(hotCappedKey) }
 
 func (g *busyGroup) start(name string) {
-	var config rheo.GroupConfig
+	config := rheo.GroupConfig{Ordering: rheo.OrderingNone}
 	if g.has(hotOrderedKey) {
 		config.Ordering = rheo.OrderingKey
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -337,7 +338,7 @@ func (a *actor) reschedule(ctx context.Context) error {
 
 func (a *actor) createGroup(ctx context.Context) error {
 	began := nextTick()
-	if _, err := a.stream.EnsureGroup(ctx, newGroupName, nil); err != nil {
+	if _, err := a.stream.EnsureGroup(ctx, newGroupName, &rheo.GroupConfig{Ordering: rheo.OrderingNone}); err != nil {
 		return err
 	}
 	a.hasNewGroup = true
@@ -384,7 +385,9 @@ func (a *actor) widenAndReplay(ctx context.Context) error {
 
 func (a *actor) narrowFilter(ctx context.Context) error {
 	a.amend = func(r *record) { r.isExcused = r.isExcused || r.event.Type != orderType }
-	return a.setTypes(ctx, orderType)
+	operator := rheo.New(a.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), Observer: a.peer.Observer, IsOperator: true})
+	_, err := operator.Stream(a.trial.name).EnsureGroup(ctx, groupName, &rheo.GroupConfig{Filter: ofTypes(orderType)})
+	return err
 }
 
 // changeOrdering toggles OrderingKey. After turning it on, it appends events that must then be handled in order.

@@ -36,7 +36,7 @@ const (
 )
 
 var fixtures = []fixture{
-	{name: "plain"},
+	{name: "plain", config: rheo.GroupConfig{Ordering: rheo.OrderingNone}},
 	{name: "ordered", config: rheo.GroupConfig{Ordering: rheo.OrderingKey, Filter: ofTypes(orderType, noteType)}},
 	{name: "crowded", config: rheo.GroupConfig{Ordering: rheo.OrderingKey}, isCrowded: true},
 }

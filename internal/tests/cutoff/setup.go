@@ -101,7 +101,7 @@ func (s *setup) must(err error) {
 func (s *setup) create() {
 	s.t.Helper()
 	s.must(s.other.store.EnsureStream(s.t.Context(), s.name, rheo.StreamConfig{Partitions: partitions, IndexKeys: true}))
-	s.must(s.other.store.EnsureGroup(s.t.Context(), s.name, groupName, rheo.GroupConfig{}, make([]int64, partitions)))
+	s.must(s.other.store.EnsureGroup(s.t.Context(), s.name, groupName, rheo.GroupConfig{Ordering: rheo.OrderingNone}, make([]int64, partitions)))
 }
 
 // fill involves both processes in setting up the events, so that both have warm caches.

@@ -139,7 +139,7 @@ func listStops() []Incident {
 func startBeyondEnd(s *Service) {
 	s.appendEvents(0, 5, 5)
 	s.must(s.store.DeleteGroup(s.t.Context(), Stream, Group))
-	s.must(s.store.EnsureGroup(s.t.Context(), Stream, Group, rheo.GroupConfig{}, []int64{100}))
+	s.must(s.store.EnsureGroup(s.t.Context(), Stream, Group, rheo.GroupConfig{Ordering: rheo.OrderingNone}, []int64{100}))
 }
 
 // keepEveryOtherEvent simulates a process that holds 10,000 non-adjacent events, and releases them when it stops.

@@ -4,6 +4,7 @@
 package incidents
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,9 @@ func (in *Incident) Start(t *testing.T, store rheo.Store) *Service {
 	t.Cleanup(s.running.Wait)
 	stream, err := s.client.EnsureStream(t.Context(), Stream, &rheo.StreamConfig{Partitions: max(1, in.partitions)})
 	s.must(err)
-	s.group, err = stream.EnsureGroup(t.Context(), Group, &in.config)
+	config := in.config
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
+	s.group, err = stream.EnsureGroup(t.Context(), Group, &config)
 	s.must(err)
 	in.stage(s)
 	return s

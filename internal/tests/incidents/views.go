@@ -1,6 +1,7 @@
 package incidents
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,6 +69,7 @@ func CheckView(t *testing.T, s rheo.Store, readView func(stream string) string) 
 		}
 		_, err = stream.Append(t.Context(), events...)
 		v.must(err)
+		c.config.Ordering = cmp.Or(c.config.Ordering, rheo.OrderingNone)
 		v.group, err = stream.EnsureGroup(t.Context(), Group, &c.config)
 		v.must(err)
 		c.stage(v)

@@ -40,7 +40,7 @@ func NewStream(t *testing.T, s rheo.Store, name string) *Stream {
 // event moves each of the others into a row.
 func (s *Stream) Park(group string) {
 	s.t.Helper()
-	_, err := s.EnsureGroup(s.t.Context(), group, nil)
+	_, err := s.EnsureGroup(s.t.Context(), group, &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	failOnError(s.t, err)
 	s.settleEvents(group, Events, store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "later"})
 	s.settleEvents(group, 1, store.Settlement{Outcome: store.Acknowledge})

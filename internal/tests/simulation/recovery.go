@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rheo-go/rheo"
 )
 
 // GenerateRecovery returns a service in which one key stays down with a large backlog, while two other keys have short
@@ -21,6 +23,7 @@ func GenerateRecovery(seed uint64) Incident {
 		Processes:   drawOne(random, 1, 1, 2, 3),
 		Concurrency: drawOne(random, 4, 10),
 		Partitions:  drawOne(random, 1, 4),
+		Config:      rheo.GroupConfig{Ordering: rheo.OrderingNone},
 	}
 	addOutage := func(key, events int, from, until time.Duration) {
 		in.Bursts = append(in.Bursts, Burst{At: from, Key: key, Events: events})

@@ -67,6 +67,7 @@ func GenerateWorkload(seed uint64) Workload {
 }
 
 func (w *Workload) drawLimit(random *rand.Rand) {
+	w.Config.Ordering = rheo.OrderingNone
 	switch random.IntN(8) {
 	case 0, 1:
 		w.Config.Ordering = rheo.OrderingKey

@@ -65,7 +65,7 @@ func newHistory(b *testing.B, s setting, n int) *history {
 			b.Fatal(err)
 		}
 	}
-	if _, err := stream.EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{Start: rheo.End}); err != nil {
+	if _, err := stream.EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone, Start: rheo.End}); err != nil {
 		b.Fatal(err)
 	}
 	return h

@@ -1,6 +1,7 @@
 package sqlitetest_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -153,6 +154,7 @@ func createReader(tb testing.TB, db *sql.DB, config rheo.GroupConfig) *reader {
 	if err != nil {
 		tb.Fatal(err)
 	}
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	if _, err := stream.EnsureGroup(tb.Context(), "billing", &config); err != nil {
 		tb.Fatal(err)
 	}

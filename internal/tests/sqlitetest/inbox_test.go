@@ -218,7 +218,7 @@ func newMemoryGroup(t *testing.T, events ...string) *rheo.Group {
 	if err != nil {
 		t.Fatal(err)
 	}
-	group, err := stream.EnsureGroup(t.Context(), "billing", nil)
+	group, err := stream.EnsureGroup(t.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func (d *database) newGroup(tb testing.TB) (*rheo.Stream, *rheo.Group) {
 	tb.Helper()
 	stream, err := d.EnsureStream(tb.Context(), fmt.Sprint("orders", d.streams.Add(1)), &rheo.StreamConfig{Partitions: 2})
 	must(tb, err)
-	retrySoon := &rheo.GroupConfig{MinRetryDelay: time.Millisecond, MaxRetryDelay: 20 * time.Millisecond}
+	retrySoon := &rheo.GroupConfig{Ordering: rheo.OrderingNone, MinRetryDelay: time.Millisecond, MaxRetryDelay: 20 * time.Millisecond}
 	group, err := stream.EnsureGroup(tb.Context(), "billing", retrySoon)
 	must(tb, err)
 	return stream, group

@@ -40,7 +40,7 @@ func startBacklog(t *testing.T, client *rheo.Client, events int, handlers ...rhe
 	b := new(backlog)
 	var consumers []*rheo.Consumer
 	for i, handler := range handlers {
-		group, err := sales.EnsureGroup(t.Context(), fmt.Sprint("group", i), nil)
+		group, err := sales.EnsureGroup(t.Context(), fmt.Sprint("group", i), &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 		must(t, err)
 		b.groups = append(b.groups, group)
 		consumers = append(consumers, rheo.NewConsumer(group, func(ctx context.Context, d *rheo.Delivery) error {

@@ -21,8 +21,8 @@ func measure(s *shellOf) {
 	t := s.t
 	file, quakes := feed(t)
 	s.ok("stream", "create", "quakes", "--partitions", "4")
-	s.ok("group", "create", "quakes", "archive")
-	s.ok("group", "create", "quakes", "alarms", "--max-attempts", "3")
+	s.ok("group", "create", "quakes", "archive", "--ordering", "none")
+	s.ok("group", "create", "quakes", "alarms", "--max-attempts", "3", "--ordering", "none")
 	var first, second appendResult
 	s.json(&first, appendQuakes(file)...)
 	s.json(&second, appendQuakes(file)...)
@@ -246,7 +246,7 @@ func TestCreateAgain(t *testing.T) {
 		contains(s.t, s.ok("stream", "create", "n", "--partitions", "3"), "created stream n with 3 partitions")
 		contains(s.t, s.ok("stream", "create", "n"), "stream n already exists, with 3 partitions")
 		contains(s.t, s.ok("stream", "create", "n", "--partitions", "3"), "already exists")
-		contains(s.t, s.ok("group", "create", "n", "g", "--max-attempts", "7"), "created group g of stream n: 0 events unfinished")
+		contains(s.t, s.ok("group", "create", "n", "g", "--max-attempts", "7", "--ordering", "none"), "created group g of stream n: 0 events unfinished")
 		contains(s.t, s.ok("group", "create", "n", "g"), "group g of stream n already exists: 0 events unfinished")
 		contains(s.t, s.ok("group", "create", "n", "g", "--max-retry-delay", "5m"), "changed group g of stream n")
 		contains(s.t, s.ok("group", "info", "n", "g"), "7 attempts", "retries after 1s to 5m")

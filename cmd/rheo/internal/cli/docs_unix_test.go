@@ -125,7 +125,7 @@ func fillDocShop(ctx context.Context, store rheo.Store) error {
 	if err != nil {
 		return err
 	}
-	billing, err := orders.EnsureGroup(ctx, "billing", nil)
+	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	if err != nil {
 		return err
 	}

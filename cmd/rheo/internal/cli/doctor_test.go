@@ -60,7 +60,7 @@ func TestDoctor(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		s.ok("stream", "create", "orders", "--partitions", "4", "--max-events", "100")
-		s.ok("group", "create", "orders", "billing")
+		s.ok("group", "create", "orders", "billing", "--ordering", "none")
 		healthy := s.runDoctor()
 		healthy.expect(database.OK, "schema", "1 stream and 1 group")
 		healthy.expect(database.Note, "groups", "orders/billing has no consumer")

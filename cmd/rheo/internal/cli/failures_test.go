@@ -112,7 +112,7 @@ func TestUntilEmptyNamesAPausedKey(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.ok("stream", "create", "n")
-	s.ok("group", "create", "n", "g")
+	s.ok("group", "create", "n", "g", "--ordering", "none")
 	s.ok("group", "pause", "n", "g", "--key", "acme")
 	s.stdin = `{"customer": "acme"}`
 	s.ok("append", "n", "--key", "customer")

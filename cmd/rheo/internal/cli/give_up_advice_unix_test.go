@@ -142,7 +142,7 @@ func TestGiveUpStopsCounting(t *testing.T) {
 	t.Parallel()
 	s := newSQLite(t)
 	s.ok("stream", "create", "jobs")
-	s.ok("group", "create", "jobs", "workers")
+	s.ok("group", "create", "jobs", "workers", "--ordering", "none")
 	s.stdin = strings.Repeat(`{"customer":"acme"}`+"\n", 10_050)
 	s.ok("append", "jobs", "--key", "customer")
 	r := s.run("give-up", "jobs", "workers", "--key", "acme")

@@ -24,7 +24,7 @@ func (s *shellOf) answer(answer string, args ...string) result {
 // reached two more mails, or a fax that its filter excludes. A reminder is scheduled.
 func (s *shellOf) fillJobs() {
 	s.ok("stream", "create", "jobs", "--partitions", "3")
-	s.ok("group", "create", "jobs", "g", "--type", "mail", "--type", "sms", "--type", "reminder", "--min-retry-delay", "1h")
+	s.ok("group", "create", "jobs", "g", "--type", "mail", "--type", "sms", "--type", "reminder", "--min-retry-delay", "1h", "--ordering", "none")
 	appendJobs := func(lines string, flags ...string) {
 		s.stdin = lines
 		s.ok(append([]string{"append", "jobs", "--type", "kind", "--key", "to"}, flags...)...)

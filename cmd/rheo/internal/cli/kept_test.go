@@ -7,7 +7,7 @@ func TestCommandsFindKeptEvents(t *testing.T) {
 	onEach(t, func(s *shellOf) {
 		t := s.t
 		s.ok("stream", "create", "orders")
-		s.ok("group", "create", "orders", "billing", "--max-attempts", "1", "--key", "acme")
+		s.ok("group", "create", "orders", "billing", "--max-attempts", "1", "--key", "acme", "--ordering", "none")
 		contains(t, s.ok("group", "info", "orders", "billing", "--json"), `"operator"`)
 		s.stdin = `{"key":"acme","total":1}` + "\n" + `{"key":"acme","total":2}` + "\n" + `{"key":"other"}`
 		s.ok("append", "orders", "--key", "key")

@@ -69,7 +69,7 @@ func TestWaitsAreToldApart(t *testing.T) {
 	s := newSQLite(t)
 	s.ok("stream", "create", "n")
 	s.ok("group", "create", "n", "ordered", "--ordering", "key")
-	s.ok("group", "create", "n", "unordered")
+	s.ok("group", "create", "n", "unordered", "--ordering", "none")
 	s.stdin = strings.Repeat(`{"k":"down"}`+"\n", 7) + strings.Repeat(`{"k":"later"}`+"\n", 2)
 	s.ok("append", "n", "--key", "k")
 	_, db := s.sqliteFile()

@@ -11,7 +11,7 @@ func TestRateFlags(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		s.ok("stream", "create", "n")
-		s.ok("group", "create", "n", "g", "--rate", "1/h", "--rate-per-key", "1/d")
+		s.ok("group", "create", "n", "g", "--rate", "1/h", "--rate-per-key", "1/d", "--ordering", "none")
 		s.stdin = `{"k":"ann"}` + "\n" + `{"k":"ann"}`
 		s.ok("append", "n", "--key", "k")
 		s.ok("consume", "n", "g", "--limit", "1")
@@ -52,7 +52,7 @@ func TestPauseOfOneKey(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		s.ok("stream", "create", "n")
-		s.ok("group", "create", "n", "g")
+		s.ok("group", "create", "n", "g", "--ordering", "none")
 		s.stdin = `{"k":"ann"}` + "\n" + `{"k":"gone"}` + "\n" + `{"k":"bob"}`
 		s.ok("append", "n", "--key", "k")
 		if r := s.run("group", "pause", "n", "g", "--key", ""); r.code == 0 {
@@ -93,7 +93,7 @@ func TestPendingEventNamesItsLimit(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		s.ok("stream", "create", "n")
-		s.ok("group", "create", "n", "g", "--rate-per-key", "1/d")
+		s.ok("group", "create", "n", "g", "--rate-per-key", "1/d", "--ordering", "none")
 		s.stdin = `{"k":"ann"}` + "\n" + `{"k":"ann"}`
 		s.ok("append", "n", "--key", "k")
 		s.ok("consume", "n", "g", "--limit", "1")

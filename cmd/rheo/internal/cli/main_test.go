@@ -198,13 +198,13 @@ func writeFile(t *testing.T, name, text string) string {
 	return file
 }
 
-// appendFeed creates the stream quakes and the groups, and appends the feed.
+// appendFeed creates the stream quakes and unordered groups, and appends the feed.
 func (s *shellOf) appendFeed(groups ...string) (quakes []map[string]any) {
 	s.t.Helper()
 	file, quakes := feed(s.t)
 	s.ok("stream", "create", "quakes", "--partitions", "4")
 	for _, group := range groups {
-		s.ok("group", "create", "quakes", group)
+		s.ok("group", "create", "quakes", group, "--ordering", "none")
 	}
 	s.ok(appendQuakes(file)...)
 	return quakes

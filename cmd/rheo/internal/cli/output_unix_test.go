@@ -93,8 +93,8 @@ func TestRowsInAPipe(t *testing.T) {
 	s.ok("append", "s", "--id", "id", "--key", "key")
 	s.stdin = strings.Replace(s.stdin, "e-1", "e-2", 1)
 	s.ok("append", "s", "--id", "id", "--key", "key", "--delay", "1d")
-	s.ok("group", "create", "s", "waits", "--min-retry-delay", "1h")
-	s.ok("group", "create", "s", "dead", "--max-attempts", "1")
+	s.ok("group", "create", "s", "waits", "--min-retry-delay", "1h", "--ordering", "none")
+	s.ok("group", "create", "s", "dead", "--max-attempts", "1", "--ordering", "none")
 	for _, group := range []string{"waits", "dead"} {
 		s.ok("consume", "s", group, "--limit", "1", "--exec", `printf '%s declined' "$RHEO_KEY" >&2; false`)
 	}

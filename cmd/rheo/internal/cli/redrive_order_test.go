@@ -189,7 +189,7 @@ func TestStrictOrderFlag(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.appendPrices(2)
-	s.refused(exitUsage, "needs --ordering key", "group", "create", "prices", "g", "--strict-order")
+	s.refused(exitUsage, "needs --ordering key", "group", "create", "prices", "g", "--strict-order", "--ordering", "none")
 	s.ok("group", "create", "prices", "g", "--ordering", "key", "--min-retry-delay", "1h")
 	s.refused(exitUsage, "leave out --max-attempts", "group", "set", "prices", "g", "--strict-order", "--max-attempts", "3")
 	s.refused(exitUsage, "needs --ordering key", "group", "set", "prices", "g", "--strict-order", "--ordering", "none")

@@ -39,7 +39,7 @@ func mailDeliveries(first, last, attempt int) []string {
 func (s releasedStore) writeWaiting(client *rheo.Client) {
 	t, ctx := s.T, s.Context()
 	mails := value(client.EnsureStream(ctx, "mails", &rheo.StreamConfig{Partitions: 1}))(t)
-	value(mails.EnsureGroup(ctx, "any-order", nil))(t)
+	value(mails.EnsureGroup(ctx, "any-order", &rheo.GroupConfig{Ordering: rheo.OrderingNone}))(t)
 	value(mails.EnsureGroup(ctx, "by-key", &rheo.GroupConfig{Ordering: rheo.OrderingKey}))(t)
 	var events []rheo.Event
 	for n := 1; n <= lastFailedMail; n++ {

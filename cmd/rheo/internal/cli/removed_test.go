@@ -46,7 +46,7 @@ func TestQuestionsNameTheRisksFirst(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.ok("stream", "create", "n", "--max-age", "30d")
-	s.ok("group", "create", "n", "dead", "--max-attempts", "1")
+	s.ok("group", "create", "n", "dead", "--max-attempts", "1", "--ordering", "none")
 	s.ok("group", "create", "n", "ordered", "--ordering", "key")
 	s.ok("append", "n", writeFile(t, "old.ndjson", `{"at": "2020-01-01T00:00:00Z"}`), "--time", "at")
 	s.run("consume", "n", "dead", "--drain", "--exec", "exit 1")

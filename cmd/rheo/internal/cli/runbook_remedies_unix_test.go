@@ -272,6 +272,7 @@ func replayAfterRollback(r *reader) {
 	r.deployTypes(1, placed, reminder)
 	before := r.addAndPass("reminder-before")
 	r.deployTypes(2, placed)
+	r.rheo("group", "set", "orders", "billing", "--type", placed)
 	r.deployTypes(1, placed, reminder)
 	skipped := r.addAndPass("reminder-skipped")
 	r.await("the conflict is reported", func() bool { return strings.Contains(r.run("rheo group info"), "Revision 3") })
@@ -334,7 +335,7 @@ func pauseAcrossRestart(r *reader) {
 // retry, and the group has not reached the 200 events bad-new-N. Another group, audit, has handled nothing.
 // The service is busy until it restarts or the result is called.
 func (s *shop) startWithBacklog() (release func()) {
-	s.rheo("group", "create", "orders", "audit")
+	s.rheo("group", "create", "orders", "audit", "--ordering", "none")
 	s.config.MinRetryDelay = time.Hour
 	s.fail("bad", errCardService)
 	s.start()

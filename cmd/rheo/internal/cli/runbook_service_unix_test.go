@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -140,7 +141,9 @@ func (s *shop) newClient(process string) *rheo.Client {
 // ensureGroup does what a process does before it consumes.
 func (s *shop) ensureGroup(process string) *rheo.Group {
 	s.t.Helper()
-	group, err := s.newClient(process).Stream("orders").EnsureGroup(s.t.Context(), s.groupName, &s.config)
+	config := s.config
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
+	group, err := s.newClient(process).Stream("orders").EnsureGroup(s.t.Context(), s.groupName, &config)
 	must(s.t, err)
 	return group
 }

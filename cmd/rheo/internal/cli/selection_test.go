@@ -33,7 +33,7 @@ func TestNoKeyIsBlamedWithoutOrder(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.ok("stream", "create", "n")
-	s.ok("group", "create", "n", "g", "--min-retry-delay", "1h")
+	s.ok("group", "create", "n", "g", "--min-retry-delay", "1h", "--ordering", "none")
 	s.stdin = `{"k":"alice"}` + "\n" + `{"k":"alice"}`
 	s.ok("append", "n", "--key", "k")
 	s.run("consume", "n", "g", "--limit", "2", "--exec", "exit 1")

@@ -23,10 +23,10 @@ func TestTraceAndWaitTellUnhandledEventsApart(t *testing.T) {
 	onEach(t, func(s *shellOf) {
 		s.ok("stream", "create", "orders")
 		s.ok("append", "orders", writeFile(s.t, "order.json", `{"id":"4711","type":"placed","who":"ann"}`), "--id", "id", "--type", "type", "--key", "who")
-		s.ok("group", "create", "orders", "ledger")
+		s.ok("group", "create", "orders", "ledger", "--ordering", "none")
 		s.ok("group", "create", "orders", "refunds", "--type", "refunded")
 		s.ok("group", "create", "orders", "late", "--start", "end")
-		s.ok("group", "create", "orders", "tax")
+		s.ok("group", "create", "orders", "tax", "--ordering", "none")
 		s.ok("consume", "orders", "ledger", "--until-empty")
 		s.ok("consume", "orders", "refunds", "--until-empty")
 		s.ok("consume", "orders", "tax", "--limit", "1", "--exec", "exit 65")

@@ -1,6 +1,7 @@
 package comparison
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -70,6 +71,7 @@ type pair struct {
 func newPair(t *testing.T, config rheo.GroupConfig, seed uint64) *pair {
 	t.Helper()
 	p := &pair{T: t, layout: pgstore.Rows, clock: storetest.NewClock(), random: rand.New(rand.NewPCG(seed, 55)), isOrdered: config.Ordering != ""}
+	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
 	p.postgres = newPostgres(t, p.clock)
 	memory := memstore.New(&memstore.Options{Clock: p.clock})
 	for i, s := range []rheo.Store{p.postgres, memory} {

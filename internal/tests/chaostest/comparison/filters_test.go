@@ -26,7 +26,7 @@ func TestServerJudgesFiltersLikeGo(t *testing.T) {
 	for _, s := range stores {
 		orders, err := rheo.New(s, nil).EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 1})
 		failOn(t, err)
-		failOn(t, errorOf(orders.EnsureGroup(ctx, "g", nil)))
+		failOn(t, errorOf(orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingNone})))
 		failOn(t, errorOf(orders.Append(ctx, events...)))
 	}
 	selective := 0
