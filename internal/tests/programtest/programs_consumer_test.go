@@ -184,9 +184,7 @@ var consumerPrograms = []program{
 				err = txs.Run(ctx, func(tx bun.Tx) error {
 					return p.forEachOrder(ctx, batch, func(o order) error { return txs.bill(ctx, tx, o) })
 				}, batch...)
-				if err != nil {
-					_ = receiver.Settle(ctx, err, batch...) // the events are redelivered even if this fails
-				}
+				_ = receiver.Settle(ctx, err, batch...) // after a rollback, the events are redelivered even if this fails
 			}
 		},
 	},
