@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/breaker"
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/store"
 )
@@ -13,6 +14,7 @@ type someFinisher struct{ store.TxFinisher }
 func TestSettlerLingersOnlyIfNobodyWaits(t *testing.T) {
 	t.Parallel()
 	live := store.FetchReport{IsCaughtUp: true}
+	keyWaits := store.FetchReport{IsCaughtUp: true, KeyWaits: true}
 	two := lease.SettledBatch{Events: 2}
 	twoInTx := lease.SettledBatch{Events: 2, WasInTx: true}
 	addFinisher := func(b *testbed) { b.Finisher = someFinisher{} }
@@ -28,6 +30,8 @@ func TestSettlerLingersOnlyIfNobodyWaits(t *testing.T) {
 		"transactions":               {report: live, last: twoInTx},
 		"transactions to tidy up":    {last: twoInTx, prepare: addFinisher, want: txLinger},
 		"keys that wait for those":   {last: twoInTx, prepare: addFinisher, ordering: byKey},
+		"events without keys":        {last: twoInTx, prepare: fetchKeylessEvent, ordering: byKey, want: txLinger},
+		"no keys to free":            {report: keyWaits, last: two, prepare: fetchKeylessEvent, ordering: byKey, want: liveLinger},
 		"contention":                 {report: contended, last: two, want: 720 * ms},
 		"an ordered partition":       {report: contended, last: two, ordering: byPartition},
 		"a receiver":                 {report: contended, last: two, prepare: func(b *testbed) { b.IsConsumer = false }},
@@ -44,6 +48,13 @@ func TestSettlerLingersOnlyIfNobodyWaits(t *testing.T) {
 			}
 		})
 	}
+}
+
+func fetchKeylessEvent(b *testbed) {
+	b.Finisher = someFinisher{}
+	b.group.report.IsCaughtUp = true
+	b.prepareEvents(1)
+	b.fetch(breaker.AsUsual)
 }
 
 func leaseLargeEvent(b *testbed) {
@@ -63,6 +74,24 @@ func TestTransactionsMakeTheSpacingLonger(t *testing.T) {
 			b.t.Errorf("four spacings were %v, and are now %v", before, after)
 		}
 	})
+}
+
+func TestKeylessEventsDoNotMakeTheSpacingLonger(t *testing.T) {
+	t.Parallel()
+	lingers := make(map[string]time.Duration)
+	for _, ordering := range []string{"none", byKey} {
+		withConsumer(t, GroupConfig{Ordering: ordering}, func(b *testbed) {
+			b.group.latency = 60 * ms
+			b.group.report = contended
+			b.group.report.Ordering = ordering
+			b.prepareEvents(1)
+			b.fetch(breaker.AsUsual)
+			lingers[ordering] = b.pace.LingerTime()
+		})
+	}
+	if lingers[byKey] != lingers["none"] || lingers[byKey] == 0 {
+		t.Errorf("four spacings are %v", lingers)
+	}
 }
 
 // The store may round the end of a deferral up, and a fetch that comes early leaves the event to the next poll.

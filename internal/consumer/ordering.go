@@ -60,14 +60,20 @@ func divideByKey(leases []*lease.Lease) (batches [][]*lease.Lease) {
 		partition int
 		key       string
 	}
-	batchOf := make(map[partitionKey]int, len(leases)) // index in batches
+	var batchOf map[partitionKey]int // index in batches
+	batches = make([][]*lease.Lease, 0, len(leases))
 	for i, l := range leases {
-		key := partitionKey{l.Event.Partition, l.Key}
-		if n, found := batchOf[key]; found && l.Key != "" {
-			batches[n] = append(batches[n], l)
-			continue
+		if l.Key != "" {
+			key := partitionKey{l.Event.Partition, l.Key}
+			if n, found := batchOf[key]; found {
+				batches[n] = append(batches[n], l)
+				continue
+			}
+			if batchOf == nil { // a fetch without keys needs no map
+				batchOf = make(map[partitionKey]int, len(leases)-i)
+			}
+			batchOf[key] = len(batches)
 		}
-		batchOf[key] = len(batches)
 		batches = append(batches, slices.Clip(leases[i:i+1])) // clipped, so that append can't overwrite the next lease
 	}
 	for _, batch := range batches {
