@@ -32,6 +32,8 @@ type batch struct {
 	claims   []*claim
 	reader   Reader
 	maxBytes int // 0 means no limit
+	// ignoresKeys is true if the events were leased on the guess that they have no keys (keyless.go).
+	ignoresKeys bool
 
 	received  readSize // the size of the most recent read
 	lastClaim *claim   // the claim for the last event received, and probably for the next
@@ -58,24 +60,29 @@ func (b *batch) endStep(s *step) {
 	b.reader = s.reader
 }
 
-// finishBatch reads and checks the leased events. It returns those that can be delivered, and settles the rest.
-func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, error) {
+// readBatch reads the leased events, and validates any reused keys.
+func (f *fetch) readBatch(ctx context.Context, b *batch) error {
 	slices.SortFunc(b.claims, func(x, y *claim) int { return x.Partition - y.Partition })
 	cameWithWrite := b.received.events > 0 // the store may have returned the events while writing the leases
 	if !cameWithWrite {
 		if err := b.reader.Read(ctx, b.newRequest()); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	f.sizes.Note(b.received.events, b.received.bytes) // helps later fetches to stay within MaxBytes
 	if err := f.resolveUnread(ctx, b); err != nil {
-		return nil, err
+		return err
 	}
 	for _, c := range b.claims {
 		if err := c.checkKeys(ctx, b.reader); err != nil { // usually done already by the read above
-			return nil, err
+			return err
 		}
 	}
+	return nil
+}
+
+// finishBatch returns the events that can be delivered, and settles the rest.
+func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, error) {
 	deliveries, others := f.chooseDeliveries(b)
 	if len(others) == 0 {
 		return deliveries, nil

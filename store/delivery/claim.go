@@ -84,7 +84,7 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired
 	// When it expects conflicts, a step reads ahead in the log, which its retry can reuse (lookahead.go).
 	expectedConflictsBefore := f.expectsConflicts()
 	f.reportSharing(a.sharing) // updates expectsConflicts, even if the swap times out
-	hasReadLog := f.hasFilter(s.config) || s.config.settings.NeedsKeys()
+	hasReadLog := f.hasFilter(s.config) || f.needsKeys(s.config)
 	if hasReadLog && expectedConflictsBefore && f.expectsConflicts() {
 		// Reading the log took so long that the swap would almost certainly fail. Don't send it, and treat the changes
 		// as conflicts so that the next step retries them.
@@ -109,7 +109,13 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	r.Where = storekit.FilterOf(r, s.config.where)
 	claimTime := f.chooseClaimTime(s)
 	r.LeaseDuration += s.now.Sub(claimTime)
-	plan := storekit.NewFetch(r, s.config.settings, claimTime)
+	settings := s.config.settings
+	ignoresKeys := f.mayIgnoreKeys(s)
+	if ignoresKeys {
+		settings.KeyOrdered = false
+		settings.MaxPerKey = 0
+	}
+	plan := storekit.NewFetch(r, settings, claimTime)
 	storehook.TagClaim(plan, f.tag) // marks the fencing token as this process's
 	claims, lacksMatches := f.newClaims(s, plan)
 	a := attempt{expired: f.findExpired(s, claimTime), isIncomplete: lacksMatches}
@@ -123,9 +129,11 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 		if err := f.assignKeys(ctx, s.reader, plan, claims); err != nil {
 			return attempt{}, err
 		}
+	} else {
+		f.dropKeyCaches(claims)
 	}
 	f.markClaim(s, plan)
-	a.batch = &batch{plan: plan, maxBytes: r.MaxBytes}
+	a.batch = &batch{plan: plan, maxBytes: r.MaxBytes, ignoresKeys: ignoresKeys}
 	for i := 0; i < len(claims) && !plan.Done(); i++ {
 		c := &claims[i]
 		if err := f.applyPlan(ctx, s, plan, c); err != nil {
@@ -211,7 +219,7 @@ func (f *fetch) findExpired(s *step, now time.Time) (partitions []int) {
 func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c *claim) error {
 	switch {
 	case c.rows != nil:
-		if err := f.claimWithRows(ctx, s.reader, plan, c); err != nil {
+		if err := f.claimWithRows(ctx, s, plan, c); err != nil {
 			return err
 		}
 	case c.keys != nil:
@@ -235,7 +243,7 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 
 // claimWithRows leases one partition's events from both its ledger and its waiting rows, and sets c.claimed and
 // c.Waiting.
-func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit.Fetch, c *claim) (err error) {
+func (f *fetch) claimWithRows(ctx context.Context, s *step, plan *storekit.Fetch, c *claim) (err error) {
 	log := c.log
 	if c.keys != nil {
 		log.Keys = c.keys.copyKeys() // so that the key cache isn't locked during a round trip
@@ -244,11 +252,13 @@ func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit
 	if c.hasUncheckedKeys() {
 		c.Ledger = before.Clone()
 	}
-	c.claimed, c.Waiting, err = plan.ApplyWithRows(ctx, c.Ledger, log, f.newRowStorage(reader, c.Partition, c.rows))
+	storage := f.newRowStorage(s.reader, c.Partition, c.rows)
+	storage.InOrder = s.config.settings.KeyOrdered
+	c.claimed, c.Waiting, err = plan.ApplyWithRows(ctx, c.Ledger, log, storage)
 	if err != nil || c.Waiting == nil || len(c.Waiting.Add) == 0 {
 		return err
 	}
-	if err := c.checkKeys(ctx, reader); err != nil {
+	if err := c.checkKeys(ctx, s.reader); err != nil {
 		return err
 	}
 	if c.hasUncheckedKeys() { // the reused keys were wrong, so undo the claim and let the next pass reread them

@@ -60,6 +60,9 @@ func newDatabase(config rheo.GroupConfig) *database {
 	return d
 }
 
+// noKey is the letter for an event without a key.
+const noKey = "-"
+
 // appendEvents appends an event for each letter of keys. Capital letters get the type "other".
 func (d *database) appendEvents(partition int, keys string) {
 	d.past = append(d.past, d.state)
@@ -67,7 +70,9 @@ func (d *database) appendEvents(partition int, keys string) {
 	for _, key := range keys {
 		d.appended++
 		e := rheo.Event{ID: fmt.Sprint("e", d.appended), Partition: partition, Sequence: int64(len(log) + 1), Key: string(key), Payload: []byte("1")}
-		if key < 'a' {
+		if e.Key == noKey {
+			e.Key = ""
+		} else if key < 'a' {
 			e.Type = "other"
 		}
 		log = append(log, e)

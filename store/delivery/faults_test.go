@@ -59,6 +59,8 @@ type scene struct {
 	db      *database
 	config  rheo.GroupConfig
 	handled map[string]bool // by ID
+
+	expectsNoKeys bool // each fetch begins with that guess
 }
 
 // play returns the number of calls that a fault may hit.
@@ -100,6 +102,9 @@ func (s *scene) isWanted(e *rheo.Event) bool {
 }
 
 func (s *scene) fetchEvents(p process, most int) []*rheo.Delivery {
+	if s.expectsNoKeys {
+		mustExpectNoKeys(s.T, p)
+	}
 	deliveries, _, err := p.fetch(s.Context(), most)
 	if err != nil && (len(deliveries) > 0 || !errors.Is(err, errBefore) && !errors.Is(err, errAfter)) {
 		s.Errorf("fetched %d events, %v", len(deliveries), err)

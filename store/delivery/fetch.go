@@ -43,6 +43,7 @@ type fetchHistory struct {
 	onlySkips  atomic.Bool                 // the last fetch that made progress only skipped events
 	lastPoll   storekit.LastLook           // limits how long fetches rely on cached ledgers without a poll
 	sizes      storekit.EventSizes         // the mean event size, for converting MaxBytes to a count
+	keyGuess   keyGuess                    // whether the next fetch may ignore keys
 	unreturned storeparts.UnreturnedLeases // leases that reached no consumer; a later fetch ends them
 }
 
@@ -61,6 +62,7 @@ type fetch struct {
 
 	partitionCount int  // how many partitions the request allows
 	hadConflict    bool // a compare-and-swap has failed
+	expectsNoKeys  bool // see keyless.go
 }
 
 // found is the result of all or part of a pass over the partitions.
@@ -97,6 +99,9 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		}
 		f.request.Max = g.sizes.LimitCount(r)
 		deliveries, err := f.fetchDeliveries(ctx)
+		if report.KeyWaits {
+			g.keyGuess.noteKey()
+		}
 		hasProgress := len(deliveries) > 0 || report.Skipped > 0
 		report.LeavesNothing = err == nil && hasProgress && f.leavesNothing()
 		if errors.Is(err, rheo.ErrAmbiguous) {
@@ -120,14 +125,24 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 	return deliveries, report, err
 }
 
+// fetchDeliveries leases events, reads them, and returns those that can be delivered.
 func (f *fetch) fetchDeliveries(ctx context.Context) ([]*rheo.Delivery, error) {
 	leased, err := f.leaseEvents(ctx)
 	f.report.Limits = f.config.Load().limits
 	if err != nil || leased == nil {
 		return nil, err
 	}
+	// The leases are stored even if the call fails from here on.
+	if err := f.readBatch(ctx, leased); err != nil {
+		return nil, markAmbiguous(err, true)
+	}
+	hasKeys := leased.hasKeys()
+	f.keyGuess.noteRead(hasKeys)
+	if hasKeys && leased.ignoresKeys {
+		return f.fetchAgainWithKeys(ctx, leased)
+	}
 	deliveries, err := f.finishBatch(ctx, leased)
-	return deliveries, markAmbiguous(err, true) // the leases are stored even if the call fails now
+	return deliveries, markAmbiguous(err, true)
 }
 
 // settleUnreturned ends leases that never reached a consumer.
@@ -151,6 +166,7 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 	for ; ctx.Err() == nil; f.passes++ {
 		clear(f.keysRead)
 		f.withWork = nil
+		f.renewKeyGuess()
 		result, err := f.runPass(ctx, f.chooseStrategy(), partitions)
 		if result.hasProgress() {
 			f.onlySkips.Store(result.batch == nil)

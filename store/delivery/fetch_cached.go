@@ -78,9 +78,9 @@ func (f *fetch) lockCachedLedgers(partitions []int, config *config, now time.Tim
 
 // guessLast estimates a partition's last sequence from its cached ledger and this process's own appends since then.
 func (f *fetch) guessLast(c *Change, config *config) int64 {
-	// Don't guess if the group needs event keys. The fetch reads those before the swap verifies the guess, and would
+	// Don't guess if the fetch needs event keys. It reads those before the swap verifies the guess, and would
 	// cache wrong keys for sequences beyond the real end of the log.
-	if f.options.Appended == nil || config.settings.NeedsKeys() {
+	if f.options.Appended == nil || f.needsKeys(config) {
 		return c.Last
 	}
 	return max(c.Last, f.options.Appended[c.Partition].Load())

@@ -24,6 +24,7 @@ func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expi
 	var retries backoff
 	for len(partitions) > 0 {
 		began := f.nextTick()
+		f.renewKeyGuess()
 		s, a, err := f.runFreshStep(ctx, partitions, onExpired)
 		if err != nil || s.config.pause.IsActive(s.now) {
 			return result, err

@@ -11,7 +11,7 @@ import (
 
 // This file supplies event keys for groups with OrderingKey or MaxPerKey. A claim needs the key of every unfinished
 // event, but the ledger stores no keys, so the process caches them (key_cache.go) and reads any missing keys from the
-// log. New events can be handled in two ways:
+// log, unless it expects events without keys (keyless.go). New events can be handled in two ways:
 //
 //	keys first    read their keys, lease those whose key is free, read the events
 //	lease first   lease them, read the events, release those whose key turns out to be busy (Options.LateKeys)
@@ -65,6 +65,9 @@ func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fet
 	read, err := readKeys(ctx, reader, ranges, toCheck)
 	if err != nil {
 		return err
+	}
+	if len(read) > 0 {
+		f.keyGuess.noteRead(slices.ContainsFunc(read, rangeKeys.hasKeys))
 	}
 	hasDropped := false
 	for i := range claims {
@@ -139,6 +142,10 @@ type rangeKeys struct {
 	keys             []string // one per sequence; empty if the event has no key or is gone
 	newest           eventIdentity
 	hasExpectedEvent bool
+}
+
+func (r rangeKeys) hasKeys() bool {
+	return slices.ContainsFunc(r.keys, func(key string) bool { return key != "" })
 }
 
 // readKeys reads the keys in the ranges, and checks whether each partition contains its expected event.

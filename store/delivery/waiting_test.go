@@ -42,6 +42,8 @@ type history struct {
 	config    rheo.GroupConfig
 	processes [2]process
 	entries   []entry
+
+	keylessPercent int // of the appended events
 }
 
 func TestWaitingRowsAgreeWithAModel(t *testing.T) {
@@ -94,9 +96,12 @@ func (h *history) setConfig(config rheo.GroupConfig) {
 func (h *history) appendEvents(n, keys int) {
 	var letters strings.Builder
 	for range n {
-		key := rune(0x100 + h.IntN(keys))
-		letters.WriteRune(key)
-		h.entries = append(h.entries, entry{key: string(key)})
+		key := string(rune(0x100 + h.IntN(keys)))
+		if h.keylessPercent > 0 && h.IntN(100) < h.keylessPercent {
+			key = noKey
+		}
+		letters.WriteString(key)
+		h.entries = append(h.entries, entry{key: key})
 	}
 	h.db.appendEvents(0, letters.String())
 }
@@ -179,6 +184,9 @@ func (h *history) mayLease(i int, own map[int]bool) bool {
 	e, leases := &h.entries[i], 0
 	if e.isDone || e.lease != nil || e.due.After(h.db.now) {
 		return false
+	}
+	if e.key == noKey && h.config.Ordering != rheo.OrderingPartition {
+		return true
 	}
 	for j := range h.entries {
 		other := &h.entries[j]

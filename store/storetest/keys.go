@@ -17,6 +17,7 @@ func keyCases() []testCase {
 	return []testCase{
 		{name: "one fetch at a time has the events of a key", run: oneFetchPerKey},
 		{name: "one fetch can have several events of a key in order", run: severalEventsOfKey},
+		{name: "keys stay in order after events without a key", run: keysAfterKeylessEvents},
 		{name: "an event that fails holds up only its key", run: failureHoldsKey},
 		{name: "a dead letter lets its key continue", run: deadLetterFreesKey},
 		{name: "a suspect holds up only its key", run: suspectHoldsKey},
@@ -81,6 +82,23 @@ func oneFetchPerKey(s *subject) {
 	s.ack(a[0])
 	s.fetchUpTo(2, 3, 6)
 	s.fetchUpTo(10)
+}
+
+// A store may stop looking at keys while it sees none, but that must not change what a fetch returns.
+func keysAfterKeylessEvents(s *subject) {
+	s.createKeyed("a")
+	s.retry("later", time.Minute, s.fetchUpTo(1, 1)...)
+	const keyless = 40
+	for sequence := int64(2); sequence <= keyless; sequence++ {
+		s.appendKeys("-")
+		s.ack(s.fetchUpTo(10, sequence)...)
+	}
+	s.appendKeys("a-b")
+	free := s.fetchUpTo(10, keyless+2, keyless+3)
+	equal(s, "the attempt", free[1].Attempt, 1)
+	s.ack(free...)
+	s.clock.Advance(2 * time.Minute)
+	s.fetchUpTo(10, 1, keyless+1)
 }
 
 // Without KeyWaits, a consumer would not fetch the key's next event until its next poll.

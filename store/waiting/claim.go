@@ -31,6 +31,9 @@ type Storage struct {
 	// Turns is nil unless the fetch has a store.Turns, as it does under a rate limit. If it is set, even new events are
 	// parked, and the lanes take turns.
 	Turns *Turns
+	// InOrder keeps the rows in order per key even though the claim has no Keys. The caller must then release any
+	// leased event that has a key.
+	InOrder bool
 }
 
 // IsNeeded reports whether [Claim] without Turns may do more than [ledger.Ledger.Claim]. That is the case if there
@@ -53,7 +56,7 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	before := l.Rows()
 	f := newFetch(l, s, claim.Now)
 	if !claim.Ordered {
-		hasOrderPerKey := claim.Keys != nil && claim.Keys.Limit == 0
+		hasOrderPerKey := s.InOrder || claim.Keys != nil && claim.Keys.Limit == 0
 		f.setOrderPerKey(hasOrderPerKey)
 	}
 	switch {

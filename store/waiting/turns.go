@@ -31,7 +31,7 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 	// Some heads may turn out to be useless, because their key is busy or this fetch has just parked events in their
 	// lane, so we read that many more. The last extra head tells us when the next lane is due.
 	wantedHeads := int(slots) + len(busy) + len(f.lanes) + 1
-	if err := f.readUsefulHeads(ctx, wantedHeads); err != nil {
+	if err := f.readUsefulHeads(ctx, claim.Keys, wantedHeads); err != nil {
 		return nil, 0, err
 	}
 	heads := f.listDueHeads()
@@ -54,8 +54,8 @@ func (f *fetch) mayStoredLaneBeDue() bool { return f.hasRows() && f.summary.Due 
 
 // readUsefulHeads reads the first rows of the lanes in f.lanes and, if the fetch can use them, of the lanes that are
 // next in line.
-func (f *fetch) readUsefulHeads(ctx context.Context, wanted int) error {
-	helpsKeepOrder := f.hasRows() && f.summary.InOrder // the heads also show which keys have parked events
+func (f *fetch) readUsefulHeads(ctx context.Context, keys *ledger.Keys, wanted int) error {
+	helpsKeepOrder := keys != nil && f.hasRows() && f.summary.InOrder // the heads also show which keys have parked events
 	if f.mayStoredLaneBeDue() || helpsKeepOrder {
 		if err := f.readNextHeads(ctx, f.storage.Memory, wanted); err != nil {
 			return err
