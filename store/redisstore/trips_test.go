@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -185,6 +186,32 @@ func TestFetchStopsAtManyBusyKeys(t *testing.T) {
 		if err != nil || int(report.Skipped) != want.passed || len(deliveries) != want.leased {
 			t.Fatalf("the fetch passes %d events and leases %d, want %+v: %v", report.Skipped, len(deliveries), want, err)
 		}
+	}
+}
+
+// Only a busy key is a reason to read more events than a fetch wants.
+func TestFetchWithoutBusyKeysReadsOnlyItsEvents(t *testing.T) {
+	t.Parallel()
+	const wanted = 10
+	server := testservers.OwnRedis(t)
+	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{WithoutBlockingReads: true})
+	s.createKeyed(t, rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendEvents(t, newEvents(200)...)
+	m := newMonitor(t, server)
+	s.fetchEvents(t, "g", wanted)
+	read := 0
+	for _, line := range m.readLines(t, s, "fetched") {
+		_, count, hasCount := strings.Cut(line, `"COUNT" `)
+		if hasCount && strings.Contains(line, `"XRANGE"`) {
+			n, err := strconv.Atoi(strings.Trim(count, "\"\r\n"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			read += n
+		}
+	}
+	if read != wanted {
+		t.Errorf("a fetch of %d events has read %d", wanted, read)
 	}
 }
 

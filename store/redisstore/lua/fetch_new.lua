@@ -121,13 +121,13 @@ end
 -- search_log reads the log a page at a time until the batch is full. It returns the IDs and the events to lease.
 local function search_log(fetch)
   local MOST_BUSY_EVENTS = 1000 -- the most events with busy keys to step over, to avoid blocking the server
-  local KEYED_PAGE = 100   -- the minimum page size under a key rule, since events with busy keys don't fill the batch
+  local KEYED_PAGE = 100   -- the minimum page size after a busy key, since such events don't fill the batch
   local SAMPLE_PAGE = 4    -- the first page's size under a byte limit; it shows how large the events are
   local batch, progress = fetch.batch, fetch.progress
   local search = {ids = {}, events = {}, busy_events = 0, busy_keys = 0, is_busy = {}}
   local fitting = batch.bytes_left < NEVER and SAMPLE_PAGE or PAGE -- an estimate of how many more events fit
   while batch.events_left > 0 and progress.position < progress.last and search.busy_events < MOST_BUSY_EVENTS do
-    local wanted = progress.has_key_rule and max(batch.events_left, KEYED_PAGE) or batch.events_left
+    local wanted = search.busy_events > 0 and max(batch.events_left, KEYED_PAGE) or batch.events_left
     local count = min(wanted, fitting, PAGE)
     local entries = read_next(fetch, count)
     local bytes, is_over = choose_from_page(fetch, search, entries)
