@@ -207,6 +207,17 @@ func TestTypeThatNobodyAsksFor(t *testing.T) {
 			r.t.Errorf("the reason %q lacks a remedy", reason)
 		}
 	}
+	// expectLeftForNewVersion checks that an old version's drain leaves an event of type "b", and the one behind it.
+	expectLeftForNewVersion := func(r *rollout) {
+		r.t.Helper()
+		stop := r.start("drain", r.ensure(narrow, rheo.Options{}), narrow.Filter)
+		time.Sleep(time.Minute)
+		stop()
+		r.expectCounts(r.group(), 0, 0)
+		r.start("drain", r.ensure(wide, rheo.Options{}), wide.Filter)
+		r.await(r.group(), 5*time.Minute)
+		r.expectCounts(r.group(), 2, 0)
+	}
 	for name, play := range map[string]func(r *rollout){
 		"a removed handler": func(r *rollout) {
 			r.startVersion(wide)()
@@ -268,7 +279,28 @@ func TestTypeThatNobodyAsksFor(t *testing.T) {
 		"a drain": func(r *rollout) {
 			r.ensure(wide, rheo.Options{})
 			r.start("drain", r.ensure(narrow, rheo.Options{}), narrow.Filter)
-			expectUnblocked(r, 5*time.Second)
+			expectUnblocked(r, 10*time.Minute)
+		},
+		"a drain long after a rollback": func(r *rollout) {
+			r.ensure(wide, rheo.Options{})
+			r.publish("ann", "b", "b", "b", "a")
+			time.Sleep(time.Hour)
+			r.start("drain", r.ensure(narrow, rheo.Options{}), narrow.Filter)
+			r.await(r.group(), 5*time.Second)
+			r.expectCounts(r.group(), 1, 3)
+		},
+		"an old drain meets a new event": func(r *rollout) {
+			r.ensure(wide, rheo.Options{})
+			time.Sleep(time.Hour)
+			r.publish("ann", "b", "a")
+			expectLeftForNewVersion(r)
+		},
+		"an old drain meets a backlog after a type was added": func(r *rollout) {
+			r.ensure(narrow, rheo.Options{})
+			r.publish("ann", "b", "a")
+			time.Sleep(time.Hour)
+			r.ensure(wide, rheo.Options{})
+			expectLeftForNewVersion(r)
 		},
 		"an event without a key is retried, since it blocks nothing": func(r *rollout) {
 			r.startVersion(wide)()

@@ -42,13 +42,20 @@ func rejectIfUnclaimed(ctx context.Context, l *lease.Lease, refusal heartbeat.Re
 			client.unclaimed.restartWait(run.Name, refusal.Type)
 			return false
 		}
-		return run.IsDrain() || client.unclaimed.hasWaited(run.Name, refusal.Type) // a drain may end before any wait does
+		return run.IsDrain() || client.unclaimed.hasWaited(run.Name, refusal.Type) // see mayAwaitNextDrain
 	}
 	// Check again with a read that began after the fetch, because the cached list may miss a newly started process.
 	if isAbandoned(time.Second) && isAbandoned(l.TimeSinceFetch()) {
 		return Reject(errUnwanted)
 	}
 	return run.HandOver(errUnwanted, client.refusals.chooseDelay())
+}
+
+// mayAwaitNextDrain reports whether a drain must retry the event as usual, because a newer version's next run may still
+// take it. Drains have no heartbeat between their runs and may end before any wait does, so they go by stored times.
+func mayAwaitNextDrain(l *lease.Lease) bool {
+	run := consumer.RunOf(l)
+	return run.IsDrain() && min(time.Since(l.Event.Timestamp), time.Since(run.FilterChangedAt())) < rolloutTime
 }
 
 func mayWantType(p *heartbeat.Process, eventType string) bool {

@@ -29,6 +29,9 @@ func (r *Run) BlocksUntilRejected(l *lease.Lease) bool {
 	return blocksLater && !config.StrictOrder && r.Group.Selects(config.Filter.Where, l)
 }
 
+// FilterChangedAt returns the latest time at which the group's filter may have changed.
+func (r *Run) FilterChangedAt() time.Time { return r.config.Load().Filter.ChangedAt }
+
 // refuseUnwanted removes unwanted events from the batches, along with the events ordered behind them.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {
 	foreign := r.Group.FindForeign(batches)
