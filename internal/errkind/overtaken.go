@@ -41,8 +41,9 @@ func (e *OvertakenError) Explain() string {
 }
 
 func (e *OvertakenError) Error() string {
-	return fmt.Sprintf("%v: %s; to keep the order, use Group.Replay on each such %s, which repeats the later events; "+
-		"to redrive out of order, use rheo.AllowOutOfOrder", ErrConflict, e.Explain(), e.Unit)
+	return fmt.Sprintf("%v: %s; to keep the order, use Group.Replay on each such %s, which repeats the later events "+
+		"and is safe only if retention has removed none of them; to redrive out of order, use rheo.AllowOutOfOrder",
+		ErrConflict, e.Explain(), e.Unit)
 }
 
 func (e *OvertakenError) Unwrap() error { return ErrConflict }

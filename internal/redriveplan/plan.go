@@ -44,7 +44,11 @@ func New(ctx context.Context, group *rheo.Group, err error) *Plan {
 	}
 	// The replay is correct without the reads below, so their errors only make the advice less exact.
 	stream, _ := group.Stream().Info(ctx)
-	if overtaken.Unsure == 0 && p.countTrimmed(&stream) > 1 {
+	lacksLaterEvents := p.countTrimmed(&stream) > 1
+	switch {
+	case lacksLaterEvents && overtaken.Unsure > 0:
+		p.Purpose = "Even a replay can therefore overwrite newer data. To replay the events that remain"
+	case lacksLaterEvents: // the newest event of each key remains, because retention removes the oldest first
 		p.Purpose += " except those that retention has removed"
 	}
 	keys := p.listKeys()

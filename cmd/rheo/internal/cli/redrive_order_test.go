@@ -138,6 +138,24 @@ func TestAdviceForTrimmedDeadLetters(t *testing.T) {
 	expectLastApplied(t, s.ok("consume", "prices", "g", "--drain", "--exec", "echo $RHEO_ID"), keys)
 }
 
+// A replay would deliver the dead letter without the later event of its key, so it must not be offered as the safe way.
+func TestAdviceForTrimmedLaterEvents(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.ok("stream", "create", "prices", "--max-events", "1")
+	s.stdin = `{"key":"k0","id":"k0-2"}` + "\n" + `{"key":"k0","id":"k0-3"}` + "\n" + `{"key":"k1","id":"k1-1"}`
+	s.ok("append", "prices", "--id", "id", "--key", "key")
+	s.ok("group", "create", "prices", "g")
+	s.ok("consume", "prices", "g", "--drain", "--exec", rejectSecond)
+	s.ok("trim", "prices")
+
+	advice := s.run("redrive", "prices", "g").stderr
+	contains(t, advice, "Even a replay can therefore overwrite newer data")
+	if strings.Contains(advice, "in order") {
+		t.Errorf("the replay is said to be in order:\n%s", advice)
+	}
+}
+
 // letterCounter counts the dead letters that are read from a store.
 type letterCounter struct {
 	rheo.Store
