@@ -71,6 +71,9 @@ type StreamInfo struct {
 	// LastChange is the most recent change to Config. It is nil if there has been none, or if the store or the
 	// process that made the change did not record it.
 	LastChange *ConfigChange `json:"last_change,omitempty"`
+	// RemovedLimits names the limits in Config that somebody has removed, such as "MaxAge". A program without a
+	// Revision cannot restore them.
+	RemovedLimits []string `json:"removed_limits,omitempty"`
 	// Events is the number of events in the stream.
 	Events int64 `json:"events"`
 	// First and Last are the sequence numbers of the first and last event in each partition. For an empty

@@ -235,7 +235,7 @@ func (c *copier) copyState(ctx context.Context, s *state) error {
 // finish applies the source's retention limits to the target, records the target's final state in the journal, and lets
 // retention resume in the source.
 func (c *copier) finish(ctx context.Context) error {
-	config := c.source.Config
+	config := withRemovedLimits(&c.source)
 	config.Partitions = c.target.Config.Partitions
 	config.IndexKeys = c.target.Config.IndexKeys
 	// Apply the limits with revision 0 first, to force the update. An operator may have changed them since the last run
@@ -254,6 +254,23 @@ func (c *copier) finish(ctx context.Context) error {
 		return err
 	}
 	return c.releaseSource(ctx, c.target.ID)
+}
+
+// withRemovedLimits returns the stream's settings with its removals spelled out, so that a restart doesn't restore a
+// removed limit in the target either.
+func withRemovedLimits(stream *rheo.StreamInfo) rheo.StreamConfig {
+	config := stream.Config
+	for _, name := range stream.RemovedLimits {
+		switch name {
+		case "MaxAge":
+			config.MaxAge = -1
+		case "MaxEvents":
+			config.MaxEvents = -1
+		case "AbandonedAfter":
+			config.AbandonedAfter = -1
+		}
+	}
+	return config
 }
 
 // copyEvents copies events in rounds until it reaches c.source.Last in every partition.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -273,6 +274,21 @@ func TestFollowHoldsRetention(t *testing.T) {
 	}
 	if n, config := must(from.stream.Trim(ctx)), must(to.stream.Info(ctx)).Config; n != 3 || config.MaxEvents != 1 {
 		t.Errorf("%d events were removed after the copy; the target has %+v", n, config)
+	}
+}
+
+func TestRemovedLimitsStayRemoved(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	ofProgram := rheo.StreamConfig{MaxAge: time.Hour, MaxEvents: 2, AbandonedAfter: 48 * time.Hour}
+	for _, removal := range []rheo.StreamConfig{{MaxAge: -1}, {MaxEvents: -1}, {AbandonedAfter: -1}} {
+		from, to := newSource(t, ofProgram), newWorld()
+		want := must(must(rheo.New(from, &rheo.Options{IsOperator: true}).EnsureStream(ctx, "s", &removal)).Info(ctx)).Config
+		must(rheocopy.Copy(ctx, from, to, "s", nil))
+		restarted := must(rheo.New(to, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).EnsureStream(ctx, "s", &ofProgram))
+		if got := must(restarted.Info(ctx)).Config; got != want {
+			t.Errorf("after a restart, the copy has %+v, want %+v", got, want)
+		}
 	}
 }
 

@@ -35,11 +35,24 @@ func shortens[T ~int64](stored, wanted T, isRemoved bool) bool {
 
 // removedAfter returns the record after a call that asked for wanted and resulted in the configuration next.
 func (s Stream) removedAfter(next, wanted *rheo.StreamConfig, caller string) removedLimits {
-	// An operator can also rule out a limit that the stream lacks, such as one that was removed before a copy.
+	// An operator can also rule out a limit that the stream lacks, which is how a copy keeps a removal.
 	byOperator := caller == changes.Operator
 	return removedLimits{
 		MaxAge:         next.MaxAge == 0 && (s.removed.MaxAge || s.MaxAge > 0 || byOperator && wanted.MaxAge < 0),
 		MaxEvents:      next.MaxEvents == 0 && (s.removed.MaxEvents || s.MaxEvents > 0 || byOperator && wanted.MaxEvents < 0),
 		AbandonedAfter: next.AbandonedAfter == 0 && (s.removed.AbandonedAfter || s.AbandonedAfter > 0 || byOperator && wanted.AbandonedAfter < 0),
 	}
+}
+
+func (r removedLimits) listNames() (names []string) {
+	if r.MaxAge {
+		names = append(names, "MaxAge")
+	}
+	if r.MaxEvents {
+		names = append(names, "MaxEvents")
+	}
+	if r.AbandonedAfter {
+		names = append(names, "AbandonedAfter")
+	}
+	return names
 }

@@ -94,6 +94,7 @@ func (s Stream) Document() string { return s.document }
 func (s Stream) Describe(info *rheo.StreamInfo) {
 	info.Config = s.StreamConfig
 	info.LastChange = cloneChange(s.LastChange)
+	info.RemovedLimits = s.removed.listNames()
 }
 
 // MarshalJSON returns the document, so that a store can embed it in its own records.
