@@ -52,7 +52,7 @@ func DecodeGroup(document string) (Group, error) {
 		return Group{}, fmt.Errorf("%w: cannot decode the configuration of the group: %w", rheo.ErrRefused, err)
 	}
 	g := Group(decoded.groupFields)
-	g.hasDefaultOrdering = decoded.HasDefaultOrdering
+	g.hasDefaultOrdering = decoded.HasDefaultOrdering && g.Ordering == rheo.OrderingKey
 	g.filterAuthor = decoded.FilterAuthor
 	g.filterRecord = decoded.FilterRecord
 	g.document = document
@@ -70,7 +70,7 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	}
 	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
 	g := Group{GroupConfig: config, History: newHistory(ctx, &config.Filter), filterRecord: newFilterRecord(&config)}
-	g.hasDefaultOrdering = !namesOrdering(&wanted)
+	g.hasDefaultOrdering = wanted.Ordering == "" && wanted.MaxPerKey == 0 // MaxPerKey implies OrderingNone
 	// Without a filter or a revision there is no author to record, because any program may still set the first filter.
 	if hasFilter(&wanted) || wanted.Revision > 0 {
 		g.filterAuthor = newFilterAuthor(changes.FindRole(ctx), &config.Filter)
@@ -90,7 +90,8 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		}
 		g.filterRecord = g.readFilterRecord()
 		next := g
-		if g.hasDefaultOrdering && namesOrdering(&wanted) && isApplicable(wanted.Revision, g.Revision) {
+		choosesOrdering := wanted.Ordering != "" || wanted.MaxPerKey > 0 // removing a limit must not end the order
+		if g.hasDefaultOrdering && choosesOrdering && isApplicable(wanted.Revision, g.Revision) {
 			next = g.withOrdering(cmp.Or(wanted.Ordering, rheo.OrderingNone))
 		}
 		config, err := storekit.MergeGroupConfig(&next.GroupConfig, wanted)
@@ -112,11 +113,6 @@ func SetOrdering(ctx context.Context, ordering rheo.Ordering) GroupEdit {
 	return func(g Group) (Group, error) {
 		return g.changeTo(ctx, g.withOrdering(ordering))
 	}
-}
-
-// namesOrdering reports whether a call chooses an ordering, which MaxPerKey does by implying OrderingNone.
-func namesOrdering(wanted *rheo.GroupConfig) bool {
-	return wanted.Ordering != "" || wanted.MaxPerKey != 0
 }
 
 func (g Group) withOrdering(ordering rheo.Ordering) Group {

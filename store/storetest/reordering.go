@@ -139,6 +139,7 @@ func defaultOrderingYields(s *subject) {
 		group := fmt.Sprint("g", i)
 		s.noError(ensure(group, rheo.GroupConfig{Start: rheo.End}))
 		s.noError(ensure(group, rheo.GroupConfig{MaxAttempts: 7}))
+		s.noError(ensure(group, rheo.GroupConfig{MaxPerKey: -1}))
 		equal(s, "the default ordering", s.groupInfo(group).Config.Ordering, rheo.OrderingKey)
 		equal(s, "nobody has chosen it", s.groupInfo(group).HasDefaultOrdering, true)
 		want := s.appendNamed(group+" ", 100, rheo.Event{Key: "a"})
