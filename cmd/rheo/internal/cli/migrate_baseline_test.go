@@ -79,7 +79,7 @@ func openResettable(t *testing.T, driver string) resettableStore {
 		s.listTables = "SELECT GROUP_CONCAT(table_name) FROM information_schema.tables WHERE table_schema = DATABASE() AND table_type <> 'VIEW'"
 	default:
 		s.shellOf = newSQLite(t)
-		dsn = strings.TrimPrefix(s.store, "sqlite:")
+		dsn = strings.TrimPrefix(s.store, "sqlite:") + "?_pragma=journal_mode(WAL)"
 		s.listTables = "SELECT group_concat(name) FROM sqlite_master WHERE type = 'table'"
 		s.dropTable = "DROP TABLE %s"
 		s.versionTable = "rheo_schema"
