@@ -134,7 +134,7 @@ func (r *run) saveResult(workCtx context.Context, result error) (Status, error) 
 var errIgnored = errors.New("the program ignores jobs of this type")
 
 // markIgnored stands in for the handler of a job that has been routed to rheo.Ignore.
-func markIgnored(ctx context.Context, _ *rheo.Delivery) error {
+func markIgnored(ctx context.Context, _ *rheo.Delivery) error { //nolint:unparam // it must be a handler
 	ctx.Value(runKey{}).(*run).isIgnored = true
 	return nil
 }

@@ -146,7 +146,8 @@ func TestTrimmerWakesUpForNewWork(t *testing.T) {
 		},
 		"a lower limit": {
 			rheo.StreamConfig{MaxAge: 10 * time.Hour},
-			func(s *memoryStream) { s.ensure(rheo.StreamConfig{Partitions: 2, MaxAge: time.Minute, Revision: 1}) }, [2]string{},
+			func(s *memoryStream) { s.ensure(rheo.StreamConfig{Partitions: 2, MaxAge: time.Minute, Revision: 1}) },
+			[2]string{},
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

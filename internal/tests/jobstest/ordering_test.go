@@ -55,6 +55,7 @@ func TestInsertBeforeTheGroupExists(t *testing.T) {
 }
 
 func TestRoleThatMayOnlyInsert(t *testing.T) {
+	t.Parallel()
 	for name, readsGroups := range map[string]bool{"it may read the groups": true, "it may not": false} {
 		t.Run(name, func(t *testing.T) {
 			onDatabases(t, []string{"postgres", "mysql"}, func(b *testbed) {
