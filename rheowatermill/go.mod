@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20270105151607-fb7668244f54
+	github.com/rheo-go/rheo v0.0.0-20270108024059-7a3234e0dbbb
 	go.uber.org/goleak v1.3.0
 )
 
