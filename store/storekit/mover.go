@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/store"
@@ -57,6 +58,9 @@ type Mover struct {
 	hints    chan struct{}
 	pace     Pace
 
+	begunSteps atomic.Int64 // how many steps MoveAll has begun
+	lastStep   finishedStep // the last of them that succeeded; guarded by stepLock
+
 	mu        sync.Mutex
 	isRunning bool
 }
@@ -66,19 +70,47 @@ func NewMover(life *Lifetime, watchers *Hub, step MoveStep) *Mover {
 	return &Mover{life: life, watchers: watchers, step: step, stepLock: NewMutex(), hints: make(chan struct{}, 1)}
 }
 
-// MoveAll blocks until every event committed before the call is in the log.
+// finishedStep is the result of a step, with its position among the steps of MoveAll.
+type finishedStep struct {
+	Moved
+	number int64
+}
+
+// MoveAll blocks until every event committed before the call is in the log. One step serves all the calls that were
+// waiting when it began.
 func (m *Mover) MoveAll(ctx context.Context) error {
-	for newest := int64(math.MaxInt64); ; {
-		if err := m.stepLock.Lock(ctx); err != nil {
+	newest := int64(math.MaxInt64)
+	after := m.begunSteps.Load()
+	for {
+		step, err := m.shareStep(ctx, after)
+		if err != nil {
 			return err
 		}
-		moved, err := m.step(ctx, true)
-		m.stepLock.Unlock()
-		newest = min(newest, moved.Newest)
-		if err != nil || moved.Last >= newest {
-			return err
+		newest = min(newest, step.Newest)
+		if step.Last >= newest {
+			return nil
 		}
+		after = step.number
 	}
+}
+
+// shareStep returns a step whose number is above after. It runs one only if no other call has done so. A failure is not
+// shared, because it may come from the context of the call that ran the step.
+func (m *Mover) shareStep(ctx context.Context, after int64) (finishedStep, error) {
+	if err := m.stepLock.Lock(ctx); err != nil {
+		return finishedStep{}, err
+	}
+	defer m.stepLock.Unlock()
+	if m.lastStep.number > after {
+		return m.lastStep, nil
+	}
+	number := m.begunSteps.Add(1)
+	moved, err := m.step(ctx, true)
+	if err != nil {
+		return finishedStep{}, err
+	}
+	m.lastStep = finishedStep{Moved: moved, number: number}
+	return m.lastStep, nil
 }
 
 // MoveForRead moves the staged events that a read has noticed, and reports whether the read should be repeated. If
