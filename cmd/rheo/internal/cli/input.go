@@ -135,7 +135,7 @@ func addEncoding(cmd *cobra.Command, to *string) {
 	cmd.Flags().Var(textFlag{"NAME", func(s string) error {
 		*to = s
 		return records.CheckEncoding(s)
-	}}, "encoding", "input encoding, such as windows-1252 (default: UTF-8 or UTF-16)")
+	}}, "encoding", "input encoding, such as windows-1252 (default: UTF-8)")
 }
 
 func addFormat(cmd *cobra.Command, o *records.Options) {

@@ -6,149 +6,190 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 )
 
-// This file splits text into JSON values without decoding them. By tracking brackets and strings, it can find the end
-// of a multi-line value, and stream the elements of an array that doesn't fit in memory.
+var (
+	errCutOff = errors.New("the array is never closed; is the file cut off?")
+	errFence  = errors.New("this is a Markdown code fence; remove it")
+)
 
-// nesting tracks JSON brackets and strings, without validating them.
-type nesting struct {
-	depth               int
-	inString, isEscaped bool
-	last                byte // the last non-space byte
-}
-
-func (n *nesting) add(c byte) {
-	switch {
-	case n.isEscaped:
-		n.isEscaped = false
-	case c == '"':
-		n.inString = !n.inString
-	case n.inString:
-		n.isEscaped = c == '\\'
-	case c == '{' || c == '[':
-		n.depth++
-	case c == '}' || c == ']':
-		n.depth--
-	case isSpace(c):
-		return
-	}
-	n.last = c
-}
-
-func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' }
-
-// valueReader splits text into JSON values. A top-level value ends with the line on which its brackets close.
+// valueReader reads JSON values one by one, so that an array doesn't have to fit in memory.
 type valueReader struct {
-	text         *text
+	lines        lineReader
 	limit        int
 	splitsArrays bool
-	isGuess      bool // the format was detected, not specified
-	inArray      bool
-	needsElement bool // the last token in the array was a comma
-	count        int  // array elements so far
-	value        []byte
+	isGuess      bool          // the format was detected, not specified
+	array        *json.Decoder // the array whose elements are being read, or nil
+	count        int           // array elements so far
 }
-
-var errCutOff = errors.New("the array is never closed; is the file cut off?")
 
 func (v *valueReader) next() (Record, error) {
 	for {
-		c, err := v.text.readByte()
-		place := Place{Line: v.text.line}
-		switch {
-		case errors.Is(err, io.EOF) && v.inArray:
-			return Record{Place: place}, errCutOff
-		case err != nil:
-			return Record{Place: place}, err
-		case isSpace(c):
-		case !v.inArray && v.splitsArrays && c == '[':
-			v.inArray = true
-		case v.inArray && c == ']' && !v.needsElement:
-			v.inArray = false
-		case v.inArray && (c == ']' || c == ','):
-			return Record{Place: place}, errors.New("the array has an extra comma")
-		default:
-			if v.inArray {
-				v.count++
-				place.Element = v.count
-			}
-			if record, err := v.readValue(place, c); err != nil || len(record.JSON) > 0 {
-				return record, err
+		v.lines.left = v.limit + 1 // only the byte after a number shows where it ends
+		if v.array != nil && v.array.More() {
+			return v.readElement()
+		}
+		if v.array != nil {
+			if err := v.closeArray(); err != nil {
+				return v.fail(err)
 			}
 		}
-	}
-}
-
-func (v *valueReader) readValue(place Place, c byte) (Record, error) {
-	var n nesting
-	var err error
-	for v.value = v.value[:0]; err == nil; c, err = v.text.readByte() {
-		isOutside := n.depth <= 0 && !n.inString
-		switch {
-		case v.inArray && isOutside && (c == ',' || c == ']'):
-			v.inArray = c == ','
-			v.needsElement = c == ','
-			return v.finishValue(place)
-		case c == '\n' && (n.inString || isOutside && !v.inArray):
-			return v.finishValue(place)
-		case c == '{' && !v.inArray && bytes.HasSuffix(v.value, []byte("\n")) && !strings.ContainsRune("[,:", rune(n.last)):
-			return v.cutOffLine(place), nil
-		case len(v.value) >= v.limit:
-			return Record{Place: place}, v.describeTooLong()
+		first, err := v.lines.skipSpace()
+		if err != nil {
+			return v.fail(err)
 		}
-		n.add(c)
-		v.value = append(v.value, c)
+		v.lines.left = v.limit + 1
+		decoder := json.NewDecoder(&v.lines)
+		if first != '[' || !v.splitsArrays {
+			return v.readValue(decoder)
+		}
+		if _, err := decoder.Token(); err != nil {
+			return v.fail(err)
+		}
+		v.array = decoder
 	}
-	switch {
-	case !errors.Is(err, io.EOF):
-		return Record{Place: Place{Line: v.text.line}}, err
-	case v.inArray:
-		return Record{Place: place}, errCutOff
-	}
-	return v.finishValue(place)
 }
 
-// cutOffLine handles a truncated line in JSON Lines, which we only notice when the next object starts. It returns that
-// line alone, for the caller to reject.
-func (v *valueReader) cutOffLine(place Place) Record {
-	line, _, _ := bytes.Cut(v.value, []byte("\n"))
-	return Record{place, bytes.Clone(line)}
+// readValue reads a top-level value. Nothing may follow it in its line, or 2026-03-14 would be read as three numbers.
+func (v *valueReader) readValue(decoder *json.Decoder) (Record, error) {
+	record, err := v.decode(decoder)
+	if err != nil {
+		return record, err
+	}
+	v.lines.unread(readBuffered(decoder))
+	rest, err := v.lines.readRestOfLine()
+	switch {
+	case err != nil:
+		return v.fail(err)
+	case len(rest) == 0:
+		return record, nil
+	}
+	return v.fail(v.describeInvalid(append(record.JSON, rest...), errors.New("the line goes on after the value")))
 }
 
-func (v *valueReader) describeTooLong() error {
+// readElement returns an element only once it has seen what follows, because a number might be cut off.
+func (v *valueReader) readElement() (Record, error) {
+	record, err := v.decode(v.array)
+	v.count++
+	record.Element = v.count
+	if err != nil {
+		return record, err
+	}
+	v.lines.left = v.limit
+	v.array.More() // reads up to the next token
+	next, err := skipJSONSpace(v.array.Buffered())
 	switch {
-	case v.value[0] == '[' && !v.splitsArrays:
+	case err != nil && v.lines.isBroken():
+		return v.fail(v.lines.err)
+	case err != nil:
+		return Record{Place: record.Place}, errCutOff
+	case next != ',' && next != ']':
+		return v.fail(errors.New("this is not valid JSON: an element of the array is followed by neither a comma nor ]"))
+	}
+	return record, nil
+}
+
+func (v *valueReader) closeArray() error {
+	_, err := v.array.Token()
+	switch {
+	case errors.Is(err, io.EOF):
+		return errCutOff
+	case isSyntaxError(err):
+		return fmt.Errorf("this is not valid JSON: %w", err)
+	}
+	v.lines.unread(readBuffered(v.array))
+	v.array = nil
+	return err
+}
+
+// decode returns the next value, compacted if it spans several lines.
+func (v *valueReader) decode(decoder *json.Decoder) (Record, error) {
+	var value json.RawMessage
+	if err := decoder.Decode(&value); err != nil {
+		return v.describeFailure(bytes.TrimLeft(readBuffered(decoder), jsonSpace), err)
+	}
+	record := Record{Place: v.lines.findStart(value), JSON: value}
+	switch {
+	case len(value) > v.limit:
+		return Record{Place: record.Place}, v.describeTooLong(value)
+	case record.Line == v.lines.line:
+		return record, nil
+	}
+	var compact bytes.Buffer
+	err := json.Compact(&compact, value)
+	return Record{record.Place, compact.Bytes()}, err
+}
+
+// describeFailure explains why the decoder failed after it had read text.
+func (v *valueReader) describeFailure(text []byte, err error) (Record, error) {
+	start := Record{Place: v.lines.findStart(bytes.TrimSuffix(text, newline))}
+	lastLine := text[bytes.LastIndexByte(bytes.TrimSuffix(text, newline), '\n')+1:]
+	switch {
+	case errors.Is(err, errTooLong):
+		return start, v.describeTooLong(text)
+	case v.lines.isBroken():
+		return v.fail(v.lines.err)
+	case !isSyntaxError(err) && v.array != nil:
+		return start, errCutOff
+	case !isSyntaxError(err):
+		return start, v.describeInvalid(text, errors.New("the value never ends; is the file cut off?"))
+	case v.array != nil && bytes.IndexAny(text, ",]") == 0:
+		return v.fail(errors.New("the array has an extra comma"))
+	case v.array == nil && start.Line < v.lines.line && lastLine[0] == '{': // the next of JSON Lines has begun
+		return start, errors.New("this is not valid JSON: the value never ends; is the line cut off?")
+	}
+	return v.fail(v.describeInvalid(text, err))
+}
+
+// describeInvalid recognizes common input that is not JSON.
+func (v *valueReader) describeInvalid(text []byte, cause error) error {
+	switch {
+	case bytes.HasPrefix(text, []byte("```")):
+		return errFence
+	case bytes.HasPrefix(text, []byte("//")) || bytes.HasPrefix(text, []byte("#")):
+		return errors.New("JSON has no comments; remove this line")
+	case v.isGuess && v.array == nil && bytes.IndexAny(text, "{[") != 0 && bytes.ContainsAny(text, ",;\t"):
+		return errors.New("this is not JSON; if the input is CSV, add --format csv")
+	}
+	return fmt.Errorf("this is not valid JSON: %w", cause)
+}
+
+func (v *valueReader) describeTooLong(text []byte) error {
+	switch {
+	case bytes.HasPrefix(text, []byte("[")) && !v.splitsArrays:
 		return errors.New("the array is too large for one event; for one event per element, add --format json")
-	case bytes.Contains(v.value, []byte("\n")):
+	case bytes.Contains(bytes.TrimSuffix(text, newline), newline):
 		return fmt.Errorf("the value that begins here has more than %d bytes, or no end", v.limit)
 	}
 	return fmt.Errorf("the line has more than %d bytes, which is too much for an event", v.limit)
 }
 
-// finishValue returns the buffered value, compacted if it spans several lines, or an error for common non-JSON input.
-func (v *valueReader) finishValue(place Place) (Record, error) {
-	value := bytes.TrimSpace(v.value)
-	switch {
-	case bytes.HasPrefix(value, []byte("```")):
-		return Record{Place: place}, errFence
-	case bytes.HasPrefix(value, []byte("//")) || bytes.HasPrefix(value, []byte("#")):
-		return Record{Place: place}, errors.New("JSON has no comments; remove this line")
-	case v.isGuess && len(value) > 0 && value[0] != '{' && value[0] != '[' && bytes.ContainsAny(value, ",;\t") && !json.Valid(value):
-		return Record{Place: place}, errors.New("this is not JSON; if the input is CSV, add --format csv")
-	case !bytes.Contains(value, []byte("\n")):
-		return Record{place, bytes.Clone(value)}, nil
-	}
-	var compact bytes.Buffer
-	if json.Compact(&compact, value) == nil {
-		return Record{place, compact.Bytes()}, nil
-	}
-	err := json.Unmarshal(value, new(json.RawMessage)) // unlike Compact, it reports the offset
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		place = Place{Line: place.Line + bytes.Count(value[:max(syntax.Offset-1, 0)], []byte("\n"))}
-	}
-	return Record{Place: place}, fmt.Errorf("this is not valid JSON: %w", err)
+// fail locates err in the line that was read last.
+func (v *valueReader) fail(err error) (Record, error) {
+	return Record{Place: Place{Line: v.lines.line}}, err
 }
 
-var errFence = errors.New("this is a Markdown code fence; remove it")
+func isSyntaxError(err error) bool {
+	var syntax *json.SyntaxError
+	return errors.As(err, &syntax)
+}
+
+// readBuffered returns the text that the decoder has read, but not consumed.
+func readBuffered(decoder *json.Decoder) []byte {
+	var text bytes.Buffer
+	_, _ = io.Copy(&text, decoder.Buffered()) // copying within memory can't fail
+	return text.Bytes()
+}
+
+const jsonSpace = " \t\r\n"
+
+// skipJSONSpace returns the first byte that is not white space.
+func skipJSONSpace(in io.Reader) (byte, error) {
+	var c [1]byte
+	for {
+		_, err := io.ReadFull(in, c[:])
+		if err != nil || !bytes.ContainsAny(c[:], jsonSpace) {
+			return c[0], err
+		}
+	}
+}

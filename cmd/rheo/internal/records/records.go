@@ -35,7 +35,7 @@ type Options struct {
 	Name string
 	// Format is one of the format constants. Default: detected from the content.
 	Format string
-	// Encoding is a name such as windows-1252. A byte order mark overrides it. Default: UTF-8 or UTF-16.
+	// Encoding is a name such as windows-1252. A byte order mark overrides it. Default: UTF-8.
 	Encoding string
 	// MaxBytes limits the size of a record in the file.
 	MaxBytes int
@@ -46,7 +46,7 @@ type Options struct {
 	Table TableOptions
 }
 
-// Record is one JSON value of a file. The caller must check that the value is valid.
+// Record is one JSON value of a file. The caller must check that a store accepts it.
 type Record struct {
 	Place
 	JSON []byte
@@ -142,7 +142,7 @@ func (r *Reader) openFile() error {
 		r.next = newTable(r, h, format).next
 		return nil
 	}
-	values := &valueReader{text: h.replay(), limit: r.options.MaxBytes, splitsArrays: format == JSON, isGuess: r.options.Format == ""}
+	values := &valueReader{lines: lineReader{text: h.replay()}, limit: r.options.MaxBytes, splitsArrays: format == JSON, isGuess: r.options.Format == ""}
 	r.next = values.next
 	return nil
 }
@@ -201,17 +201,14 @@ func findNamedFormat(extension string, firstLine []byte, areLinesJSON bool) stri
 func (r *Reader) findArrayFormat(h *head) string {
 	first := h.lines[0]
 	hasFields := r.options.HasFields
-	var nesting nesting
-	for _, c := range first {
-		nesting.add(c)
-	}
-	if nesting.depth > 0 && len(h.text) <= h.limit {
+	err := json.NewDecoder(bytes.NewReader(first)).Decode(new(json.RawMessage))
+	if errors.Is(err, io.ErrUnexpectedEOF) && len(h.text) <= h.limit {
 		return JSON
 	}
 	if hasFields == nil || hasFields(first) {
 		return Lines
 	}
-	elements := &valueReader{text: newText(bytes.NewReader(first)), limit: len(first), splitsArrays: true}
+	elements := &valueReader{lines: lineReader{text: newText(bytes.NewReader(first))}, limit: len(first), splitsArrays: true}
 	for {
 		element, err := elements.next()
 		if errors.Is(err, io.EOF) && elements.count == 0 || err == nil && hasFields(element.JSON) {

@@ -73,7 +73,7 @@ func TestSameRecordsHoweverSaved(t *testing.T) {
 		crlf := strings.ReplaceAll(text, "\n", "\r\n")
 		for way, file := range map[string]string{
 			"plain": text, "mark": byteOrderMark + crlf, "CR": strings.ReplaceAll(text, "\n", "\r"), "gzip": compress(text),
-			"UTF-16": encodeUTF16(byteOrderMark+crlf, binary.LittleEndian), "UTF-16 without a mark": encodeUTF16(text, binary.BigEndian),
+			"UTF-16": encodeUTF16(byteOrderMark+crlf, binary.LittleEndian),
 			"UTF-16 in gzip": compress(encodeUTF16(byteOrderMark+text, binary.BigEndian)),
 		} {
 			want := clean
@@ -127,13 +127,35 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		{"k;n\na;1.234,5\nb;\nc;-007\n", numbers(""), `{"k":"a","n":1234.5} {"k":"b","n":null} {"k":"c","n":-7}`, ""},
 		{"k;n\na;1.234\n", numbers("comma"), `{"k":"a","n":1234}`, ""},
 		{"k;n\nZo\xeb;1\n", Options{Encoding: "latin1"}, `{"k":"Zoë","n":"1"}`, "--number"},
+		{encodeUTF16("id,k\na,Zoë\n", binary.LittleEndian), Options{Encoding: "utf-16le"}, `{"id":"a","k":"Zoë"}`, ""},
+		{encodeUTF16("\ufeff\"Zoë\"", binary.BigEndian), Options{Encoding: "latin1"}, `"Zoë"`, ""},
+		{"\"\ufffd\"", Options{}, "\"\ufffd\"", ""},
+		{"\ufeff\"\ufffd\"", Options{Encoding: "utf-8"}, "\"\ufffd\"", ""},
+		{"{}\u00a0\n\f\n" + strings.Repeat("\n", 2000) + "\u00a0{}", Options{}, "{} {}", ""},
+		{strings.Repeat("1", 1000) + "\n2", Options{Format: Lines}, strings.Repeat("1", 1000) + " 2", ""},
 		{"1,2\n3,4\n", Options{Table: TableOptions{HeaderLine: 1}}, `{"1":"3","2":"4"}`, "--number"},
 
 		{"k;n\na;1.234\n", numbers(""), "", "error in 2: \"1.234\" in the column \"n\" has an ambiguous separator"},
 		{"k;n\na;b\nZo\xeb;1\n", Options{}, "", "error in 3: this CSV is not valid UTF-8"},
 		{"1\n\"Zo\xeb\"", Options{}, "1", "error in 2: the text is not valid UTF-8"},
-		{"1\n\"\x81\"", Options{Encoding: "shift_jis"}, "1", "error in 2: the text is not valid shift_jis"},
-		{encodeUTF16("1\n\"", binary.LittleEndian) + "\x00\xd8\"\x00", Options{}, "1", "error in 2: the text is not valid UTF-16"},
+		{"1\n\"\x81\"", Options{Encoding: "shift_jis"}, "1", "error in 2: the text is not valid in its encoding"},
+		{encodeUTF16("\ufeff1\n\"", binary.LittleEndian) + "\x00\xd8\"\x00", Options{}, "1", "error in 2: the text is not valid in its encoding"},
+		{encodeUTF16("\ufeffid,k\na,b", binary.LittleEndian) + "c", Options{}, "", "error in 2: the text is not valid in its encoding"},
+		{encodeUTF16("id,k\na,b\n", binary.LittleEndian), Options{}, "", "add --encoding utf-16le"},
+		{encodeUTF16("id,k\na,b\n", binary.BigEndian), Options{Name: "x.csv"}, "", "add --encoding utf-16le"},
+		{encodeUTF16("12\n", binary.LittleEndian), Options{}, "", "add --encoding utf-16le"},
+		{"\"Zo\xeb\"", Options{Encoding: "utf-8"}, "", "error in 1: the text is not valid"},
+		{"1\n2026-03-14\n", Options{}, "1", "error in 2: this is not valid JSON: the line goes on"},
+		{"1\n2" + strings.Repeat(" ", 3*bufferSize) + "3\n", Options{}, "1", "error in 2: this is not valid JSON: the line goes on"},
+		{"[\n1,\n2026-03-14]", Options{}, "1", "error in 3: this is not valid JSON"},
+		{"[\n1,\n{\"a\":", Options{}, "1", "error in 3: the array is never closed"},
+		{"[\n1,", Options{}, "1", "error in 2: the array is never closed"},
+		{"[\n}", Options{}, "", "error in 2: this is not valid JSON"},
+		{"{\"a\":1}\n{\"a\":2\n{\"a\":3}\n", Options{}, `{"a":1}`, "error in 2: this is not valid JSON: the value never ends"},
+		{"{\"a\":1}\n{\"a\":\"b\n{\"a\":3}\n", Options{}, `{"a":1}`, "error in 2: this is not valid JSON"},
+		{"{\"a\":1}\n{\"a\":\n2\n\n", Options{}, `{"a":1}`, "error in 2: this is not valid JSON: the value never ends"},
+		{"1\n\"" + strings.Repeat("a", 999) + "\"\n", Options{}, "1", "error in 2: the line has more than 1000 bytes"},
+		{"[\n1,\n[" + strings.Repeat("1,\n", 1000) + "1]]", Options{}, "1", "error in 3: the value that begins here has more than 1000 bytes"},
 		{compress("1\n2\n")[:len(compress("1\n2\n"))-4], Options{}, "1 2", "error in 3: unexpected EOF"},
 		{compress(`{"id":"a","payload":1,"stream":"s","partition":0,"sequence":1}`), Options{}, "", "use rheo import"},
 		{"PK\x03\x04", Options{}, "", "error in 1: this is a ZIP file"},
@@ -156,6 +178,18 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		if strings.Join(strings.Fields(got), " ") != test.want || !strings.Contains(said, test.said) || test.said == "" && said != "" {
 			t.Errorf("%.60q:\n got %q, %q\nwant %q, %q", test.file, got, said, test.want, test.said)
 		}
+	}
+}
+
+func TestRecordsHaveTheirFirstLine(t *testing.T) {
+	t.Parallel()
+	r := NewReader(strings.NewReader("1\r\n\r{\n}\n[\n2\n,\n\n{\n},3\n]\n4"), Options{Format: JSON, MaxBytes: 100})
+	var got []Place
+	for record, err := r.Next(); err == nil; record, err = r.Next() {
+		got = append(got, record.Place)
+	}
+	if want := []Place{{1, 0}, {3, 0}, {6, 1}, {9, 2}, {10, 3}, {12, 0}}; !slices.Equal(got, want) {
+		t.Errorf("got %#v, want %#v", got, want)
 	}
 }
 

@@ -22,8 +22,8 @@ func (r row) countFilled() (n int) {
 	return n
 }
 
-// rowReader splits text into rows according to RFC 4180. Unlike encoding/csv, it limits the size of a row, accepts any
-// kind of line ending, and trims spaces only outside quotes.
+// rowReader splits text into rows according to RFC 4180. We can't use encoding/csv, because it reads a file with CR line
+// ends as one row. Unlike that package, rowReader also limits the size of a row, and trims spaces only outside quotes.
 type rowReader struct {
 	text      *text
 	separator byte

@@ -4,14 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // This file converts the input to UTF-8: it decompresses gzip, decodes other encodings, and recognizes file types that
@@ -50,34 +49,23 @@ func unpack(source io.Reader) (content *bufio.Reader, isCompressed bool, err err
 	return bufio.NewReaderSize(&endOnce{source: unpacked}, bufferSize), true, err
 }
 
-// openText converts the input to UTF-8 and strips any byte order mark. Input that is already UTF-8 is not validated
-// here.
+// openText converts the input to UTF-8. A byte order mark overrides the encoding, which is UTF-8 if it is empty. Input
+// that is already UTF-8 is not validated here.
 func openText(in *bufio.Reader, encoding string) (*bufio.Reader, error) {
 	for prefix, kind := range otherFiles {
 		if hasPrefix(in, prefix) {
 			return nil, errors.New("this is " + kind)
 		}
 	}
-	first, _ := in.Peek(2)
-	switch {
-	case len(first) < 2 || hasPrefix(in, byteOrderMark):
-	case string(first) == "\xff\xfe" || first[0] != 0 && first[1] == 0:
-		in = decodeUTF16(in, binary.LittleEndian)
-	case string(first) == "\xfe\xff" || first[0] == 0 && first[1] != 0:
-		in = decodeUTF16(in, binary.BigEndian)
-	case encoding != "":
+	var decoder transform.Transformer = transform.Nop
+	if encoding != "" {
 		known, err := htmlindex.Get(encoding)
 		if err != nil {
 			return nil, err
 		}
-		if name, _ := htmlindex.Name(known); name != "utf-8" {
-			in = refuseReplacements(bufio.NewReader(known.NewDecoder().Reader(in)), encoding)
-		}
+		decoder = known.NewDecoder()
 	}
-	if hasPrefix(in, byteOrderMark) {
-		_, _ = in.Discard(len(byteOrderMark))
-	}
-	return in, nil
+	return bufio.NewReaderSize(transform.NewReader(in, strictDecoder{unicode.BOMOverride(decoder)}), bufferSize), nil
 }
 
 // hasPrefix peeks one byte at a time, so that it never blocks on a pipe for bytes that it doesn't need.
@@ -107,61 +95,26 @@ func invalidTextError(what string) error {
 	return fmt.Errorf("%s is not valid UTF-8; name its encoding, for example with --encoding windows-1252 if it is from Excel in Western Europe or America", what)
 }
 
-// runeReader encodes the runes from next as UTF-8.
-type runeReader struct {
-	in   *bufio.Reader
-	next func() (rune, error)
-	out  bytes.Buffer
-	err  error
-}
+var (
+	errUndecodable = errors.New("the text is not valid in its encoding, or has the replacement character U+FFFD; check --encoding, or save the file as UTF-8")
+	errNUL         = errors.New("the text has a NUL character; if it is UTF-16 without a byte order mark, add --encoding utf-16le or --encoding utf-16be")
+)
 
-func (r *runeReader) Read(p []byte) (int, error) {
-	for r.err == nil && r.out.Len() < len(p) && (r.out.Len() == 0 || r.in.Buffered() > 0) {
-		var c rune
-		c, r.err = r.next()
-		if r.err == nil {
-			r.out.WriteRune(c)
-		}
-	}
-	if r.out.Len() == 0 {
-		return 0, r.err
-	}
-	return r.out.Read(p)
-}
+// strictDecoder fails where its decoder replaces invalid bytes with U+FFFD, and at a NUL, which no payload may contain.
+type strictDecoder struct{ transform.Transformer }
 
-// decodeUTF16 fails on invalid input, which the x/text decoder would silently replace.
-func decodeUTF16(in *bufio.Reader, order binary.ByteOrder) *bufio.Reader {
-	errInvalid := errors.New("the text is not valid UTF-16")
-	var pair [2]byte
-	readUnit := func() (rune, error) {
-		n, err := io.ReadFull(in, pair[:])
-		if n == 1 {
-			err = errInvalid
-		}
-		return rune(order.Uint16(pair[:])), err
+func (d strictDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	nDst, nSrc, err = d.Transformer.Transform(dst, src, atEOF)
+	isUnchanged := bytes.HasSuffix(src[:nSrc], dst[:nDst]) // UTF-8 may have a U+FFFD of its own
+	if at := bytes.Index(dst[:nDst], []byte("\ufffd")); at >= 0 && !isUnchanged {
+		nDst = at
+		err = errUndecodable
 	}
-	return bufio.NewReaderSize(&runeReader{in: in, next: func() (rune, error) {
-		high, err := readUnit()
-		if err != nil || !utf16.IsSurrogate(high) {
-			return high, err
-		}
-		low, err := readUnit()
-		if c := utf16.DecodeRune(high, low); err == nil && c != utf8.RuneError {
-			return c, nil
-		}
-		return 0, errInvalid
-	}}, bufferSize)
-}
-
-// refuseReplacements fails on U+FFFD, which decoders substitute for invalid bytes.
-func refuseReplacements(in *bufio.Reader, encoding string) *bufio.Reader {
-	return bufio.NewReaderSize(&runeReader{in: in, next: func() (rune, error) {
-		c, _, err := in.ReadRune()
-		if c == utf8.RuneError {
-			err = fmt.Errorf("the text is not valid %s", encoding)
-		}
-		return c, err
-	}}, bufferSize)
+	if at := bytes.IndexByte(dst[:nDst], 0); at >= 0 {
+		nDst = at
+		err = errNUL
+	}
+	return nDst, nSrc, err
 }
 
 // text reads a file byte by byte, counting lines and normalizing line endings to \n.
