@@ -278,7 +278,7 @@ func (g *Group) warnOfLostTypes(ctx context.Context, before *GroupInfo, after *F
 			break
 		}
 		left--
-		if event.Sequence <= cursorOf(&before.Partitions[event.Partition]) {
+		if event.Sequence <= before.Partitions[event.Partition].Cursor() {
 			count(&unhandled, &event.Event)
 		}
 	}
@@ -288,7 +288,7 @@ func (g *Group) warnOfLostTypes(ctx context.Context, before *GroupInfo, after *F
 		if p.NotReached == 0 || left <= 0 || limited.Err() != nil {
 			continue
 		}
-		events, _ := s.Read(limited, store.ReadRequest{Stream: g.stream.name, Partition: p.Partition, After: cursorOf(p), Limit: left})
+		events, _ := s.Read(limited, store.ReadRequest{Stream: g.stream.name, Partition: p.Partition, After: p.Cursor(), Limit: left})
 		left -= len(events)
 		for j := range events {
 			count(&unhandled, &events[j])

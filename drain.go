@@ -121,7 +121,7 @@ func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (b
 		p := &info.Partitions[i]
 		backlog.Ends[p.Partition] = p.Last
 		if p.Retrying > 0 {
-			backlog.Leftovers[p.Partition] = cursorOf(p) // retries left by earlier runs all lie at or before the cursor
+			backlog.Leftovers[p.Partition] = p.Cursor() // retries left by earlier runs all lie at or before the cursor
 		}
 	}
 	for _, l := range limits {

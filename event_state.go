@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/internal/skipped"
 	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/store"
 )
@@ -282,7 +283,7 @@ func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*Trace
 // state.
 func mayBePendingOrDead(info *GroupInfo, e *Event) bool {
 	p := &info.Partitions[e.Partition]
-	return e.Sequence <= cursorOf(p) && (e.Sequence > p.Frontier || info.DeadLetters > 0)
+	return e.Sequence <= p.Cursor() && (e.Sequence > p.Frontier || info.DeadLetters > 0)
 }
 
 // readLimitsOf returns the group-wide limit and the limits on the events' keys.
@@ -355,7 +356,7 @@ func chooseState(e *TracedEvent, facts *eventFacts) EventState {
 		return EventState{State: StateFiltered}
 	case !facts.isFinished:
 		return EventState{State: StateNotReached}
-	case isInSpans(history.Discarded, at):
+	case skipped.IsInSpans(history.Discarded, at.partition, at.sequence):
 		return EventState{State: StateHandledOrDiscarded, At: history.DiscardedAt}
 	case mayHaveSkipped(history, &e.Event), mayPrecedeStart(facts.group, &e.Event):
 		return EventState{State: StateHandledOrSkipped}
@@ -375,11 +376,6 @@ func describePending(p *store.PendingEvent) EventState {
 		s.State = StateFailed
 	}
 	return s
-}
-
-func isInSpans(spans map[int]store.Span, at offset) bool {
-	span := spans[at.partition]
-	return span.First <= at.sequence && at.sequence <= span.Last
 }
 
 // mayPrecedeStart guesses from timestamps whether e lies before the start of a group that has not recorded its start

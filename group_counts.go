@@ -176,5 +176,5 @@ func (info *GroupInfo) countClaimable(p *PartitionInfo, keysLackHandlers bool) i
 	return p.NotReached + reached
 }
 
-// cursorOf returns the last sequence number that the group has reached in the partition.
-func cursorOf(p *PartitionInfo) int64 { return p.Last - (p.Unfinished - p.InFlight - p.Retrying) }
+// Cursor returns the last sequence number that the group has read in the partition.
+func (p *PartitionInfo) Cursor() int64 { return p.Last - (p.Unfinished - p.InFlight - p.Retrying) }

@@ -32,7 +32,7 @@ type groupProgress struct {
 func (p *groupProgress) listFinished(offsets []offset) []offset {
 	return slices.DeleteFunc(slices.Clone(offsets), func(at offset) bool {
 		_, isPending := p.pending[at]
-		return isPending || at.sequence > cursorOf(&p.info.Partitions[at.partition])
+		return isPending || at.sequence > p.info.Partitions[at.partition].Cursor()
 	})
 }
 
@@ -76,7 +76,7 @@ func (g *Group) readSnapshot(ctx context.Context, info *GroupInfo, offsets []off
 func (g *Group) readProgress(ctx context.Context, info *GroupInfo, offsets []offset) (groupProgress, error) {
 	unsure := slices.DeleteFunc(slices.Clone(offsets), func(at offset) bool {
 		p := &info.Partitions[at.partition]
-		return at.sequence <= p.Frontier || at.sequence > cursorOf(p)
+		return at.sequence <= p.Frontier || at.sequence > p.Cursor()
 	})
 	const pendingPerOffset = 10 // a page also includes unrelated pending events in between
 	limit := min(pendingPerOffset*len(unsure), store.MaxBatch)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/heartbeat"
 	"github.com/rheo-go/rheo/store"
@@ -196,11 +197,15 @@ func lacksHeartbeats(err error) bool {
 // KeepAlive calls. describedAt is the store's time just before info was read.
 func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now time.Time) {
 	for _, p := range group.Processes {
+		filter, ok := changes.DecodeFilter[Filter](p.Filter)
+		if !ok {
+			filter = nil
+		}
 		info.Processes = append(info.Processes, ProcessInfo{
 			Name: p.Name, Version: p.Version, Concurrency: p.Concurrency, FullPool: FullPool(p.FullPool),
 			Build: p.Build, StartedAt: p.StartedAt, Activity: (*Activity)(p.Activity),
 			CallLimit: p.CallLimit, CallInterval: p.CallInterval, IgnoresStrictOrder: p.IgnoresStrictOrder,
-			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)), Filter: decodeFilter(p.Filter),
+			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)), Filter: filter,
 		})
 	}
 	if info.HasConsumers && group.IsKeptAliveByOther(describedAt.Add(-info.Idle)) {

@@ -79,7 +79,7 @@ func selectsMore(before, after *Filter) bool {
 func (g *Group) noteMaybeSkipped(ctx context.Context, info *GroupInfo, filter *Filter) error {
 	skipped := make(map[int]store.Span)
 	for partition := range info.Partitions {
-		if cursor := cursorOf(&info.Partitions[partition]); cursor > 0 {
+		if cursor := info.Partitions[partition].Cursor(); cursor > 0 {
 			skipped[partition] = store.Span{First: 1, Last: cursor}
 		}
 	}
@@ -92,11 +92,11 @@ func (g *Group) noteMaybeSkipped(ctx context.Context, info *GroupInfo, filter *F
 // mayHaveSkipped reports whether a seek or an earlier filter may have kept the event from the group's handlers.
 func mayHaveSkipped(history *store.History, e *Event) bool {
 	for cause, spans := range changes.ListSkips(history) {
-		if !isInSpans(spans, offset{e.Partition, e.Sequence}) {
+		if !skipped.IsInSpans(spans, e.Partition, e.Sequence) {
 			continue
 		}
-		filter := decodeFilter(cause)
-		if filter == nil || e.Payload == nil { // a trimmed event has no payload, and can't be checked
+		filter, ok := changes.DecodeFilter[Filter](cause)
+		if !ok || e.Payload == nil { // a trimmed event has no payload, and can't be checked
 			return true
 		}
 		where, err := filter.parse()
@@ -172,7 +172,7 @@ func limitExtraWork(ctx context.Context) (context.Context, context.CancelFunc) {
 func listCursors(info *GroupInfo) []int64 {
 	cursors := make([]int64, len(info.Partitions))
 	for partition := range info.Partitions {
-		cursors[partition] = cursorOf(&info.Partitions[partition])
+		cursors[partition] = info.Partitions[partition].Cursor()
 	}
 	return cursors
 }
@@ -249,8 +249,8 @@ func describeSeek(info *GroupInfo, after []int64) store.HistoryChange {
 func parseFilterChanges(info *GroupInfo) []skipped.Change {
 	var parsed []skipped.Change
 	for _, change := range changes.ListFilters(&info.History) {
-		filter := decodeFilter(change.Filter)
-		if filter == nil {
+		filter, ok := changes.DecodeFilter[Filter](change.Filter)
+		if !ok {
 			return nil
 		}
 		where, err := filter.parse()

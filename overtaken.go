@@ -111,7 +111,7 @@ func (c *orderCheck) catchUp(ctx context.Context) error {
 
 // scanLog returns the number of events that it has read.
 func (c *orderCheck) scanLog(ctx context.Context) (read int, err error) {
-	cursor := cursorOf(&c.info.Partitions[c.partition])
+	cursor := c.info.Partitions[c.partition].Cursor()
 	filters := parseFilterChanges(&c.info)
 	for len(c.watched) > 0 || len(c.ahead) > 0 {
 		if len(c.watched) == 0 {

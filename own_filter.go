@@ -2,7 +2,6 @@ package rheo
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 
@@ -100,13 +99,4 @@ func (c *Client) listFilters() map[store.GroupName]string {
 		}
 	}
 	return filters
-}
-
-// decodeFilter returns nil if encoded is not a filter in JSON.
-func decodeFilter(encoded string) *Filter {
-	var filter Filter
-	if json.Unmarshal([]byte(encoded), &filter) != nil {
-		return nil
-	}
-	return &filter
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/heartbeat"
@@ -59,8 +60,8 @@ func mayAwaitNextDrain(l *lease.Lease) bool {
 }
 
 func mayWantType(p *heartbeat.Process, eventType string) bool {
-	filter := decodeFilter(p.Filter)
-	return filter == nil || len(filter.Types) == 0 || slices.Contains(filter.Types, eventType)
+	filter, ok := changes.DecodeFilter[Filter](p.Filter)
+	return !ok || len(filter.Types) == 0 || slices.Contains(filter.Types, eventType)
 }
 
 // unclaimedTypes tracks how long no process has asked for a type. It is safe for concurrent use.

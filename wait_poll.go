@@ -286,7 +286,7 @@ func (g *Group) dropExcluded(ctx context.Context, waiters []*waiter, info *Group
 func (w *waiter) takeUnreached(info *GroupInfo) (offsets []offset) {
 	for i := range w.events {
 		e := &w.events[i]
-		if !e.isCompared && e.sequence > 0 && e.sequence > cursorOf(&info.Partitions[e.partition]) {
+		if !e.isCompared && e.sequence > 0 && e.sequence > info.Partitions[e.partition].Cursor() {
 			e.isCompared = true
 			offsets = append(offsets, e.offset)
 		}
@@ -295,7 +295,7 @@ func (w *waiter) takeUnreached(info *GroupInfo) (offsets []offset) {
 		return offsets
 	}
 	for partition, last := range w.through {
-		cursor := cursorOf(&info.Partitions[partition])
+		cursor := info.Partitions[partition].Cursor()
 		if last-cursor > maxUnreached {
 			continue
 		}

@@ -239,7 +239,7 @@ func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int, n
 func (s *State) readLaterPending(ctx context.Context, group *rheo.Group, last rheo.PendingEvent) error {
 	p := &s.Group.Partitions[min(last.Partition, len(s.Group.Partitions)-1)]
 	for _, distance := range []int64{maxPending, sampledEvents, 0} {
-		after := max(last.Sequence, p.Last-p.NotReached-distance)
+		after := max(last.Sequence, p.Cursor()-distance)
 		request := store.PendingRequest{AfterPartition: p.Partition, AfterSequence: after, Limit: sampledEvents}
 		events, err := rheohook.Funcs.SamplePending(group, ctx, request, laterReads)
 		s.laterPending = slices.DeleteFunc(append(s.laterPending, events...), isUnread)
@@ -269,7 +269,7 @@ func (s *State) readNotReached(ctx context.Context, stream *rheo.Stream, isSampl
 	for i := range s.Group.Partitions {
 		p := &s.Group.Partitions[i]
 		for ; offset < p.NotReached; offset += step {
-			events, err := readLog(ctx, stream, p.Partition, p.Last-p.NotReached+offset, limit)
+			events, err := readLog(ctx, stream, p.Partition, p.Cursor()+offset, limit)
 			if err != nil {
 				return err
 			}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/dberr"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/rheohook"
@@ -197,7 +198,7 @@ var contentionBackoff = timing.Backoff{Min: 2 * time.Millisecond, Max: 200 * tim
 func retryContention(ctx context.Context, try func() error) error {
 	for tries := 1; ; tries++ {
 		err := try()
-		if err == nil || tries == maxTries || ctx.Err() != nil || !dbpool.IsContention(err) {
+		if err == nil || tries == maxTries || ctx.Err() != nil || !dberr.IsContention(err) {
 			return err
 		}
 		timing.WaitUnlessEnded(contentionBackoff.Delay(tries), ctx.Done())
@@ -336,9 +337,9 @@ func explainError(action string, err, ifLost error) error {
 		return fmt.Errorf("rheo: %s: %w", action, err)
 	case errors.Is(err, sql.ErrTxDone):
 		kind = rheo.ErrInvalid
-	case dbpool.IsContention(err):
+	case dberr.IsContention(err):
 		kind = rheo.ErrUnavailable
-	case dbpool.IsDisconnected(err):
+	case dberr.IsDisconnected(err):
 		kind = ifLost
 	}
 	return fmt.Errorf("rheo: %s: %w: %w", action, kind, err)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/consumer/lease"
-	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/dberr"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
@@ -39,7 +39,7 @@ func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Dura
 			return err
 		})
 	})
-	if err != nil && isCommitting && (ctx.Err() != nil || dbpool.IsDisconnected(err)) {
+	if err != nil && isCommitting && (ctx.Err() != nil || dberr.IsDisconnected(err)) {
 		err = fmt.Errorf("%w: %w", rheo.ErrAmbiguous, err)
 	}
 	return id, isNew && err == nil, explainError(insertAction, err, rheo.ErrUnavailable)

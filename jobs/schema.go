@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/dberr"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
@@ -69,12 +69,12 @@ func (db *database) ensureTable(ctx context.Context) error {
 		return db.direct().query(ctx, "probe", nil, func(storeparts.Row) error { return nil })
 	}
 	err := probe()
-	if err == nil || ctx.Err() != nil || dbpool.IsDisconnected(err) {
+	if err == nil || ctx.Err() != nil || dberr.IsDisconnected(err) {
 		return err
 	}
 	createErr := db.createTable(ctx)
 	err = probe() // on PostgreSQL, creating fails if another process has just done it
-	if err == nil || dbpool.IsDisconnected(err) {
+	if err == nil || dberr.IsDisconnected(err) {
 		return err
 	}
 	if createErr != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/dberr"
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
@@ -143,7 +143,7 @@ func (s session) insertOnPostgres(ctx context.Context, r *record) (id string, er
 	if _, err := s.exec(ctx, "release_savepoint"); err != nil {
 		return "", err
 	}
-	if !dbpool.IsContention(insertErr) {
+	if !dberr.IsContention(insertErr) {
 		return id, insertErr
 	}
 	limited, cancel := context.WithTimeout(ctx, 2*time.Second) // the transaction may hold the pool's last connection

@@ -70,8 +70,6 @@ func countInto[E any](n *int, events iter.Seq2[E, error]) (isComplete bool) {
 	return true
 }
 
-func cursorOf(p *rheo.PartitionInfo) int64 { return p.Last - p.NotReached }
-
 func findNotReached(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo, selection rheo.Filter) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
 		for i := range info.Partitions {
@@ -81,7 +79,7 @@ func findNotReached(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo
 			}
 			selection.Where = append(ListConditions(&info.Config.Filter),
 				rheo.Condition{Field: "partition", Op: "=", Value: p.Partition},
-				rheo.Condition{Field: "sequence", Op: ">", Value: cursorOf(p)})
+				rheo.Condition{Field: "sequence", Op: ">", Value: p.Cursor()})
 			for event, err := range group.Stream().Query(ctx, selection, &rheo.QueryOptions{Limit: mostEvents + 1}) {
 				if !yield(event, err) {
 					return
@@ -100,7 +98,7 @@ func findPending(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo, s
 				yield(rheo.Event{}, err)
 				return
 			}
-			wasReached := e.Partition < len(info.Partitions) && e.Sequence <= cursorOf(&info.Partitions[e.Partition])
+			wasReached := e.Partition < len(info.Partitions) && e.Sequence <= info.Partitions[e.Partition].Cursor()
 			isSelected := allows(selection.Keys, e.Key) && allows(selection.Types, e.Type)
 			if wasReached && isSelected && !e.GivenUp && !yield(e.Event, nil) {
 				return

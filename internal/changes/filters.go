@@ -48,3 +48,11 @@ func ListFilters(h *store.History) []FilterChange {
 func HasGaps(filters []FilterChange) bool {
 	return slices.ContainsFunc(filters, func(c FilterChange) bool { return c.Number > 0 && !c.IsRecorded() })
 }
+
+// DecodeFilter parses a filter that is stored as JSON. F is rheo.Filter, which this package can't import. The result is
+// never nil, and ok is false if encoded is not a filter.
+func DecodeFilter[F any](encoded string) (filter *F, ok bool) {
+	filter = new(F)
+	err := json.Unmarshal([]byte(encoded), filter)
+	return filter, err == nil
+}

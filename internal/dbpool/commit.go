@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/sqliteerr"
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/internal/writelock"
 )
 
 // When a COMMIT fails on a deferred foreign key or a lock, SQLite leaves the transaction open, while database/sql
@@ -70,7 +72,7 @@ func releaseWriteLock(ctx context.Context, db *sql.DB) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second) // several of the usual busy timeouts
 	defer cancel()
 	for sqliteerr.IsLocked(rollBackIdle(ctx, db)) {
-		sleep(ctx, retryDelay)
+		_ = timing.Sleep(ctx, writelock.RetryDelay) // rollBackIdle notices a cancelled ctx
 	}
 }
 

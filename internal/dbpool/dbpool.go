@@ -5,7 +5,8 @@
 // The handlers on a pool are therefore limited to one connection fewer than its size.
 //
 // limiter.go implements that semaphore, advice.go the warning, and meter.go the figures for the heartbeat. tx.go runs a
-// handler's transaction, connect.go deals with refused connections, and turns.go shares SQLite's write lock.
+// handler's transaction, connect.go deals with refused connections, and turns.go links a SQLite pool to package
+// writelock.
 // docs/reference/errors.md quotes the error for a full pool.
 package dbpool
 

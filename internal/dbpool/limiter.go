@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/writelock"
 )
 
 // Every slot that Begin takes must be freed exactly once, either by the function that it returns or by Begin itself if
@@ -67,7 +69,7 @@ type Limiter struct {
 	refusalLoggedAt time.Time
 
 	refusals refusals
-	turns    atomic.Pointer[turns] // nil unless the database is SQLite
+	turns    atomic.Pointer[writelock.Turns] // nil unless the database is SQLite
 }
 
 // Begin waits for a slot and then calls beginTx, which takes a connection. If Begin succeeds, call release after the

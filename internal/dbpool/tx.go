@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+
+	"github.com/rheo-go/rheo/internal/writelock"
 )
 
 // Every transactional handler on a database/sql pool runs through this file, whatever its store and library are.
@@ -33,7 +35,7 @@ func RunAndCommit[T Tx](tx T, work func(T) error) error {
 func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func() (T, error), work func(T) error) error {
 	var tx T
 	limiter := LimiterOf(db)
-	beginTx := func() (Tx, func(), error) {
+	beginTx := func() (writelock.Tx, func(), error) {
 		release, err := limiter.Begin(ctx, h, func() Pool { return DescribeSQL(db) }, func() (err error) {
 			tx, err = begin()
 			return err
@@ -62,7 +64,8 @@ func RunHandlerTx[T Tx](ctx context.Context, db *sql.DB, h Handler, begin func()
 	}
 	var endTurn func()
 	err := waitToBegin(ctx, func() (err error) {
-		endTurn, err = turns.beginHandler(ctx, h, beginTx)
+		defer h.beginQueueing()()
+		endTurn, err = turns.BeginHandler(ctx, beginTx)
 		return err
 	})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 func MayBeDelivered(list []Change, e *match.Event) bool {
 	for i := range slices.Backward(list) {
 		c := &list[i]
-		hasMet := !isUpTo(e, c.Frontier) || isInSpans(e, c.Replayed) || isInSpans(e, c.Reopened)
+		hasMet := !isUpTo(e, c.Frontier) || IsInSpans(c.Replayed, e.Partition, e.Sequence) || IsInSpans(c.Reopened, e.Partition, e.Sequence)
 		if hasMet && match.All(c.Where, e) {
 			return true
 		}

@@ -38,7 +38,7 @@ func (c *Change) reached(partition int) int64 {
 
 // hasPassed reports whether a seek skipped the event, before the filter could.
 func (c *Change) hasPassed(e *match.Event) bool {
-	return slices.ContainsFunc(c.Passed, func(spans map[int]store.Span) bool { return isInSpans(e, spans) })
+	return slices.ContainsFunc(c.Passed, func(spans map[int]store.Span) bool { return IsInSpans(spans, e.Partition, e.Sequence) })
 }
 
 // Verdict is what the history knows about one event.
@@ -151,7 +151,7 @@ func (p *Period) Judge(e *match.Event) Verdict {
 		begin--
 	}
 	during := p.changes[begin:p.end]
-	isReopened := slices.ContainsFunc(during, func(c Change) bool { return isInSpans(e, c.Reopened) })
+	isReopened := slices.ContainsFunc(during, func(c Change) bool { return IsInSpans(c.Reopened, e.Partition, e.Sequence) })
 	if !isReopened && e.Sequence <= p.frontierAt(begin, e.Partition) {
 		return Outside
 	}
@@ -171,7 +171,7 @@ func (p *Period) Judge(e *match.Event) Verdict {
 
 // MayBeReplayed reports whether a replay since the end of the period may have redelivered the event.
 func (p *Period) MayBeReplayed(e *match.Event) bool {
-	return slices.ContainsFunc(p.changes[p.end:], func(c Change) bool { return isInSpans(e, c.Replayed) })
+	return slices.ContainsFunc(p.changes[p.end:], func(c Change) bool { return IsInSpans(c.Replayed, e.Partition, e.Sequence) })
 }
 
 // listExcluding returns the changes whose filters select none of the period's events: the last one of the period, and
@@ -190,7 +190,8 @@ func isUpTo(e *match.Event, position []int64) bool {
 	return e.Partition < len(position) && e.Sequence <= position[e.Partition]
 }
 
-func isInSpans(e *match.Event, spans map[int]store.Span) bool {
-	span := spans[e.Partition]
-	return span.First <= e.Sequence && e.Sequence <= span.Last
+// IsInSpans reports whether the partition's span includes the sequence number.
+func IsInSpans(spans map[int]store.Span, partition int, sequence int64) bool {
+	span := spans[partition]
+	return span.First <= sequence && sequence <= span.Last
 }

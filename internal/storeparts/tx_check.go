@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/dberr"
 )
 
 // MySQL and MariaDB roll back a whole transaction after a deadlock, and SQLite does so after some other errors.
@@ -38,7 +38,7 @@ func CheckMySQLTx(ctx context.Context, exec ExecFunc) error {
 	if err == nil {
 		err = exec(ctx, "RELEASE SAVEPOINT rheo_check")
 	}
-	number := dbpool.FindMySQLNumber(err)
+	number := dberr.FindMySQLNumber(err)
 	if number == mysqlNoSavepoint || number == mysqlCannotPrepare {
 		return checkWithoutSavepoint(ctx, exec)
 	}
@@ -56,7 +56,7 @@ func checkWithoutSavepoint(ctx context.Context, exec ExecFunc) error {
 	if err == nil {
 		return ErrMySQLTxEnded
 	}
-	if dbpool.FindMySQLNumber(err) == mysqlTxInProgress {
+	if dberr.FindMySQLNumber(err) == mysqlTxInProgress {
 		return nil
 	}
 	return err
@@ -69,7 +69,7 @@ func checkWithoutSavepoint(ctx context.Context, exec ExecFunc) error {
 // always succeeds.
 func MarkMySQLTx(ctx context.Context, exec ExecFunc) (check func() error, err error) {
 	err = exec(ctx, "SAVEPOINT rheo_start")
-	if dbpool.FindMySQLNumber(err) == mysqlCannotPrepare {
+	if dberr.FindMySQLNumber(err) == mysqlCannotPrepare {
 		return func() error { return nil }, nil
 	}
 	if err != nil {
@@ -77,7 +77,7 @@ func MarkMySQLTx(ctx context.Context, exec ExecFunc) (check func() error, err er
 	}
 	return func() error {
 		err := exec(ctx, "RELEASE SAVEPOINT rheo_start")
-		if dbpool.FindMySQLNumber(err) == mysqlNoSavepoint {
+		if dberr.FindMySQLNumber(err) == mysqlNoSavepoint {
 			return ErrMySQLTxEnded
 		}
 		return err

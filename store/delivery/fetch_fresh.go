@@ -1,6 +1,10 @@
 package delivery
 
-import "context"
+import (
+	"context"
+
+	"github.com/rheo-go/rheo/internal/timing"
+)
 
 // This file is the way to fetch that always works, and that the faster strategies fall back on. Each step reads the
 // current ledgers from the store, leases events in them, and writes them back. It uses locks if the store has them, and
@@ -21,7 +25,7 @@ const (
 
 // claimFresh runs steps until it has leased or skipped events, has tried every partition, or finds the group paused.
 func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expiredLeases) (result found, err error) {
-	var retries backoff
+	var retries timing.Conflicts
 	for len(partitions) > 0 {
 		began := f.nextTick()
 		f.renewKeyGuess()
@@ -46,7 +50,7 @@ func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expi
 			}
 			partitions = without(partitions, a.expired)
 		case len(s.conflicts()) > 0:
-			if err := retries.waitAfterConflict(ctx); err != nil {
+			if err := retries.Wait(ctx); err != nil {
 				return result, err
 			}
 			partitions = without(partitions, s.withoutConflict())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -56,7 +57,7 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	}
 	defer g.watchLedgers(ctx)()
 	q.WithConfig = q.WithConfig || g.writesDependOnConfig()
-	retries := backoff{isUrgent: c.isUrgent}
+	retries := timing.Conflicts{IsUrgent: c.isUrgent}
 	if g.expectsConflicts() { // with many processes, the cache is probably stale
 		return g.repeatSteps(ctx, q, c.edit, retries)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // This file is the retry loop for calls that must change all of their ledgers, such as settlements and repairs.
@@ -17,10 +18,10 @@ import (
 // updateLedgers runs steps until it has changed every ledger in the query. After a conflict, edit runs again for that
 // partition, so it must overwrite its earlier results.
 func (g *Group) updateLedgers(ctx context.Context, q Query, edit editFunc) error {
-	return g.repeatSteps(ctx, q, edit, backoff{})
+	return g.repeatSteps(ctx, q, edit, timing.Conflicts{})
 }
 
-func (g *Group) repeatSteps(ctx context.Context, q Query, edit editFunc, retries backoff) error {
+func (g *Group) repeatSteps(ctx context.Context, q Query, edit editFunc, retries timing.Conflicts) error {
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err
 	}
@@ -38,7 +39,7 @@ func (g *Group) repeatSteps(ctx context.Context, q Query, edit editFunc, retries
 		hasWritten = hasWritten || s.hasWritten()
 		q.Partitions = s.conflicts()
 		if len(q.Partitions) > 0 {
-			if err := retries.waitAfterConflict(ctx); err != nil {
+			if err := retries.Wait(ctx); err != nil {
 				return markAmbiguous(err, hasWritten)
 			}
 		}

@@ -48,7 +48,8 @@ func (g Group) readFilterRecord() filterRecord {
 	}
 	record.WidensFrom = g.Revision + 1
 	for _, change := range changes.ListFilters(&g.History) {
-		record.remove(changes.SubtractTypes(decodeFilter(change.Filter).Types, g.Filter.Types), g.Revision)
+		earlier, _ := changes.DecodeFilter[rheo.Filter](change.Filter)
+		record.remove(changes.SubtractTypes(earlier.Types, g.Filter.Types), g.Revision)
 	}
 	return record
 }

@@ -140,8 +140,8 @@ func fitFilters(filters []changes.FilterChange) []changes.FilterChange {
 
 // uniteFilters returns a filter that selects at least the events of both.
 func uniteFilters(a, b string) string {
-	first := decodeFilter(a)
-	second := decodeFilter(b)
+	first, _ := changes.DecodeFilter[rheo.Filter](a)
+	second, _ := changes.DecodeFilter[rheo.Filter](b)
 	var united rheo.Filter
 	if len(first.Types) > 0 && len(second.Types) > 0 {
 		united.Types = changes.UniteTypes(first.Types, second.Types)
@@ -151,19 +151,13 @@ func uniteFilters(a, b string) string {
 
 func encodeFilter(filter *rheo.Filter) string { return string(rheo.JSON(filter)) }
 
-func decodeFilter(encoded string) rheo.Filter {
-	var filter rheo.Filter
-	_ = json.Unmarshal([]byte(encoded), &filter) // only encodeFilter writes these strings
-	return filter
-}
-
 // isFilter also compares meanings, because the database may have reformatted a number in the group's filter.
 func isFilter(encoded string, filter *rheo.Filter) bool {
 	if encoded == encodeFilter(filter) {
 		return true
 	}
-	decoded := decodeFilter(encoded)
-	return isSameFilter(&decoded, filter)
+	decoded, _ := changes.DecodeFilter[rheo.Filter](encoded)
+	return isSameFilter(decoded, filter)
 }
 
 func encodeFilters(filters []changes.FilterChange) json.RawMessage {

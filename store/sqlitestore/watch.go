@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -116,7 +117,7 @@ func (w *watcher) pollDatabase(ctx context.Context) {
 		if !handlers.IsExhausted() && w.failures.Note(ctx, w.borrowAndPoll(ctx, handlers)) != nil {
 			delay = delayAfterFailure
 		}
-		_ = sleep(ctx, delay) // the loop condition checks ctx
+		_ = timing.Sleep(ctx, delay) // the loop condition checks ctx
 	}
 }
 
@@ -172,7 +173,7 @@ func (w *watcher) awaitPoll(ctx context.Context, quietFor time.Duration) error {
 		case <-ctx.Done():
 		}
 	}
-	return sleep(ctx, w.interval)
+	return timing.Sleep(ctx, w.interval)
 }
 
 func (w *watcher) endBackoff() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/writelock"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -42,7 +43,7 @@ type writer struct {
 	// Only the writer's goroutine uses these fields.
 	ledgers  ledgerCache
 	lockedAt time.Time // when another connection was last seen holding the write lock
-	rests    dbpool.Rests
+	rests    writelock.Rests
 }
 
 type writeCall struct {

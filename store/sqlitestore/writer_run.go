@@ -11,6 +11,8 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/sqliteerr"
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/internal/writelock"
 )
 
 // This file is the writer's goroutine. It borrows a connection from the pool, and repeatedly takes the write lock, runs
@@ -181,11 +183,11 @@ func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) err
 	return w.files.check(ctx, s, rheo.ErrRefused)
 }
 
-// yieldLock gives other connections a chance to take the write lock; see [dbpool.Rests].
+// yieldLock gives other connections a chance to take the write lock; see [writelock.Rests].
 func (w *writer) yieldLock(ctx context.Context) {
 	rest := w.rests.Due(time.Now())
 	if rest > 0 {
-		_ = sleep(ctx, rest) // beginTransaction notices a cancelled ctx
+		_ = timing.Sleep(ctx, rest) // beginTransaction notices a cancelled ctx
 	}
 }
 
@@ -195,7 +197,7 @@ func (w *writer) yieldLock(ctx context.Context) {
 func (w *writer) noteWork(tx *transaction, start time.Time) {
 	const conflictWindow = time.Second // how long after a lock conflict another writer is assumed to be active
 	if len(tx.ledgers) > 0 || start.Sub(w.lockedAt) < conflictWindow {
-		w.rests.AddWork(start, time.Now(), dbpool.WriterWorkPerRest)
+		w.rests.AddWork(start, time.Now(), writelock.WriterWorkPerRest)
 	}
 }
 

@@ -80,7 +80,7 @@ func (d *docs) checkNames(t *testing.T) {
 }
 
 // runtimePackages are internal, but users see their messages.
-var runtimePackages = []string{"internal/consumer", "internal/consumer/lease", "internal/errkind", "internal/dbpool"}
+var runtimePackages = []string{"internal/consumer", "internal/consumer/lease", "internal/errkind", "internal/dbpool", "internal/writelock"}
 
 // checkMessages checks that people can still get the error messages that the guide explains.
 func (d *docs) checkMessages(t *testing.T) {

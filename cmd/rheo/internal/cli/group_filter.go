@@ -87,7 +87,7 @@ func (c *skipCounter) countNotReached(ctx context.Context, p *rheo.PartitionInfo
 	filter := c.info.Config.Filter
 	filter.Where = slices.Concat(filter.Where, []rheo.Condition{
 		{Field: "partition", Op: "=", Value: p.Partition},
-		{Field: "sequence", Op: ">", Value: p.Last - p.NotReached},
+		{Field: "sequence", Op: ">", Value: p.Cursor()},
 	})
 	for event, err := range c.group.Stream().Query(ctx, filter, nil) {
 		if err != nil {
@@ -106,7 +106,7 @@ func (c *skipCounter) countPending(ctx context.Context) error {
 			return err
 		}
 		p := &c.info.Partitions[event.Partition]
-		isCounted := event.Sequence > p.Last-p.NotReached // a consumer has reached it since we read info
+		isCounted := event.Sequence > p.Cursor() // a consumer has reached it since we read info
 		if !isCounted && event.Consumer == "" && c.isSkipped(&event.Event) {
 			c.waiting++
 		}

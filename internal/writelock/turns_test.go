@@ -1,11 +1,9 @@
-package dbpool
+package writelock
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,10 +38,17 @@ func (l *writeLock) Commit() error   { l.isTaken.Store(false); return nil }
 func (l *writeLock) Rollback() error { return l.Commit() }
 
 // handle runs a handler that keeps the lock for the given time.
-func (l *writeLock) handle(ctx context.Context, pool *sql.DB, work time.Duration) error {
-	TakeTurns(pool)
-	h := Handler{Logger: slog.Default(), Meter: new(Meter)}
-	return RunHandlerTx(ctx, pool, h, l.begin, func(*writeLock) error { time.Sleep(work); return nil })
+func (l *writeLock) handle(ctx context.Context, pool *Turns, work time.Duration) error {
+	end, err := pool.BeginHandler(ctx, func() (Tx, func(), error) {
+		tx, err := l.begin()
+		return tx, func() {}, err
+	})
+	if err != nil {
+		return err
+	}
+	defer end()
+	time.Sleep(work)
+	return l.Commit()
 }
 
 func TestBacklogLeavesTheLockToTheApplication(t *testing.T) {
@@ -85,7 +90,7 @@ func writeDuringBacklog(t *testing.T, duration time.Duration, processes int, wor
 	var running sync.WaitGroup
 	handled := make([]atomic.Int64, processes)
 	for p := range processes {
-		pool := new(sql.DB)
+		pool := NewTurns()
 		for range 10 {
 			running.Go(func() {
 				for ctx.Err() == nil {
@@ -131,7 +136,7 @@ func TestLightLoadHasNoGaps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const work = 4 * time.Millisecond
 		var lock writeLock
-		pool := new(sql.DB)
+		pool := NewTurns()
 		for range 500 {
 			start := time.Now()
 			if err := lock.handle(t.Context(), pool, work); err != nil || time.Since(start) != work {
@@ -147,7 +152,7 @@ func TestHandlersWaitForTheLockUntilCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lock writeLock
 		lock.isTaken.Store(true)
-		pool := new(sql.DB)
+		pool := NewTurns()
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		var running sync.WaitGroup

@@ -1,10 +1,12 @@
-package dbpool
+package writelock
 
 import (
 	"context"
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // SQLite has one write lock and no queue for it. A connection that finds the lock taken sleeps for up to 100 ms and
@@ -27,8 +29,8 @@ const (
 	period = 800 * time.Millisecond
 	// maxExtensions is how many times a gap can be extended while the application is still writing.
 	maxExtensions = 4
-	// retryDelay is the wait after SQLITE_BUSY. A BEGIN that takes longer has probably waited for the lock.
-	retryDelay = 5 * time.Millisecond
+	// RetryDelay is the wait after SQLITE_BUSY. A BEGIN that takes longer has probably waited for the lock.
+	RetryDelay = 5 * time.Millisecond
 	// The rests leave the lock free just often enough to notice other writers, and then for a quarter of the time.
 	workPerRestAlone  = 12
 	workPerRestShared = 3
@@ -67,11 +69,11 @@ func (g *gaps) findDelay(queuedAt time.Time) time.Duration {
 // leave sleeps, and counts half of that as busy time so that a long gap does not make a backlog look like a light load.
 func (g *gaps) leave(ctx context.Context, delay time.Duration) {
 	start := time.Now()
-	sleep(ctx, delay)
+	err := timing.Sleep(ctx, delay)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.busy += time.Since(start) / 2
-	if ctx.Err() == nil { // otherwise the next transaction waits for the rest
+	if err == nil { // otherwise the next transaction waits for the rest
 		g.due = 0
 	}
 }
@@ -82,7 +84,7 @@ func (g *gaps) noteBegin(askedAt time.Time) (isGapDue bool) {
 	g.addBusyTime(askedAt)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if time.Since(askedAt) < retryDelay {
+	if time.Since(askedAt) < RetryDelay {
 		g.extensionsLeft = 0
 		return false
 	}
@@ -140,11 +142,4 @@ func (g *gaps) addBusyTime(start time.Time) {
 	defer g.mu.Unlock()
 	g.busy += min(time.Since(start), time.Since(g.busyUntil))
 	g.busyUntil = time.Now()
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -1,4 +1,4 @@
-package delivery
+package timing
 
 import (
 	"context"
@@ -10,10 +10,9 @@ import (
 // On a store without locks, a call that keeps losing its compare-and-swap retries with exponential backoff and full
 // jitter, so that the same processes don't collide again. These numbers affect only speed. Without the backoff, the
 // twenty processes in TestSimulatedFleet/backoff make twice as many round trips.
-const (
-	firstBackoff = time.Millisecond
-	maxDoublings = 6 // up to 64ms
+var conflictBackoff = Backoff{Min: time.Millisecond, Max: 64 * time.Millisecond}
 
+const (
 	// A wait is capped at ceilingInTries times the duration of the last try, which may have taken many round trips.
 	// That cap is itself clamped to these bounds.
 	ceilingInTries = 4
@@ -21,32 +20,30 @@ const (
 	highestCeiling = 2 * time.Second
 )
 
-type backoff struct {
-	isUrgent  bool // retry without waiting, to overtake the calls that back off
+// Conflicts delays the retries of one call that keeps losing a race with other writers. The zero value is ready to use.
+type Conflicts struct {
+	IsUrgent  bool // retry without waiting, to overtake the calls that back off
 	conflicts int
 	tryBegan  time.Time // zero during the first try
 }
 
-// waitAfterConflict blocks until the next try may start. A single conflict may be bad luck, so the first retry is
+// Wait blocks until the next try may start. A single conflict may be bad luck, so the first retry is
 // immediate.
-func (b *backoff) waitAfterConflict(ctx context.Context) error {
-	b.conflicts++
-	if b.conflicts > 1 && !b.isUrgent {
-		timer := time.NewTimer(rand.N(longestWait(b.conflicts, time.Since(b.tryBegan))))
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return fmt.Errorf("the context ended while other processes changed the same partition: %w", ctx.Err())
+func (c *Conflicts) Wait(ctx context.Context) error {
+	c.conflicts++
+	if c.conflicts > 1 && !c.IsUrgent {
+		delay := rand.N(longestWait(c.conflicts, time.Since(c.tryBegan)))
+		if err := Sleep(ctx, delay); err != nil {
+			return fmt.Errorf("the context ended while other processes changed the same partition: %w", err)
 		}
 	}
-	b.tryBegan = time.Now()
+	c.tryBegan = time.Now()
 	return ctx.Err()
 }
 
 // longestWait returns the upper bound for the wait, given at least two conflicts.
 func longestWait(conflicts int, lastTry time.Duration) time.Duration {
-	exponential := firstBackoff << min(conflicts-2, maxDoublings)
+	exponential := conflictBackoff.longest(conflicts - 1)
 	forSlowTries := lastTry * time.Duration(conflicts) / 2 // on a slow network, 64ms is too short
 	ceiling := min(max(ceilingInTries*lastTry, lowestCeiling), highestCeiling)
 	return min(max(exponential, forSlowTries), ceiling)

@@ -1,4 +1,4 @@
-package dbpool
+package writelock
 
 import (
 	"math/rand/v2"

@@ -1,12 +1,10 @@
-package dbpool
+package writelock
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,67 +16,16 @@ import (
 )
 
 // request runs a queued transaction of the application.
-func (l *writeLock) request(ctx context.Context, pool *sql.DB, work func()) error {
-	return RunRequest(ctx, pool, func(noteBegun func()) error {
+func (l *writeLock) request(ctx context.Context, pool *Turns, work func()) error {
+	return pool.RunRequest(ctx, func(noteBegun func()) error {
 		if _, err := l.begin(); err != nil {
 			return err
 		}
 		noteBegun()
-		return RunAndCommit(l, func(*writeLock) error { work(); return nil })
+		defer l.isTaken.Store(false)
+		work()
+		return nil
 	})
-}
-
-// A place is ready exactly if all earlier places have left, or if a turn has expired during its wait.
-func TestQueueAgainstModel(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		random := rand.New(rand.NewPCG(tier.Seed(t), 0))
-		var q queue
-		var open, line []*Place // the places that haven't left, and those that an expiry hasn't released either
-		var turnBegan time.Time
-		for step := range 5000 {
-			wasFirst := slices.Clone(line[:min(len(line), 1)])
-			switch action := random.IntN(10); {
-			case action < 4 || len(open) == 0:
-				place := q.join()
-				open = append(open, place)
-				if len(line) == 0 || time.Since(turnBegan) < longestWait {
-					line = append(line, place)
-				}
-			case action < 8:
-				place := open[random.IntN(len(open))]
-				place.Leave()
-				place.Leave()
-				isLeaving := func(p *Place) bool { return p == place }
-				open = slices.DeleteFunc(open, isLeaving)
-				line = slices.DeleteFunc(line, isLeaving)
-			default:
-				time.Sleep(time.Duration(random.IntN(5)) * longestWait / 8)
-				synctest.Wait()
-				if time.Since(turnBegan) >= longestWait {
-					line = line[:min(len(line), 1)]
-				}
-			}
-			if len(line) > 0 && !slices.Contains(wasFirst, line[0]) {
-				turnBegan = time.Now()
-			}
-			for _, place := range open {
-				position := slices.Index(line, place)
-				if isReady(place) != (position <= 0) {
-					t.Fatalf("in step %d, the place at position %d is ready: %t", step, position, isReady(place))
-				}
-			}
-		}
-	})
-}
-
-func isReady(p *Place) bool {
-	select {
-	case <-p.Ready():
-		return true
-	default:
-		return false
-	}
 }
 
 // Handlers and requests commit, panic and give up at random. Nobody may find the lock taken, which would mean sleeping,
@@ -89,7 +36,7 @@ func TestQueuedTransactionsNeverSleepForTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lock writeLock
 		var handled atomic.Int64
-		pool := new(sql.DB)
+		pool := NewTurns()
 		runOne := func(random *rand.Rand, isHandler bool) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(random.IntN(400))*time.Millisecond)
 			defer cancel()
@@ -128,10 +75,9 @@ func TestQueuedTransactionsNeverSleepForTheLock(t *testing.T) {
 			})
 		}
 		running.Wait()
-		turns := LimiterOf(pool).turns.Load()
-		if lock.sleeps.Load() > 0 || handled.Load() == 0 || len(turns.queue.places) > 0 || len(turns.handler) > 0 {
+		if lock.sleeps.Load() > 0 || handled.Load() == 0 || len(pool.queue.places) > 0 || len(pool.handler) > 0 {
 			t.Errorf("%d sleeps, %d handlers; %d places and %d handlers are left",
-				lock.sleeps.Load(), handled.Load(), len(turns.queue.places), len(turns.handler))
+				lock.sleeps.Load(), handled.Load(), len(pool.queue.places), len(pool.handler))
 		}
 	})
 }
@@ -188,7 +134,7 @@ func writeBesideBusyClients(t *testing.T, writes int, every, work time.Duration)
 	var lock writeLock
 	var clients, writers sync.WaitGroup
 	var failed atomic.Int64
-	pool := new(sql.DB)
+	pool := NewTurns()
 	ctx, stop := context.WithCancel(t.Context())
 	for client := range uint64(8) {
 		random := rand.New(rand.NewPCG(seed, client))
@@ -234,7 +180,7 @@ func writeBesideRequests(t *testing.T, processes int, work time.Duration, isQueu
 	}
 	end := time.Now().Add(time.Minute)
 	for range processes {
-		pool := new(sql.DB)
+		pool := NewTurns()
 		request := func() error { return write(work) }
 		if isQueued {
 			request = func() error { return lock.request(t.Context(), pool, func() { time.Sleep(work) }) }
@@ -270,7 +216,7 @@ func TestHangingTransactionEndsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 5*time.Second + 2*longestSleep + longestHold
 		var lock writeLock
-		pool := new(sql.DB)
+		pool := NewTurns()
 		expectBusy := func() {
 			start := time.Now()
 			err := lock.request(t.Context(), pool, func() {})
@@ -298,7 +244,7 @@ func TestRequestsSurviveLongTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lock writeLock
 		var running sync.WaitGroup
-		pool := new(sql.DB)
+		pool := NewTurns()
 		for client := range 40 {
 			running.Go(func() {
 				for round := range 200 {
@@ -321,7 +267,7 @@ func TestLightRequestsAreNotDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const work = 4 * time.Millisecond
 		var lock writeLock
-		pool := new(sql.DB)
+		pool := NewTurns()
 		for range 100 {
 			start := time.Now()
 			var burst sync.WaitGroup
