@@ -108,6 +108,18 @@ func TestBusyRequestsLeaveTheLockToOthers(t *testing.T) {
 	}
 }
 
+// Occasional statements get through in the gaps, so the rests stay short. Long rests would cost a sixth of the requests.
+func TestRestsAreShortWhileNobodyElseWaits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		queued := writeBesideRequests(t, 1, 3*time.Millisecond, true)
+		plain := writeBesideRequests(t, 1, 3*time.Millisecond, false)
+		if queued.requests < plain.requests*9/10 {
+			t.Errorf("%d requests with the queue, and %d without", queued.requests, plain.requests)
+		}
+	})
+}
+
 // These writes are too frequent or too slow to get through in the gaps alone. Those that come every 100 ms also wake up
 // together, so that only one of them wins each time.
 func TestFrequentWritesGetTheLockBesideRequests(t *testing.T) {
