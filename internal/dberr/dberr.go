@@ -110,8 +110,9 @@ func hasConnectionErrorType(err error) bool {
 		shuttingDown           = 1053
 		tooManyUserConnections = 1203
 		userLimitReached       = 1226
+		idleTimeout            = 4031 // MySQL has closed the connection
 	)
-	refusals := []uint64{tooManyConnections, accessDenied, nodeNotReady, shuttingDown, tooManyUserConnections, userLimitReached}
+	refusals := []uint64{tooManyConnections, accessDenied, nodeNotReady, shuttingDown, tooManyUserConnections, userLimitReached, idleTimeout}
 	number := FindMySQLNumber(err)
 	if number != 0 {
 		return slices.Contains(refusals, number)
