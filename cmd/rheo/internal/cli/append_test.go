@@ -90,7 +90,7 @@ func TestAppendFromRegularStdin(t *testing.T) {
 	if code != exitFailed {
 		t.Errorf("exit %d", code)
 	}
-	contains(t, stderr.String(), "<stdin>:3: invalid: payload must be JSON", "nothing was appended")
+	contains(t, stderr.String(), "<stdin>:3: this is not valid JSON", "nothing was appended")
 	if left := s.ok("query", "n", "--json"); left != "" {
 		t.Errorf("in the stream: %s", left)
 	}
@@ -174,7 +174,7 @@ func lines812(bad string) string {
 func TestBadLine(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ bad, want string }{
-		"invalid":   {`{"id":"e812"`, "payload must be JSON: unexpected end of JSON"},
+		"invalid":   {`{"id":"e812"`, "this is not valid JSON: the value never ends"},
 		"no id":     {`{"k":"x"}`, "there is nothing at --id id"},
 		"long id":   {`{"id":"` + strings.Repeat("x", 256) + `"}`, "id has 256 bytes, must have 1 to 255"},
 		"too large": {`{"id":"x","p":"` + strings.Repeat("x", maxPayload) + `"}`, "the limit is 1048576"},
