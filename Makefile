@@ -97,11 +97,6 @@ chaos: servers ## kill consumers while they handle EVENTS (100000) that end badl
 	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos(Schedule)?$$' . \
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -processes=$(PROCESSES) -delay=$(DELAY) -failover
 
-.PHONY: rolling-deploy
-rolling-deploy: servers ## replace processes of earlier releases under load, and check events and waits; STORES=postgres,mysql,sqlite,mongo,redis
-	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 60m -run '^TestRollingDeploy$$' ./rolling \
-		-args -stores=$(STORES)
-
 .PHONY: programs
 programs: servers ## play ordinary programs through ordinary troubles; AT=commit tests an earlier release, TESTFLAGS=-all
 	@bash .ci/test-programs '$(AT)' $(TESTFLAGS)

@@ -3,7 +3,6 @@ package pgstore_test
 import (
 	"context"
 	_ "embed"
-	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -16,7 +15,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
-	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -127,15 +125,6 @@ func newPeer(d *database, layout pgstore.Layout) cutoff.Peer {
 		Store: d.store,
 		InTx: func(ctx context.Context, run func(rheo.Tx) error) error {
 			return pgx.BeginFunc(ctx, d.pool, func(tx pgx.Tx) error { return run(pgstore.PgxTx(tx)) })
-		},
-		Switch: func(ctx context.Context, stream, group string) error {
-			name := store.GroupName{Stream: stream, Group: group}
-			if layout == pgstore.Rows {
-				return errorOf(d.store.Switch(ctx, pgstore.Ledgers, name))
-			}
-			_, err := d.store.Switch(ctx, pgstore.Rows, name)
-			// The switch of the last group also gives rows to the groups of later trials.
-			return errors.Join(err, errorOf(d.pool.Exec(ctx, "INSERT INTO rheo_use_ledgers DEFAULT VALUES ON CONFLICT DO NOTHING")))
 		},
 	}
 }

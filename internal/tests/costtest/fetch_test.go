@@ -14,18 +14,14 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// onServers runs a test with a stream of two partitions on each of the stores. "ledgers" is PostgreSQL with that layout.
+// onServers runs a test with a stream of two partitions on each of the stores.
 func onServers(t *testing.T, names []string, run func(t *testing.T, d database, stream *rheo.Stream)) {
 	t.Helper()
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
-			d := openDatabase(t, strings.Replace(name, "ledgers", "postgresql", 1), new(clock))
-			if name == "ledgers" {
-				check(t, errorOf(d.store.(*pgstore.Store).Switch(t.Context(), pgstore.Ledgers)))
-			}
+			d := openDatabase(t, name, new(clock))
 			client := rheo.New(d.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
 			stream, err := client.EnsureStream(t.Context(), "documents", &rheo.StreamConfig{Partitions: 2})
 			check(t, err)
@@ -44,7 +40,7 @@ func TestFetchSendsLittleMoreThanMaxBytes(t *testing.T) {
 		maxBytes = 500_000
 		each     = 40 // large events in a partition, which are four times maxBytes
 	)
-	onServers(t, []string{"postgresql", "ledgers", "mysql", "redis"}, func(t *testing.T, d database, stream *rheo.Stream) {
+	onServers(t, []string{"postgresql", "mysql", "redis"}, func(t *testing.T, d database, stream *rheo.Stream) {
 		t.Helper()
 		ctx := t.Context()
 		large := rheo.Event{Type: "document", Payload: rheo.JSON(strings.Repeat("x", maxBytes/10))}
@@ -78,7 +74,7 @@ func TestFetchSendsLittleMoreThanMaxBytes(t *testing.T) {
 // The test loses each reply of a fetch in turn. No lease expires, so the events can only come if they were released.
 func TestFailedFetchIsReleased(t *testing.T) {
 	const events = 12
-	onServers(t, []string{"postgresql", "ledgers", "mysql", "redis", "mongodb"}, func(t *testing.T, d database, stream *rheo.Stream) {
+	onServers(t, []string{"postgresql", "mysql", "redis", "mongodb"}, func(t *testing.T, d database, stream *rheo.Stream) {
 		t.Helper()
 		ctx := t.Context()
 		for partition := range 2 {

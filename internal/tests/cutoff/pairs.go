@@ -44,8 +44,6 @@ type Peer struct {
 	Observer observe.Observer
 	// InTx calls run in a transaction, and commits unless run returns an error.
 	InTx func(ctx context.Context, run func(rheo.Tx) error) error
-	// Switch converts a group to the store's other layout for tracking progress.
-	Switch func(ctx context.Context, stream, group string) error
 }
 
 // Stopper suspends a process in the middle of a call. A [Cutter] suspends it before a command.
@@ -81,7 +79,6 @@ var alwaysTried = []string{
 	"plain/redrive/settle",
 	"plain/move staged/move staged",
 	"plain/move scheduled/reschedule",
-	"plain/change the ordering/switch",
 }
 
 // RunPairs tries a fixed set of pairs, plus a random sample of the others in the long tier. With -cutoff.all, it tries

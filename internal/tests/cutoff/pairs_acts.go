@@ -44,7 +44,6 @@ var acts = []act{
 	{name: "seek back", run: (*actor).seekBack},
 	{name: "seek to a time", run: (*actor).seekToTime},
 	{name: "seek to the end", run: (*actor).seekToEnd},
-	{name: "switch", run: (*actor).switchLayout, needs: func(p Peer) bool { return p.Switch != nil }},
 	{name: "move staged", run: (*actor).moveStaged, prepare: (*actor).stage, needs: hasTransactions},
 	{name: "move scheduled", run: (*actor).moveScheduled, prepare: (*actor).schedule, needs: canSchedule},
 	{name: "cancel", run: (*actor).cancel, prepare: (*actor).schedule, needs: canSchedule},
@@ -271,10 +270,6 @@ func (a *actor) seekToEnd(ctx context.Context) error {
 
 func containsEvent(events []rheo.Event, e *rheo.Event) bool {
 	return slices.ContainsFunc(events, func(other rheo.Event) bool { return other.ID == e.ID })
-}
-
-func (a *actor) switchLayout(ctx context.Context) error {
-	return a.peer.Switch(ctx, a.trial.name, groupName)
 }
 
 // listOutside returns two events per partition, to append in a transaction or to schedule.

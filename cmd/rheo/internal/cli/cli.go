@@ -152,7 +152,7 @@ func (a *app) newRootCommand() *cobra.Command {
 		}},
 		{"The store:", []*cobra.Command{
 			a.newDashboardCommand(), a.newDoctorCommand(), a.newProveCommand(),
-			a.newMigrateCommand(), a.newSwitchCommand(), a.newBenchCommand(), a.newDemoCommand(),
+			a.newMigrateCommand(), a.newBenchCommand(), a.newDemoCommand(),
 		}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})

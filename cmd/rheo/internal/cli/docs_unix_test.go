@@ -32,7 +32,6 @@ var docCommandsNotRun = regexp.MustCompile(strings.Join([]string{
 	`\brheo .*(\bdashboard|\btail|--watch|--web)\b`, // run until Ctrl-C
 	`\brheo .*\b(bench|prove)\b`,                    // take long
 	`^(measure|compare)\b`,                          // run the benchmarks
-	`^rheo switch (staged|direct)\b`,                // need MongoDB; see TestSwitchOnMongo
 	`^docker `,                                      // needs a container engine
 	`^goose `,                                       // is not a dependency of this project
 	`^curl `,                                        // needs the service of the reader

@@ -4,7 +4,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -89,32 +88,4 @@ func TestDoctorAndProveOnMongo(t *testing.T) {
 	if left := strings.Join(names, " "); err != nil || strings.Contains(left, sandbox) || !strings.Contains(left, "x_log") {
 		t.Errorf("collections after the proof in %s: %s, %v", sandbox, left, err)
 	}
-}
-
-func TestSwitchOnMongo(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	s, db := newMongo(t)
-	s.refused(exitFailed, "rheo migrate", "switch", "staged")
-	s.ok("migrate")
-	const staging = "Transactions stage their events"
-	contains(t, s.ok("doctor"), staging)
-
-	// An older release creates neither the setting nor the indexes for it.
-	_, err := db.Collection("x_schema").DeleteOne(t.Context(), bson.M{"_id": "staging"})
-	indexes := db.Collection("x_scheduled").Indexes()
-	if err := errors.Join(err, indexes.DropOne(t.Context(), "staged_order"), indexes.DropOne(t.Context(), "staged_ids")); err != nil {
-		t.Fatal(err)
-	}
-	contains(t, s.ok("doctor", "--strict"), "rheo switch staged", "All 14 indexes")
-	contains(t, s.ok("switch", "staged"), "switched to staged publishing")
-	contains(t, s.ok("doctor"), staging, "All 16 indexes")
-	contains(t, s.ok("switch", "direct", "--json"), `{"publishing":"direct"}`)
-	s.ok("migrate")
-	contains(t, s.ok("doctor"), "rheo switch staged")
-
-	s.refused(exitUsage, "rheo switch staged", "switch", "rows")
-	other := &shellOf{t: t, store: "file:" + t.TempDir()}
-	other.ok("stream", "create", "orders")
-	other.refused(exitUsage, "only MongoDB", "switch", "staged")
 }

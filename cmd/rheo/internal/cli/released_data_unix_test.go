@@ -17,8 +17,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/pgstore"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Each folder in testdata/released has what one release has written into each store, and is never changed. To add one, run this in a
@@ -53,26 +51,7 @@ func TestReleasedData(t *testing.T) {
 				checkReleasedData(t, d, dir)
 			})
 		}
-		for _, layouts := range listSwitches(filepath.Base(release)) {
-			t.Run(fmt.Sprint(filepath.Base(release), "/postgres switched to ", layouts), func(t *testing.T) {
-				t.Parallel()
-				if len(layouts) > 1 { // other releases test each direction by itself
-					tier.Long(t)
-				}
-				if *recordData == "" {
-					checkSwitchedData(t, filepath.Join(release, "postgres"), layouts)
-				}
-			})
-		}
 	}
-}
-
-// listSwitches returns the ways from the layout that a release has written to the other one, and back.
-func listSwitches(release string) [][]pgstore.Layout {
-	if slices.Contains([]string{"29a07a42", "7a41985", "ecb0676"}, release) {
-		return [][]pgstore.Layout{{pgstore.Rows}, {pgstore.Rows, pgstore.Ledgers}}
-	}
-	return [][]pgstore.Layout{{pgstore.Ledgers}, {pgstore.Ledgers, pgstore.Rows}}
 }
 
 // savedByProgram has the values that a program keeps outside of the store.
@@ -237,25 +216,6 @@ func (s releasedStore) writeVisits(client *rheo.Client) (at rheo.Position) {
 	}
 	value(s.visits.Append(ctx, rheo.Event{ID: "v-4", Key: "bob"}))(t)
 	return at
-}
-
-// checkSwitchedData switches all groups of PostgreSQL before it looks at them.
-func checkSwitchedData(t *testing.T, dir string, layouts []pgstore.Layout) {
-	t.Helper()
-	d := dumpedPostgres(t)
-	d.restore(dir)
-	openAt := d.openAt
-	d.endsLeases = true
-	d.openAt = func(clock storekit.Clock) rheo.Store {
-		s := openAt(clock).(*pgstore.Store)
-		for _, layout := range layouts {
-			if len(value(s.Switch(t.Context(), layout))(t)) == 0 {
-				t.Fatalf("no group was switched to %s", layout)
-			}
-		}
-		return s
-	}
-	checkReleasedData(t, d, dir)
 }
 
 func checkReleasedData(t *testing.T, d dumpedStore, dir string) {

@@ -55,7 +55,6 @@ func (m *mongo) Checks() []Check {
 	return []Check{
 		storeCheck(m.checkServer), clockCheck(readTime), durabilityCheck(m.checkDurability),
 		settingsCheck(func() adviser { return mongostore.New(m.db, &m.options) }), indexCheck(m.checkIndexes),
-		{Name: "staging", Promise: "the setting for transactions can be read", Examine: m.checkStaging},
 	}
 }
 
@@ -112,53 +111,8 @@ func (m *mongo) checkDurability(ctx context.Context, found *Findings) error {
 	return nil
 }
 
-// checkStaging gives only a note, because it can't know whether any program publishes in transactions.
-func (m *mongo) checkStaging(ctx context.Context, found *Findings) error {
-	hello, err := m.runHello(ctx)
-	if err != nil {
-		return err
-	}
-	if hello.isSingleServer() {
-		found.Addf(Skipped, "A single server has no transactions.")
-		return nil
-	}
-	isInstalled, err := hasSchema(ctx, found, mongostore.New(m.db, &m.options))
-	if err != nil || !isInstalled {
-		return err
-	}
-	isStaging, err := m.isStaging(ctx)
-	if err != nil {
-		return err
-	}
-	if !isStaging {
-		found.Addf(Note, "Staging is off, so a transaction that calls AppendTx has to start over after any other append to its partition.").
-			Advise("When no process of a release without staging is left, call Store.SetStaging, or run:", "rheo switch staged")
-	}
-	found.Otherwisef("Transactions stage their events.")
-	return nil
-}
-
-func (m *mongo) isStaging(ctx context.Context) (bool, error) {
-	s := mongostore.New(m.db, &m.options)
-	isStaging, err := s.IsStaging(ctx)
-	return isStaging, errors.Join(err, s.Close())
-}
-
-// listIndexesInUse leaves out the indexes of staged events unless staging is on, because the switch creates them.
-func (m *mongo) listIndexesInUse(ctx context.Context) ([]mongostore.Index, error) {
-	indexes, err := mongostore.Indexes(&m.options)
-	if err != nil {
-		return nil, err
-	}
-	isStaging, err := m.isStaging(ctx)
-	if err != nil || isStaging {
-		return indexes, err
-	}
-	return slices.DeleteFunc(indexes, func(i mongostore.Index) bool { return strings.HasPrefix(i.Name, "staged_") }), nil
-}
-
 func (m *mongo) checkIndexes(ctx context.Context, found *Findings) error {
-	indexes, err := m.listIndexesInUse(ctx)
+	indexes, err := mongostore.Indexes(&m.options)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
-	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
@@ -36,9 +35,6 @@ func TestRowsAgreeWithMemory(t *testing.T) {
 				t.Parallel()
 				p := newPair(t, config, seed)
 				steps := []func(){p.appendEvents, p.appendEvents, p.settle, p.settle, p.settle, p.passTime, p.repair, p.erase}
-				if seed == 1 {
-					steps = append(steps, p.switchLayout)
-				}
 				for range tier.Size(60, 120) {
 					steps[p.random.IntN(len(steps))]()
 					p.compare()
@@ -59,8 +55,6 @@ type side struct {
 type pair struct {
 	*testing.T
 	sides     [2]*side
-	postgres  *pgstore.Store
-	layout    pgstore.Layout
 	clock     *storetest.Clock
 	random    *rand.Rand
 	isOrdered bool
@@ -70,11 +64,11 @@ type pair struct {
 
 func newPair(t *testing.T, config rheo.GroupConfig, seed uint64) *pair {
 	t.Helper()
-	p := &pair{T: t, layout: pgstore.Rows, clock: storetest.NewClock(), random: rand.New(rand.NewPCG(seed, 55)), isOrdered: config.Ordering != ""}
+	p := &pair{T: t, clock: storetest.NewClock(), random: rand.New(rand.NewPCG(seed, 55)), isOrdered: config.Ordering != ""}
 	config.Ordering = cmp.Or(config.Ordering, rheo.OrderingNone)
-	p.postgres = newPostgres(t, p.clock)
+	postgres := newPostgres(t, p.clock)
 	memory := memstore.New(&memstore.Options{Clock: p.clock})
-	for i, s := range []rheo.Store{p.postgres, memory} {
+	for i, s := range []rheo.Store{postgres, memory} {
 		stream, err := rheo.New(s, nil).EnsureStream(t.Context(), "orders", &rheo.StreamConfig{Partitions: 2})
 		p.must(err)
 		group, err := stream.EnsureGroup(t.Context(), "g", &config)
@@ -101,7 +95,7 @@ func (p *pair) onBoth(what string, call func(s *side) (string, error)) {
 		p.must(err)
 	}
 	if results[0] != results[1] {
-		p.Fatalf("after %q, %s differs:\n%s: %s\nmemory: %s", p.history, what, p.layout, results[0], results[1])
+		p.Fatalf("after %q, %s differs:\nPostgreSQL: %s\nmemory: %s", p.history, what, results[0], results[1])
 	}
 }
 
@@ -178,21 +172,6 @@ func (p *pair) erase() {
 }
 
 func formatCount(n int64, err error) (string, error) { return fmt.Sprint(n), err }
-
-// switchLayout has the same effect as a release of all leases.
-func (p *pair) switchLayout() {
-	p.layout = map[pgstore.Layout]pgstore.Layout{pgstore.Rows: pgstore.Ledgers, pgstore.Ledgers: pgstore.Rows}[p.layout]
-	p.history = append(p.history, fmt.Sprint("switch to ", p.layout))
-	p.must(errorOf(p.postgres.Switch(p.Context(), p.layout)))
-	for id := range p.sides[1].leases {
-		p.must(errorOf(p.sides[1].settle(p.T, id, store.Settlement{Outcome: store.Release})))
-		result, err := p.sides[0].settle(p.T, id, store.Settlement{Outcome: store.Acknowledge})
-		if err != nil || result != "stale: true" {
-			p.Fatalf("the lease of %s has outlived the switch: %v", id, err)
-		}
-	}
-	p.clock.Advance(24 * time.Hour) // a group with an order is paused for as long as its leases would have lasted
-}
 
 func (p *pair) compare() {
 	most := 1 // with order, a store may choose how many events of a key one fetch leases
