@@ -240,9 +240,6 @@ type FetchReport struct {
 	// LeavesNothing is true if the store is a [Notifier] and repeating the fetch now would find nothing. The consumer
 	// then waits as it does after an empty fetch, which saves a round trip.
 	LeavesNothing bool `json:",omitzero"`
-	// OthersKeepUp is true if another process has recently fetched the last new event. Consumers do not need this
-	// field, because a [GroupNotifier] chooses which consumers fetch.
-	OthersKeepUp bool `json:",omitzero"`
 	// Err is an error that cut the fetch short after it had already leased or skipped events. Fetch itself returns a
 	// nil error in that case, so that the caller does not discard the result. The client passes Err to its observer.
 	Err error `json:"-"`

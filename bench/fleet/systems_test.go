@@ -251,10 +251,10 @@ func (g group) openPostgres(url string) (rheo.Store, rheo.Handler) {
 		return pgstore.New(g.openPool(url, poolSize), nil), g.plainHandler()
 	}
 	pool := g.openPool(url, poolSize+handlers+len(g.scene.listOtherGroups()))
-	return pgstore.New(pool, nil), pgstore.HandlePgxTx(pool, func(_ context.Context, _ pgx.Tx, _ *rheo.Delivery, o order) error {
+	return pgstore.New(pool, nil), rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(pool), func(_ context.Context, _ pgx.Tx, _ *rheo.Delivery, o order) error {
 		g.handle(o.Number)
 		return nil
-	})
+	}))
 }
 
 // openPool returns a pool whose connections are all open.
@@ -284,10 +284,11 @@ func (g group) openMySQL(dsn string) (rheo.Store, rheo.Handler) {
 	handler := g.plainHandler()
 	if g.scene.has(inTx) {
 		size += handlers
-		handler = mysqlstore.HandleSQLTx(db, func(_ context.Context, _ *sql.Tx, _ *rheo.Delivery, o order) error {
+		txs := rheo.NewTransactor(db, db.BeginTx, nil)
+		handler = rheo.HandleJSON(rheo.InTx(txs, func(_ context.Context, _ *sql.Tx, _ *rheo.Delivery, o order) error {
 			g.handle(o.Number)
 			return nil
-		})
+		}))
 	}
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)

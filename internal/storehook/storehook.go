@@ -1,5 +1,5 @@
 // Package storehook gives stores and tools access to unexported parts of rheo and storekit. For example,
-// pgstore.HandlePgxTx receives only a delivery, but needs the delivery's store before it begins the transaction.
+// pgstore's transactor receives only a delivery, but needs the delivery's store before it begins the transaction.
 package storehook
 
 import (

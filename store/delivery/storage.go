@@ -258,10 +258,6 @@ type Write struct {
 	// Leased asks for the events that a fetch has leased. If it saves a round trip, read them together with the write,
 	// but only for the changes that were written. A storage may ignore this field, in which case the engine calls Read.
 	Leased ReadRequest
-	// Merges is always false.
-	//
-	// Deprecated: The engine no longer uses a [Leaser].
-	Merges bool
 }
 
 // Change tells the storage to replace the stored ledger of a partition with Ledger, and to remove the notes in Notes.
@@ -277,10 +273,6 @@ type Change struct {
 	// must write nothing if the partition is shorter.
 	Passed  int64
 	Written bool // set by Swap if it has stored the change; after Lock, the engine sets it
-	// Current is ignored.
-	//
-	// Deprecated: The engine no longer uses a [Leaser], and reads a ledger again after a failed swap.
-	Current *Row
 
 	isChanged bool // Ledger differs from what is stored, so the step must write it
 }

@@ -26,10 +26,7 @@ func (l *Ledger) likelySize() int {
 
 // AppendBinary implements [encoding.BinaryAppender]. It never fails. Equal
 // states have equal encodings.
-func (l *Ledger) AppendBinary(b []byte) ([]byte, error) { return l.encode(b).data, nil }
-
-// encode appends the ledger to data and returns the encoder in its final state.
-func (l *Ledger) encode(data []byte) encoder {
+func (l *Ledger) AppendBinary(data []byte) ([]byte, error) {
 	start := len(data)
 	version := l.encodingVersion()
 	e := encoder{data: append(data, version), flagBits: countFlagBits(version)}
@@ -41,12 +38,10 @@ func (l *Ledger) encode(data []byte) encoder {
 		e.writeRows(&l.rows)
 	}
 	e.writeUint(uint64(l.runs.count))
-	e.runsStart = len(e.data)
 	for run := range l.runs.all() {
 		e.writeRun(run)
 	}
-	e.data = binary.LittleEndian.AppendUint32(e.data, crc32.Checksum(e.data[start:], castagnoli))
-	return e
+	return binary.LittleEndian.AppendUint32(e.data, crc32.Checksum(e.data[start:], castagnoli)), nil
 }
 
 type encoder struct {
@@ -58,10 +53,6 @@ type encoder struct {
 	previousDue int64 // the most recently written due time
 	leases      recentLeases
 	strings     stringTable
-
-	// Only the deprecated [Tail] needs these offsets.
-	runsStart    int   // the offset of the first run in data
-	stringStarts []int // the offset of each new string, relative to runsStart
 }
 
 // writeRows writes the summary of the events that are parked outside the ledger; see [Rows].
@@ -148,7 +139,6 @@ func (e *encoder) writeString(s string) {
 		return
 	}
 	e.writeUint(uint64(e.strings.add(s)))
-	e.stringStarts = append(e.stringStarts, len(e.data)-e.runsStart)
 	e.writeUint(uint64(len(s)))
 	e.data = append(e.data, s...)
 }

@@ -1,7 +1,6 @@
 package mysqlstore_test
 
 import (
-	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store"
@@ -148,48 +146,4 @@ func TestLedgerIsLockedForAtMostOneTrip(t *testing.T) {
 		check("FinishTx", 1, func() error { return p.store.FinishTx(t.Context(), "orders", "g", leases) })
 		checkEqual(t, "dead letters", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_rejected"), 2)
 	})
-}
-
-// handleOne runs a consumer until it has called the handler once, and returns the result of that.
-func (p *process) handleOne(handler rheo.Handler) (result error) {
-	p.tb.Helper()
-	ctx, stop := context.WithCancel(p.tb.Context())
-	defer stop()
-	var once sync.Once
-	noError(p.tb, rheo.NewConsumer(p.stream.Group("g"), func(ctx context.Context, d *rheo.Delivery) error {
-		defer stop()
-		once.Do(func() { result = handler(ctx, d) })
-		return result
-	}, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx))
-	return result
-}
-
-func TestHandleSQLTxCommitsWithItsAcknowledgement(t *testing.T) {
-	forEachForm(t, oneTripForms, func(t *testing.T, dsn string) {
-		t.Helper()
-		direct := newProcessWithLedgers(t, dsn, nil)
-		p, proxy := newProxiedProcess(t, dsn)
-		p.db.SetMaxOpenConns(1) // so the consumer makes no trips while the transaction is open
-		execSQL(t, p.db, "CREATE TABLE effects (n INT)")
-		handler := mysqlstore.HandleSQLTx(p.db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ int) error {
-			_, err := tx.ExecContext(ctx, "INSERT INTO effects VALUES (1)")
-			return err
-		})
-		p.appendTo(0)
-		noError(t, p.handleOne(func(ctx context.Context, d *rheo.Delivery) (err error) {
-			checkEqual(t, "trips with a lock", countLockedTrips(direct, proxy, func() { err = handler(ctx, d) }), 1)
-			checkEqual(t, "a second transaction is refused", errors.Is(handler(ctx, d), rheo.ErrStaleLease), true)
-			return err
-		}))
-		checkEqual(t, "effects", queryValue[int](t, p.db, "SELECT COUNT(*) FROM effects"), 1)
-	})
-}
-
-// The guide advises multiStatements only for the pool of the store.
-func TestHandleSQLTxOnAnotherPool(t *testing.T) {
-	dsn := newDatabase(t)
-	p := newProcessWithLedgers(t, dsn+withSemicolons, nil)
-	p.appendTo(0)
-	noError(t, p.handleOne(mysqlstore.HandleSQLTx(openPool(t, dsn), func(context.Context, *sql.Tx, *rheo.Delivery, int) error { return nil })))
-	checkEqual(t, "finished events", queryValue[int](t, p.db, "SELECT SUM(frontier) FROM rheo_ledgers"), 1)
 }

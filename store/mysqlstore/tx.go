@@ -41,10 +41,7 @@ type SQLExecutor interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-type sqlTx struct {
-	tx   SQLExecutor
-	last *lastWrite // if set, AckTx saves its write here, to be sent with the commit
-}
+type sqlTx struct{ tx SQLExecutor }
 
 // Bind implements [rheo.Tx].
 func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
@@ -63,7 +60,12 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if isPlain {
 		q.tag = newTag()
 	}
-	return &txStore{own.mysql, q, t.last}, nil
+	return &txStore{own.mysql, q}, nil
+}
+
+// BindSQL implements [storeparts.SQLBinder].
+func (m *mysqlStore) BindSQL(tx rheo.SQLExecutor) (rheo.Store, error) {
+	return SQLTx(tx).Bind(&Store{mysql: m})
 }
 
 // txStore is the store bound to a user's transaction. Only its own methods run in that transaction, not the embedded
@@ -71,8 +73,7 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 // cache, because the transaction may see an old snapshot or roll back.
 type txStore struct {
 	*mysqlStore
-	tx   *session
-	last *lastWrite
+	tx *session
 }
 
 // Streams implements [rheo.Store]. It returns only what an append needs.

@@ -44,7 +44,7 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 		if err != nil {
 			return nil, err
 		}
-		return g.delivery.With(&txStorage{&groupStorage{eventSource{g.stream, t.tx}, g}, g, t.tx, t.last, ack.earlier}), nil
+		return g.delivery.With(&txStorage{&groupStorage{eventSource{g.stream, t.tx}, g}, g, t.tx, ack.earlier}), nil
 	}
 	return delivery.New(find).Settle(ctx, r)
 }
@@ -223,7 +223,6 @@ type txStorage struct {
 	delivery.Storage
 	group   *group
 	tx      *session
-	last    *lastWrite
 	earlier []leaseRow // see txAck.earlier
 }
 
@@ -241,10 +240,6 @@ func (s *txStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.P
 	w, err := s.group.planWithNotes(ctx, s.tx, q, locked, plan, s.group.waitForRows)
 	if err != nil {
 		return err
-	}
-	if s.last != nil {
-		*s.last = lastWrite{group: s.group, tx: s.tx, write: w}
-		return nil
 	}
 	return s.group.writeLocked(ctx, s.tx, oneByOne, w)
 }

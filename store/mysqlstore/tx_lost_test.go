@@ -9,22 +9,15 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
-	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
 func TestLostTransactionMentionsWaitTimeout(t *testing.T) {
-	type work = func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ struct{}) error
-	inTx := func(db *sql.DB, w work) rheo.Handler {
-		return rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), w))
-	}
 	for _, c := range []struct {
-		name       string
-		newHandler func(*sql.DB, work) rheo.Handler
-		statement  string // what the handler runs after its pause
+		name      string
+		statement string // what the handler runs after its pause
 	}{
-		{"the acknowledgement of InTx", inTx, ""},
-		{"a statement in InTx", inTx, "DO 1"},
-		{"a statement in HandleSQLTx", mysqlstore.HandleSQLTx[struct{}], "DO 1"},
+		{"the acknowledgement of InTx", ""},
+		{"a statement in InTx", "DO 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newProcess(t, newDatabase(t), nil)
@@ -35,7 +28,8 @@ func TestLostTransactionMentionsWaitTimeout(t *testing.T) {
 			deliveries, err := receiver.Receive(t.Context(), 1)
 			noError(t, err)
 
-			handler := c.newHandler(p.db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ struct{}) error {
+			txs := rheo.NewTransactor(p.db, p.db.BeginTx, nil)
+			handler := rheo.InTx(txs, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ struct{}) error {
 				outlastWaitTimeout(t, p.db, tx)
 				if c.statement == "" {
 					return nil
@@ -43,7 +37,7 @@ func TestLostTransactionMentionsWaitTimeout(t *testing.T) {
 				_, err := tx.ExecContext(ctx, c.statement)
 				return err
 			})
-			err = handler(t.Context(), deliveries[0])
+			err = handler(t.Context(), deliveries[0], struct{}{})
 			if strings.Count(fmt.Sprint(err), "or raise wait_timeout") != 1 {
 				t.Errorf("got %v, want the advice once", err)
 			}

@@ -3,7 +3,6 @@ package pgstore
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 
@@ -20,35 +19,6 @@ import (
 // These handlers run the user's function and acknowledge its event in the same transaction, whose commit fails if
 // another consumer has taken over the event. With pgx they save a round trip by sending the acknowledgement together
 // with COMMIT.
-
-// HandleSQLTx returns a handler that runs handle in a transaction and acknowledges the event in the same
-// transaction, so that its writes take effect exactly once even if the event is redelivered. Like
-// [rheo.HandleJSON], it decodes the payload first.
-//
-//	consumer := rheo.NewConsumer(billing, pgstore.HandleSQLTx(db, writeInvoice), nil)
-//
-// To publish events in the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. Everything rolls back if handle
-// returns an error or another consumer has taken over the event. The error is treated like that of any
-// [rheo.Handler].
-//
-// Handlers that share a pool always leave one of its connections free, and Rheo logs a message if they have to wait
-// for connections.
-//
-// Do not commit or roll back in handle.
-//
-// Deprecated: Use [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a
-// [rheo.Type]. The direct replacement is rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), handle)).
-func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
-	return storekit.HandleSQLTx(db, func(tx *sql.Tx) rheo.Tx { return SQLTx(tx) }, handle)
-}
-
-// HandlePgxTx is like [HandleSQLTx], but uses a pgx transaction.
-//
-// Deprecated: Use [rheo.InTx] with [NewTransactor], which lets the compiler check the payload of a [rheo.Type]. The
-// direct replacement is rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(pool), handle)).
-func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
-	return rheo.HandleJSON(rheo.InTx(NewTransactor(pool), handle))
-}
 
 // NewTransactor returns a [rheo.Transactor] for a pgx pool, which must connect to the store's database.
 //

@@ -77,17 +77,6 @@ func (f *Fetch) Expires() time.Time { return f.now.Add(f.request.LeaseDuration) 
 // Done reports whether the fetch has as many events as the request asks for.
 func (f *Fetch) Done() bool { return f.missing == 0 }
 
-// DueUntil returns the latest due time that this fetch is interested in; see [ledger.Ledger.Due]. If the request
-// asks for a suspect, new events are of no interest.
-//
-// Deprecated: Embed a delivery.Engine, which specifies what is due in its query.
-func (f *Fetch) DueUntil() time.Time {
-	if f.request.Alone {
-		return f.now.Add(time.Duration(ledger.SuspectDelay) * time.Microsecond)
-	}
-	return f.now
-}
-
 // PartitionLog describes the events in a partition.
 type PartitionLog struct {
 	First, Last int64 // sequence numbers

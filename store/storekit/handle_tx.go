@@ -17,38 +17,14 @@ import (
 var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk, "+
 	"or a statement such as COMMIT has ended it; roll back and begin again", rheo.ErrUnavailable)
 
-// HandleSQLTx returns a handler that begins a transaction, calls handle, acknowledges the event in the transaction,
-// and commits. The bind function adapts the transaction for your store.
-func HandleSQLTx[T any](
-	db *sql.DB, bind func(*sql.Tx) rheo.Tx, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error,
-) rheo.Handler {
-	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
-		return RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
-			if err := handle(ctx, tx, d, payload); err != nil {
-				return err
-			}
-			return rheo.AckTx(ctx, bind(tx), d)
-		})
-	})
-}
-
-// RunHandlerTx is like [RunSQLTx], but for a delivery's handler. Handlers that share a pool always leave one
-// connection free, so that their leases can be renewed. If they have to wait for connections, the client logs the
-// pool size that would have avoided it.
+// RunHandlerTx calls run in a transaction for a delivery's handler, and commits if run returns no error. Handlers that
+// share a pool always leave one connection free, so that their leases can be renewed. If they have to wait for
+// connections, the client logs the pool size that would have avoided it.
 func RunHandlerTx(ctx context.Context, db *sql.DB, d *rheo.Delivery, run func(tx *sql.Tx) error) error {
 	begin := func() (dbpool.OwnedTx[*sql.Tx], error) { return dbpool.Begin(ctx, db, nil) }
 	return dbpool.RunHandlerTx(ctx, db, rheohook.Funcs.HandlerOf(d), begin, func(tx dbpool.OwnedTx[*sql.Tx]) error {
 		return RefuseContinue(run(tx.Value))
 	})
-}
-
-// RunSQLTx calls run in a transaction, and commits if it returns no error.
-func RunSQLTx(ctx context.Context, db *sql.DB, run func(tx *sql.Tx) error) error {
-	tx, err := dbpool.Begin(ctx, db, nil)
-	if err != nil {
-		return err
-	}
-	return dbpool.RunAndCommit(tx, func(tx dbpool.OwnedTx[*sql.Tx]) error { return RefuseContinue(run(tx.Value)) })
 }
 
 // RefuseContinue returns the result for a handler whose transaction was rolled back because of err. That is

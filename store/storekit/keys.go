@@ -1,13 +1,9 @@
 package storekit
 
 import (
-	"context"
-	"iter"
 	"maps"
 	"math"
-	"slices"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 )
@@ -41,30 +37,6 @@ func HashKey(key string) uint64 {
 		hash = (hash ^ uint64(key[i])) * 1099511628211
 	}
 	return max(hash&math.MaxInt64, 1)
-}
-
-// LearnKeys reads any uncached keys that a claim on the ledger needs. Call it before [Fetch.Apply]. The walk
-// function must yield the events with first <= sequence <= last, including trimmed events that are retained for
-// groups.
-//
-// Deprecated: Embed a delivery.Engine, which reads the keys.
-func (f *Fetch) LearnKeys(
-	m *KeyMemory, l *ledger.Ledger, log PartitionLog, walk func(first, last int64) iter.Seq2[*rheo.Event, error],
-) error {
-	if !f.NeedsKeys() {
-		return nil
-	}
-	for _, r := range f.Missing(m, l, log) {
-		keys := make([]string, r.To-r.From+1)
-		for e, err := range walk(r.From, r.To) {
-			if err != nil {
-				return err
-			}
-			keys[e.Sequence-r.From] = e.Key
-		}
-		m.Learn(r.From, keys)
-	}
-	return nil
 }
 
 // Missing returns the events whose keys a claim on the ledger needs but that are not cached. Read those keys and
@@ -158,34 +130,3 @@ func (m *KeyMemory) Len() int { return len(m.keys) }
 
 // NeedsKeys reports whether the group needs the keys of events; see [Fetch.Missing].
 func (f *Fetch) NeedsKeys() bool { return f.group.NeedsKeys() }
-
-// ReleaseBlocked releases the deliveries that must wait behind other events with the same key, and returns the
-// rest. Only stores that set [PartitionLog].LateKeys need it. Call it before [SkipMissing], passing the LateKeys
-// from each partition's claim and a function that settles leases.
-//
-// Deprecated: Embed a delivery.Engine, which releases these events.
-func ReleaseBlocked(
-	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, late map[int]*ledger.LateKeys, report *store.FetchReport,
-	settle func(context.Context, store.SettleRequest) ([]error, error),
-) ([]*rheo.Delivery, error) {
-	releases := store.SettleRequest{Stream: r.Stream, Group: r.Group}
-	deliveries = slices.DeleteFunc(deliveries, func(d *rheo.Delivery) bool {
-		keys := late[d.Lease.Partition]
-		if keys == nil || keys.MayKeep(d.Lease.Sequence, HashKey(d.Key)) {
-			return false
-		}
-		releases.Settlements = append(releases.Settlements, store.Settlement{Lease: d.Lease, Outcome: store.Release})
-		return true
-	})
-	if len(releases.Settlements) == 0 {
-		return deliveries, nil
-	}
-	report.KeyWaits = true
-	report.Skipped += int64(len(releases.Settlements))
-	_, err := settle(ctx, releases)
-	if len(deliveries) > 0 {
-		// Ignore a failed release, since those events are redelivered when their leases expire.
-		return deliveries, nil
-	}
-	return nil, err
-}

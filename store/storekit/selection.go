@@ -35,21 +35,6 @@ func NewSelection(after, through int64, sequences []int64) *ledger.Selection {
 	return s
 }
 
-// SelectEvents tests new events against the group's filter, until it has found as many as the fetch may claim. The walk
-// function must yield the events with first <= sequence <= last, in order. If the group has no filter, SelectEvents
-// returns nil.
-//
-// Deprecated: Embed a delivery.Engine, which applies the filter.
-func (f *Fetch) SelectEvents(
-	cursor, last int64, walk func(first, last int64) iter.Seq2[*rheo.Event, error],
-) (*ledger.Selection, error) {
-	if !f.HasFilter() {
-		return nil, nil
-	}
-	through := min(last, cursor+MaxSelected)
-	return Select(f.request.Where, cursor, through, f.countWantedNew(), walk(cursor+1, through))
-}
-
 // Select tests the events with after < sequence <= through against a filter, and stops once it has found the wanted
 // number of matches.
 func Select(where []store.Predicate, after, through int64, wanted int, events iter.Seq2[*rheo.Event, error]) (*ledger.Selection, error) {

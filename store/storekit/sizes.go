@@ -1,7 +1,6 @@
 package storekit
 
 import (
-	"context"
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
@@ -47,33 +46,4 @@ func (s *EventSizes) LimitCount(r store.FetchRequest) int {
 		return r.Max
 	}
 	return min(r.Max, (r.MaxBytes-1)/mean+1)
-}
-
-// CutAtLimit returns the deliveries that fit within the request's limit, and releases the rest by calling settle.
-// Each partition's events must be in order.
-//
-// Deprecated: Embed a delivery.Engine, which enforces the limit.
-func (s *EventSizes) CutAtLimit(
-	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, settle func(context.Context, store.SettleRequest) ([]error, error),
-) []*rheo.Delivery {
-	if r.MaxBytes <= 0 {
-		return deliveries
-	}
-	n := 0
-	bytes := 0
-	for ; n < len(deliveries) && bytes < r.MaxBytes; n++ {
-		bytes += EventBytes(&deliveries[n].Event)
-	}
-	s.Note(n, bytes)
-	if n == len(deliveries) {
-		return deliveries
-	}
-	releases := store.SettleRequest{Stream: r.Stream, Group: r.Group}
-	for _, d := range deliveries[n:] {
-		releases.Settlements = append(releases.Settlements, store.Settlement{Lease: d.Lease, Outcome: store.Release})
-		// Free the payload, which would otherwise stay alive because all the deliveries share one array.
-		d.Event = rheo.Event{}
-	}
-	_, _ = settle(ctx, releases) // if this fails, the events are redelivered when their leases expire
-	return deliveries[:n]
 }

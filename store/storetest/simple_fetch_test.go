@@ -28,9 +28,25 @@ func (b *simpleStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.
 	if err != nil || b.has("missing events are delivered") {
 		return deliveries, report, err
 	}
-	deliveries = new(storekit.EventSizes).CutAtLimit(ctx, r, deliveries, b.Settle) //nolint:staticcheck // stores of others may use it
-	deliveries, err = storekit.SkipMissing(ctx, r, deliveries, &report, b.Settle)  //nolint:staticcheck // stores of others may use it
-	return deliveries, report, err
+	var returned []*rheo.Delivery
+	var others []store.Settlement
+	bytes := 0
+	for _, d := range deliveries {
+		switch {
+		case r.MaxBytes > 0 && bytes >= r.MaxBytes:
+			others = append(others, store.Settlement{Lease: d.Lease, Outcome: store.Release})
+		case d.Payload == nil: // the event was erased or trimmed
+			others = append(others, store.Settlement{Lease: d.Lease, Outcome: store.Acknowledge})
+			report.Skipped++
+		default:
+			returned = append(returned, d)
+			bytes += storekit.EventBytes(&d.Event)
+		}
+	}
+	if len(others) > 0 {
+		_, err = b.Settle(ctx, store.SettleRequest{Stream: r.Stream, Group: r.Group, Settlements: others})
+	}
+	return returned, report, err
 }
 
 func (b *simpleStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {

@@ -77,12 +77,10 @@ func (c *connection) handleInTx(handle txHandler) rheo.Handler {
 	}
 	switch c.kind {
 	case postgresStore: // the events take turns, because each way checks the lease differently
-		handlers := []rheo.Handler{c.handleInPgxTx(handle), pgstore.HandleSQLTx(c.db, handleSQL), c.handleWithAckTx(handle)}
+		handlers := []rheo.Handler{c.handleInPgxTx(handle), c.handleInSQLTx(handleSQL), c.handleWithAckTx(handle)}
 		return func(ctx context.Context, d *rheo.Delivery) error { return handlers[d.Sequence%3](ctx, d) }
-	case mysqlStore:
-		return mysqlstore.HandleSQLTx(c.db, handleSQL)
-	case sqliteStore:
-		return sqlitestore.HandleSQLTx(c.db, handleSQL)
+	case mysqlStore, sqliteStore:
+		return c.handleInSQLTx(handleSQL)
 	case mongoStore:
 		return mongostore.HandleSessionTx(c.mongo.Client(), func(ctx context.Context, d *rheo.Delivery, _ struct{}) error {
 			return handle(ctx, transaction{mongostore.SessionTx(mongo.SessionFromContext(ctx)), c.writeDocument}, d)
@@ -91,11 +89,15 @@ func (c *connection) handleInTx(handle txHandler) rheo.Handler {
 	return inbox.HandleSQLTx(c.db, handleSQL)
 }
 
+func (c *connection) handleInSQLTx(handle func(context.Context, *sql.Tx, *rheo.Delivery, struct{}) error) rheo.Handler {
+	return rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(c.db, c.db.BeginTx, nil), handle))
+}
+
 func (c *connection) handleInPgxTx(handle txHandler) rheo.Handler {
-	return pgstore.HandlePgxTx(c.pool, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, _ struct{}) error {
+	return rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(c.pool), func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, _ struct{}) error {
 		write := func(ctx context.Context, e effect) error { return errorOf(tx.Exec(ctx, e.insert())) }
 		return handle(ctx, transaction{pgstore.PgxTx(tx), write}, d)
-	})
+	}))
 }
 
 // handleWithAckTx manages the transaction itself, as the users of an ORM do.

@@ -50,7 +50,7 @@ func withEachQueue(t *testing.T, test func(b *testbed, db *sql.DB, occupy func()
 						return nil
 					}
 					if queue == "connection" { // the application's own transaction
-						go func() { _ = storekit.RunSQLTx(ctx, db, work) }()
+						go func() { _ = rheo.NewTransactor(db, db.BeginTx, nil).Run(ctx, work) }()
 					} else {
 						go func() { _ = storekit.RunHandlerTx(ctx, db, nil, work) }()
 					}

@@ -121,7 +121,7 @@ func (s *Service) handle(ctx context.Context, d *rheo.Delivery) error {
 	return s.fault(ctx, d)
 }
 
-// inTransaction imitates how a store's HandleSQLTx uses its connection pool.
+// inTransaction imitates how rheo.InTx uses its connection pool.
 func inTransaction(poolSize int, handle rheo.Handler) rheo.Handler {
 	inUse := new(atomic.Int64)
 	describe := func() storeparts.Pool {

@@ -221,14 +221,14 @@ var txPrograms = []program{
 		},
 	},
 	{
-		name: "pgx uses HandlePgxTx", on: only(onPgx), notices: exactlyOnce,
+		name: "pgx publishes through PgxTx in InTx", on: only(onPgx), notices: exactlyOnce,
 		handler: func(p *process) rheo.Handler {
-			return pgstore.HandlePgxTx(p.pool, func(ctx context.Context, tx pgx.Tx, _ *rheo.Delivery, o order) error {
+			return rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(p.pool), func(ctx context.Context, tx pgx.Tx, _ *rheo.Delivery, o order) error {
 				if err := p.notices.AppendTx(ctx, pgstore.PgxTx(tx), notice(o)); err != nil {
 					return err
 				}
 				return usePgx(p).bill(ctx, tx, o)
-			})
+			}))
 		},
 	},
 	{

@@ -91,7 +91,7 @@ func TestIgnoredDeadlockFinishesNoEvent(t *testing.T) {
 			d := newDeadlockDatabase(t)
 			// The store's own pool needs autocommit, so the handlers get another one.
 			forHandlers := &database{dialect: d.dialect, db: d.drivers[0].openForTest(t, d.url+"?autocommit="+autocommit)}
-			runners := append(listLibraryRunners(t, forHandlers), listSQLRunners(t, forHandlers, mysqlstore.HandleSQLTx[any])...)
+			runners := append(listLibraryRunners(t, forHandlers), listSQLRunners(t, forHandlers)...)
 			if autocommit == "on" { // otherwise, Rheo has to set a savepoint when the transaction begins
 				ofStore := func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }
 				runners = append(runners,

@@ -74,7 +74,7 @@ func TestKitOnPostgres(t *testing.T) {
 		client, pool := pgstoretest.New(t, url, "sales")
 		db := stdlib.OpenDBFromPool(pool)
 		defer db.Close()
-		useKit(t, kitStore{client, db, bind, pgstore.HandlePgxTx(pool, bookSaleWithPgx)})
+		useKit(t, kitStore{client, db, bind, handleInPgxTx(pool, bookSaleWithPgx)})
 	})
 	t.Run("from a pool", func(t *testing.T) {
 		t.Parallel()
@@ -96,12 +96,12 @@ func TestKitOnPostgres(t *testing.T) {
 		client, pool := pgstoretest.NewFromPool(t, shared, "sales")
 		db := stdlib.OpenDBFromPool(pool)
 		defer db.Close()
-		useKit(t, kitStore{client, db, bind, pgstore.HandlePgxTx(pool, bookSaleWithPgx)})
+		useKit(t, kitStore{client, db, bind, handleInPgxTx(pool, bookSaleWithPgx)})
 	})
 	t.Run("sql", func(t *testing.T) {
 		t.Parallel()
 		client, db := pgstoretest.NewSQL(t, url, "sales")
-		useKit(t, kitStore{client, db, bind, pgstore.HandleSQLTx(db, bookSale)})
+		useKit(t, kitStore{client, db, bind, handleInSQLTx(db, bookSale)})
 	})
 	t.Run("a transaction is left open", func(t *testing.T) {
 		t.Parallel()
@@ -128,7 +128,7 @@ func TestKitOnMySQL(t *testing.T) {
 	t.Run("outbox", func(t *testing.T) {
 		t.Parallel()
 		client, db := mysqlstoretest.New(t, server.DSN("ignored"), "sales")
-		useKit(t, kitStore{client, db, func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }, mysqlstore.HandleSQLTx(db, bookSale)})
+		useKit(t, kitStore{client, db, func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }, handleInSQLTx(db, bookSale)})
 	})
 	for name, url := range map[string]string{
 		"URL":         server.URL("ignored") + "?rheo_prefix=ignored_&wait_timeout=77",
@@ -159,7 +159,7 @@ func TestKitOnSQLite(t *testing.T) {
 		t.Run("100%41", func(t *testing.T) {
 			t.Parallel()
 			client, db := sqlitestoretest.New(t, "sqlite3", "sales")
-			useKit(t, kitStore{client, db, func(tx *sql.Tx) rheo.Tx { return sqlitestore.SQLTx(tx) }, sqlitestore.HandleSQLTx(db, bookSale)})
+			useKit(t, kitStore{client, db, func(tx *sql.Tx) rheo.Tx { return sqlitestore.SQLTx(tx) }, handleInSQLTx(db, bookSale)})
 		})
 	}
 }

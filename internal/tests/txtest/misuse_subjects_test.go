@@ -23,9 +23,7 @@ import (
 	"github.com/rheo-go/rheo/inbox"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/mongostore"
-	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 // This file gives every kind of transactional handler the same shape, for the table in misuse_test.go.
@@ -64,17 +62,17 @@ var misusedDatabases = map[string]func(t *testing.T) misusedDatabase{
 	"PostgreSQL": func(t *testing.T) misusedDatabase {
 		t.Helper()
 		d := newDatabase(t)
-		return misusedDatabase{d.Client, append(listLibraryRunners(t, d), listSQLRunners(t, d, pgstore.HandleSQLTx[any])...), d.countEffects}
+		return misusedDatabase{d.Client, append(listLibraryRunners(t, d), listSQLRunners(t, d)...), d.countEffects}
 	},
 	"MySQL": func(t *testing.T) misusedDatabase {
 		t.Helper()
 		d := newMySQLDatabase(t)
-		return misusedDatabase{d.Client, append(listLibraryRunners(t, d), listSQLRunners(t, d, mysqlstore.HandleSQLTx[any])...), d.countEffects}
+		return misusedDatabase{d.Client, append(listLibraryRunners(t, d), listSQLRunners(t, d)...), d.countEffects}
 	},
 	"SQLite": func(t *testing.T) misusedDatabase {
 		t.Helper()
 		d := newSQLiteDatabase(t, "&_txlock=immediate&_busy_timeout=600000")
-		return misusedDatabase{d.Client, listSQLRunners(t, d, sqlitestore.HandleSQLTx[any]), d.countEffects}
+		return misusedDatabase{d.Client, listSQLRunners(t, d), d.countEffects}
 	},
 	"MongoDB": openMisusedMongo,
 }
@@ -112,25 +110,19 @@ func newTransactorRunner[X any](name string, txs rheo.Transactor[X], describe fu
 	return txRunner{name: name, run: run, isBatch: strings.HasSuffix(name, "batch"), commitsAck: name == "pgx"}
 }
 
-type sqlHandlerFunc func(*sql.DB, func(context.Context, *sql.Tx, *rheo.Delivery, any) error) rheo.Handler
-
-func listSQLRunners(t *testing.T, d *database, handleSQLTx sqlHandlerFunc) []txRunner {
+func listSQLRunners(t *testing.T, d *database) []txRunner {
 	t.Helper()
 	must(t, inbox.EnsureTable(t.Context(), d.db))
-	newRunner := func(name string, newHandler sqlHandlerFunc) txRunner {
-		run := func(ctx context.Context, batch []*rheo.Delivery, work txWork) error {
-			return newHandler(d.db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ any) error {
-				return work(ctx, describeSQLTx(ctx, tx))
-			})(ctx, batch[0])
-		}
-		return txRunner{name: name, run: run, commitsAck: name == "inbox", cannotNest: true}
+	runInbox := func(ctx context.Context, batch []*rheo.Delivery, work txWork) error {
+		return inbox.HandleSQLTx(d.db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ any) error {
+			return work(ctx, describeSQLTx(ctx, tx))
+		})(ctx, batch[0])
 	}
 	txs := rheo.NewTransactor(d.db, d.db.BeginTx, nil)
 	return []txRunner{
 		newTransactorRunner("sql", txs, describeSQLTx),
 		newTransactorRunner("sql batch", txs, describeSQLTx),
-		newRunner("HandleSQLTx", handleSQLTx),
-		newRunner("inbox", inbox.HandleSQLTx[any]),
+		{name: "inbox", run: runInbox, commitsAck: true, cannotNest: true},
 	}
 }
 

@@ -37,9 +37,7 @@ type smallPool struct {
 	borrow func(context.Context) (giveBack func(), err error)
 }
 
-type handleSQLTx func(*sql.DB, func(context.Context, *sql.Tx, *rheo.Delivery, any) error) rheo.Handler
-
-func openSmallSQL[S schemaStore](t *testing.T, driver, address string, open func(*sql.DB) S, handleTx handleSQLTx) smallPool {
+func openSmallSQL[S schemaStore](t *testing.T, driver, address string, open func(*sql.DB) S) smallPool {
 	t.Helper()
 	db, err := sql.Open(driver, address)
 	must(t, err)
@@ -48,7 +46,7 @@ func openSmallSQL[S schemaStore](t *testing.T, driver, address string, open func
 	return smallPool{
 		store: open(db), setting: "SetMaxOpenConns",
 		handle: func(work func()) rheo.Handler {
-			return handleTx(db, func(context.Context, *sql.Tx, *rheo.Delivery, any) error { work(); return nil })
+			return handleInSQLTx(db, func(context.Context, *sql.Tx, *rheo.Delivery, any) error { work(); return nil })
 		},
 		borrow: func(ctx context.Context) (func(), error) {
 			conn, err := db.Conn(ctx)
@@ -69,7 +67,7 @@ var smallPools = map[string]func(t *testing.T) smallPool{
 		return smallPool{
 			store: pgstore.New(pool, nil), setting: "pool_max_conns",
 			handle: func(work func()) rheo.Handler {
-				return pgstore.HandlePgxTx(pool, func(context.Context, pgx.Tx, *rheo.Delivery, any) error { work(); return nil })
+				return handleInPgxTx(pool, func(context.Context, pgx.Tx, *rheo.Delivery, any) error { work(); return nil })
 			},
 			borrow: func(ctx context.Context) (func(), error) {
 				conn, err := pool.Acquire(ctx)
@@ -80,18 +78,18 @@ var smallPools = map[string]func(t *testing.T) smallPool{
 	"PostgreSQL": func(t *testing.T) smallPool {
 		t.Helper()
 		open := func(db *sql.DB) *pgstore.Store { return pgstore.NewSQL(db, nil) }
-		return openSmallSQL(t, "pgx", testservers.Postgres(t).Database(t), open, pgstore.HandleSQLTx)
+		return openSmallSQL(t, "pgx", testservers.Postgres(t).Database(t), open)
 	},
 	"MySQL": func(t *testing.T) smallPool {
 		t.Helper()
 		server := testservers.MySQL(t)
 		open := func(db *sql.DB) *mysqlstore.Store { return mysqlstore.New(db, nil) }
-		return openSmallSQL(t, "mysql", server.DSN(server.CreateDatabase(t)), open, mysqlstore.HandleSQLTx)
+		return openSmallSQL(t, "mysql", server.DSN(server.CreateDatabase(t)), open)
 	},
 	"SQLite": func(t *testing.T) smallPool {
 		t.Helper()
 		open := func(db *sql.DB) *sqlitestore.Store { return sqlitestore.New(db, nil) }
-		return openSmallSQL(t, "sqlite3", "file:"+t.TempDir()+"/rheo.db?_journal_mode=WAL", open, sqlitestore.HandleSQLTx)
+		return openSmallSQL(t, "sqlite3", "file:"+t.TempDir()+"/rheo.db?_journal_mode=WAL", open)
 	},
 }
 

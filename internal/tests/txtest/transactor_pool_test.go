@@ -19,7 +19,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 // backlog is a stream with unhandled events, and consumers whose handlers must never fail.
@@ -145,11 +144,8 @@ func TestHandlersTakeTurnsOnSQLite(t *testing.T) {
 	const events = 20
 	type work = func(context.Context, *sql.Tx, *rheo.Delivery, int) error
 	for name, newHandler := range map[string]func(*sql.DB, work) rheo.Handler{
-		"HandleSQLTx": sqlitestore.HandleSQLTx[int],
-		"inbox":       inbox.HandleSQLTx[int],
-		"InTx": func(db *sql.DB, handle work) rheo.Handler {
-			return rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), handle))
-		},
+		"inbox": inbox.HandleSQLTx[int],
+		"InTx":  handleInSQLTx[int],
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -12,6 +12,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"gorm.io/gorm"
 
 	"github.com/rheo-go/rheo"
@@ -132,8 +134,16 @@ func TestAckTx(t *testing.T) {
 	})
 }
 
-// TestHandleSQLTx is like TestAckTx, for the handler that begins and commits the transaction.
-func TestHandleSQLTx(t *testing.T) {
+func handleInSQLTx[T any](db *sql.DB, handle func(context.Context, *sql.Tx, *rheo.Delivery, T) error) rheo.Handler {
+	return rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), handle))
+}
+
+func handleInPgxTx[T any](pool *pgxpool.Pool, handle func(context.Context, pgx.Tx, *rheo.Delivery, T) error) rheo.Handler {
+	return rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(pool), handle))
+}
+
+// TestInTxWithEachDriver is like TestAckTx, for the handler that begins and commits the transaction.
+func TestInTxWithEachDriver(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)
 	for _, driver := range drivers {
@@ -144,7 +154,7 @@ func TestHandleSQLTx(t *testing.T) {
 			_, err := orders.Append(t.Context(), newEvents(5)...)
 			must(t, err)
 			db := driver.openForTest(t, d.url)
-			consume(t, billing, pgstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, delivery *rheo.Delivery, number int) error {
+			consume(t, billing, handleInSQLTx(db, func(ctx context.Context, tx *sql.Tx, delivery *rheo.Delivery, number int) error {
 				_, err := tx.ExecContext(ctx, insertEffect, t.Name(), fmt.Sprint(number))
 				err = errors.Join(err, invoices.AppendTx(ctx, pgstore.SQLTx(tx), rheo.Event{}))
 				if err == nil && delivery.Attempt == 1 {
