@@ -132,7 +132,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	} else {
 		f.dropKeyCaches(claims)
 	}
-	f.markClaim(s, plan)
+	f.markClaim(plan)
 	a.batch = &batch{plan: plan, maxBytes: r.MaxBytes, ignoresKeys: ignoresKeys}
 	for i := 0; i < len(claims) && !plan.Done(); i++ {
 		c := &claims[i]

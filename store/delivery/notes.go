@@ -22,14 +22,14 @@ import (
 // A claimMarker is a [Storage] that accepts notes only for some leases, which it recognizes by a bit in their fencing
 // token; see [storehook.ClaimMark].
 type claimMarker interface {
-	// MarksClaim reports whether to set that bit for a fetch of up to the given number of events from these ledgers.
-	MarksClaim(ledgers []*Change, events int) bool
+	// MarksClaim reports whether to set that bit for a fetch of up to the given number of events.
+	MarksClaim(events int) bool
 }
 
 // markClaim lets the storage set its bit in the fencing token, which must not change afterwards.
-func (f *fetch) markClaim(s *step, plan *storekit.Fetch) {
+func (f *fetch) markClaim(plan *storekit.Fetch) {
 	if marker, ok := f.storage.(claimMarker); ok {
-		storehook.MarkClaim(plan, marker.MarksClaim(s.ledgers, f.request.Max))
+		storehook.MarkClaim(plan, marker.MarksClaim(f.request.Max))
 	}
 }
 

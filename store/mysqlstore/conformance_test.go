@@ -140,6 +140,19 @@ func TestConformance(t *testing.T) {
 	storetest.RunModel(t, config)
 }
 
+func TestConformanceWithoutLeaseRows(t *testing.T) {
+	tier.Ordinary(t)
+	config := newSuite(false, openPool(t, newDatabase(t)))
+	open := config.Open
+	config.Open = func(t *testing.T, clock storekit.Clock) rheo.Store {
+		t.Helper()
+		s := open(t, clock).(*mysqlstore.Store)
+		s.FetchWithoutLeaseRows()
+		return s
+	}
+	runGroups(t, config, "transactions")
+}
+
 // connectionStrings has parameters that change what statements or their values mean.
 var connectionStrings = map[string]string{
 	"lenient": "?charset=latin1&clientFoundRows=true&sql_mode=''&parseTime=true&loc=Asia%2FTokyo&time_zone='-08:00'",

@@ -56,11 +56,11 @@ func TestAbandonedStatementEndsAfterAnOutage(t *testing.T) {
 	for _, call := range []string{"Append", "AckTx"} {
 		t.Run(call, func(t *testing.T) {
 			dsn := newDatabase(t)
-			direct := newProcessWithLedgers(t, dsn, nil)
+			direct := newProcess(t, dsn, nil)
 			var network lostNetwork
 			mysql.RegisterDialContext("lost", network.dial)
 			t.Cleanup(func() { network.forEachConn((*net.TCPConn).Close) })
-			p := newProcess(t, strings.Replace(dsn, "tcp(", "lost(", 1)+"?innodb_lock_wait_timeout=86400", nil)
+			p := newProcessWithoutRows(t, strings.Replace(dsn, "tcp(", "lost(", 1)+"?innodb_lock_wait_timeout=86400", nil)
 			p.appendTo(0)
 			leases := p.fetchLeases(1)
 			p.db.SetMaxIdleConns(0)

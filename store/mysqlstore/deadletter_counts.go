@@ -13,15 +13,13 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// Describing a group shouldn't require counting a year's worth of dead letters. Many servers forbid triggers, and a
-// counter maintained by the store would miss the dead letters that older releases add. Instead, the store saves the
-// number of dead letters up to the frontier (the committed offset), and counts only the later ones: for example,
-// 100,000 saved up to sequence 5,000,000, plus 12 since.
+// Describing a group shouldn't require counting a year's worth of dead letters. Many servers forbid triggers, which
+// could maintain a counter. Instead, the store saves the number of dead letters up to the frontier (the committed
+// offset), and counts only the later ones: for example, 100,000 saved up to sequence 5,000,000, plus 12 since.
 //
 // Consumers never change dead letters at or below the frontier. Only repairs, seeks and erasures do, and they delete
-// the saved count while holding the stream lock. If an older release or hand-written SQL deletes dead letters, the
-// count stays too high for at most an hour. The store notices at once if the partition's first dead letter was among
-// them.
+// the saved count while holding the stream lock. If hand-written SQL deletes dead letters, the count stays too high for
+// at most an hour. The store notices at once if the partition's first dead letter was among them.
 
 const (
 	// manyLetters is how many uncounted dead letters make it worth saving a new count for a partition.

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-// The statements of this test change dead letters as an earlier release would, which knows no saved counts.
+// The statements of this test change dead letters as hand-written SQL would, which knows no saved counts.
 func TestSavedCountOfDeadLetters(t *testing.T) {
 	t.Parallel()
 	clock := storetest.NewClock()

@@ -13,12 +13,11 @@ import (
 )
 
 // This file locks ledgers (a group's progress, one row per partition), lets package delivery plan a change, and writes
-// the result. Four paths lock ledgers:
+// the result. Three paths lock ledgers:
 //
 //	Lock            fetches, renewals and settlements, in a transaction of their own
 //	changeLocked    repairs and Erase, under the stream lock
 //	txStorage.Lock  AckTx in the user's transaction, for leases without lease rows (tx_ack.go)
-//	switchGroup     a change of layout, under the stream lock (switch.go)
 //
 // Other processes wait from the lock until the commit. If the server accepts several statements at once, the first
 // message therefore begins the transaction, locks and reads, and the last one writes and commits. Don't add a round
@@ -76,8 +75,8 @@ func (g *groupStorage) lockAndWrite(
 // changeLocked locks, changes and writes ledgers in the caller's transaction.
 func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) error {
 	s, err := g.lockLedgers(ctx, tx, noQueue, q)
-	if err == nil && q.Resets && storedOf(&s.Rows[0]).inRows {
-		_, err = g.lockAllLeaseRows(ctx, tx, s.Rows)
+	if err == nil && q.Resets {
+		err = g.lockAllLeaseRows(ctx, tx, s.Rows)
 	}
 	if err != nil {
 		return err

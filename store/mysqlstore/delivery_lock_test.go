@@ -12,7 +12,6 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
 // settleLocked settles as after a handler whose transaction has failed. Such a call always takes the lock.
@@ -42,7 +41,7 @@ func (p *process) waitForLockers(n int) {
 func checkQueues(t *testing.T, p *process) {
 	t.Helper()
 	const queued = 5
-	p.switchTo(mysqlstore.Ledgers)
+	p.store.FetchWithoutLeaseRows()
 	p.db.SetMaxOpenConns(0)
 	p.appendTo(make([]int, 2+queued)...)
 	leases := p.fetchLeases(2 + queued)
@@ -101,7 +100,7 @@ func TestLostQueuesComeBack(t *testing.T) {
 }
 
 func TestTransactionLocksOnlyItsOwnQueues(t *testing.T) {
-	p := newProcessWithLedgers(t, newDatabase(t), nil)
+	p := newProcessWithoutRows(t, newDatabase(t), nil)
 	p.appendTo(0, 1)
 	noError(t, p.ackInTx(beginTx(t, p.db), p.fetchLeases(2)))
 	checkEqual(t, "free queues", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledger_queues FOR UPDATE SKIP LOCKED"), 2)

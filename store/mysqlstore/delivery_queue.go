@@ -11,8 +11,8 @@ import "context"
 //
 // Each ledger therefore has two rows in the ledger_queues table, which never change: one for the store's calls and one
 // for users' transactions. A call locks its queue's row before the ledger, so only the head of each queue waits for the
-// ledger, and the two queues take turns. Correctness doesn't depend on these rows, and swaps, replays and older
-// releases bypass them.
+// ledger, and the two queues take turns. Correctness doesn't depend on these rows, and swaps and replays bypass
+// them.
 
 // ledgerQueue identifies the queue in which a call waits for a ledger. The values are stored in the database.
 type ledgerQueue int

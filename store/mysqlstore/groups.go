@@ -179,21 +179,11 @@ func (s *stream) createGroup(ctx context.Context, q *session, name string, wante
 }
 
 func (q *session) createLedgers(ctx context.Context, group int64, cursors []int64) error {
-	layout, err := q.findNewLayout(ctx)
-	if err != nil {
-		return err
-	}
-	statement := "create-ledgers"
 	ledgers := make([]clause, len(cursors))
 	for partition, cursor := range cursors {
-		if layout == Rows {
-			statement = "create-ledgers-in-rows"
-			ledgers[partition] = newRow(group, partition, -storekit.RandomVersion(), cursor, cursor, "", 1)
-		} else {
-			ledgers[partition] = newRow(group, partition, storekit.RandomVersion(), cursor, cursor, "")
-		}
+		ledgers[partition] = newRow(group, partition, -storekit.RandomVersion(), cursor, cursor, "")
 	}
-	_, err = q.exec(ctx, statement, commaList(ledgers))
+	_, err := q.exec(ctx, "create-ledgers", commaList(ledgers))
 	return err
 }
 

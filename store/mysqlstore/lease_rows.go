@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// If users' transactions had to lock the ledger to acknowledge an event, they could only commit one at a time. In the
-// Rows layout, a lease can therefore have a lease row, which lives as long as the lease. An acknowledgement that is in
-// its row but not yet in the ledger is called a note.
+// If users' transactions had to lock the ledger to acknowledge an event, they could only commit one at a time. A lease
+// can therefore have a lease row, which lives as long as the lease. An acknowledgement that is in its row but not yet in
+// the ledger is called a note.
 //
 //	a fetch    inserts the rows atomically with the ledger (lease_rows_write.go)
 //	AckTx      updates the row if its claim (fencing token) matches, without touching the ledger (tx_ack.go)
@@ -38,9 +38,11 @@ import (
 // The stored states of a lease row. Any positive number means acknowledged, and identifies the AckTx call.
 // queries/lease_rows.sql relies on this by comparing states with 0.
 const (
-	rowOpen         int64 = 0
-	rowGivenUp      int64 = -1
-	rowSwitchedBack int64 = -2 // the layout was switched, so only the ledger tracks the lease
+	rowOpen    int64 = 0
+	rowGivenUp int64 = -1
+	// Earlier releases could stop using a group's rows, and left them in this state. Only the ledger knows whether such
+	// a lease is still valid.
+	rowAbandoned int64 = -2
 )
 
 const sequenceBits = 48
@@ -55,7 +57,7 @@ func leaseRowID(partition int, sequence int64) int64 {
 
 // newEndMarker returns a dummy row that sorts after all of a partition's lease rows. MariaDB ends a range scan only at
 // a visible row, so without the marker, each scan would run on through the deleted rows of later partitions and groups,
-// which pile up during a dump. A seek or a layout switch removes the marker, and the next fetch restores it.
+// which pile up during a dump. A seek removes the marker, and the next fetch restores it.
 func newEndMarker(partition int) leaseRow {
 	return leaseRow{id: leaseRowID(partition, 1<<sequenceBits-1)}
 }
@@ -76,8 +78,8 @@ func listRowIDs(rows []leaseRow) []int64 {
 	return ids
 }
 
-// isMarked reports whether a claim has the bit that marks leases with rows. Older releases set this bit at random, so
-// code that reads a ledger must tolerate missing rows.
+// isMarked reports whether a claim has the bit that marks leases with rows. In the leases that earlier releases
+// have left, this bit can be random, so code that reads a ledger must tolerate missing rows.
 func isMarked(claim uint64) bool { return claim&storeparts.ClaimMark != 0 }
 
 // maxUnusedRows is roughly how many lease rows a process writes for a group before it knows whether it needs them.
@@ -111,10 +113,7 @@ func (f *txForecast) noteSettlements(settlements []store.Settlement) {
 }
 
 // MarksClaim tells package delivery, which finds this method by type assertion, whether a fetch's leases get rows.
-func (g *groupStorage) MarksClaim(ledgers []*delivery.Change, events int) bool {
-	usesLedgers := slices.ContainsFunc(ledgers, func(c *delivery.Change) bool { return !storedOf(&c.Row).inRows })
-	return !usesLedgers && g.group.forecast.expectsTx(events)
-}
+func (g *groupStorage) MarksClaim(events int) bool { return g.group.forecast.expectsTx(events) }
 
 // givenLeaseRows returns a FROM clause that selects these rows under the alias r.
 func (g *group) givenLeaseRows(m *mysqlStore, rows []leaseRow) clause {

@@ -113,9 +113,9 @@ func (g *group) planWithNotes(
 	}
 }
 
-// lockAllLeaseRows locks and returns all of a group's lease rows, and attaches their notes to the locked ledgers. The
-// next write then compares its leases with these rows rather than with the stored ledgers, which may be corrupt.
-func (g *group) lockAllLeaseRows(ctx context.Context, tx *session, ledgers []delivery.Row) ([]leaseRow, error) {
+// lockAllLeaseRows locks all of a group's lease rows, and attaches their notes to the locked ledgers. The next write
+// then compares its leases with these rows rather than with the stored ledgers, which may be corrupt.
+func (g *group) lockAllLeaseRows(ctx context.Context, tx *session, ledgers []delivery.Row) error {
 	rows, err := queryRows(ctx, tx, scanLeaseRow, "lock-all-lease-rows", -g.id)
 	slices.SortFunc(rows, compareIDs)
 	byPartition := make(map[int][]leaseRow)
@@ -123,10 +123,10 @@ func (g *group) lockAllLeaseRows(ctx context.Context, tx *session, ledgers []del
 		byPartition[r.partition()] = append(byPartition[r.partition()], r)
 	}
 	for i := range ledgers {
-		ledgers[i].Own = &storedLedger{inRows: true, leases: byPartition[ledgers[i].Partition]}
+		ledgers[i].Own = &storedLedger{leases: byPartition[ledgers[i].Partition]}
 	}
 	addNotes(ledgers, rows)
-	return rows, err
+	return err
 }
 
 func compareIDs(a, b leaseRow) int { return cmp.Compare(a.id, b.id) }

@@ -209,14 +209,9 @@ func raceCommits(t *testing.T, ownerDSN, takerDSN string) {
 		fetchExpired,
 		func(leases []store.Lease) error { return taker.settleLocked(store.Release, leases) },
 		func(leases []store.Lease) error { return owner.settleIn(owner.store, store.Release, leases) },
-		func(leases []store.Lease) error {
-			_, err := taker.store.Switch(t.Context(), mysqlstore.Ledgers)
-			return errors.Join(err, fetchExpired(leases))
-		},
 	}
 	for _, level := range isolationLevels {
 		for i := range 3 * len(takes) {
-			owner.switchTo(mysqlstore.Rows)
 			n := 1 + i%2
 			owner.appendTo(make([]int, n)...)
 			leases := owner.fetchLeases(n)
@@ -326,9 +321,8 @@ func TestCommitBetweenTheStatementsOfATaker(t *testing.T) {
 }
 
 func TestAckTxFailsAfterTheServerHasRolledBack(t *testing.T) {
-	p := newProcess(t, newDatabase(t), nil)
-	for _, layout := range []mysqlstore.Layout{mysqlstore.Rows, mysqlstore.Ledgers} {
-		p.switchTo(layout)
+	dsn := newDatabase(t)
+	for _, p := range []*process{newProcess(t, dsn, nil), newProcessWithoutRows(t, dsn, nil)} {
 		for n := 1; n <= 2; n++ {
 			p.appendTo(make([]int, n)...)
 			leases := p.fetchLeases(n)

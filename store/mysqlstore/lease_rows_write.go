@@ -18,17 +18,15 @@ var errAcknowledged = fmt.Errorf("a transaction has acknowledged an event meanwh
 
 // storedLedger describes a ledger as it is in the database. It is kept in the Own field of a [delivery.Row].
 type storedLedger struct {
-	inRows  bool
 	encoded []byte     // decoded into leases on first use
 	leases  []leaseRow // the leases that may have a row, sorted by ID
 }
 
-// describeStored sets r.Own for a ledger that was just read, and strips the version's sign, which encodes the layout
-// (see switch.go).
+// describeStored sets r.Own for a ledger that was just read, and strips the version's sign (see swap-ledgers).
 func describeStored(r *delivery.Row) {
 	// If the ledger was omitted, package delivery fills in Own from its cache.
 	if r.Encoded != nil {
-		r.Own = &storedLedger{inRows: r.Version < 0, encoded: r.Encoded}
+		r.Own = &storedLedger{encoded: r.Encoded}
 	}
 	r.Version = max(r.Version, -r.Version)
 }
@@ -38,7 +36,7 @@ func storedOf(r *delivery.Row) *storedLedger { return r.Own.(*storedLedger) }
 // listStoredLeases returns the stored ledger's leases that may have rows, or nothing if the ledger is corrupt.
 func listStoredLeases(r *delivery.Row) []leaseRow {
 	stored := storedOf(r)
-	if stored.inRows && stored.encoded != nil {
+	if stored.encoded != nil {
 		if l, err := storekit.DecodeLedger(stored.encoded, r.Cursor, r.Partition); err == nil {
 			stored.leases = listLeases(l, r.Partition)
 		}
@@ -93,9 +91,7 @@ type leaseChanges struct {
 
 func compareLeases(changes []*delivery.Change) (all leaseChanges) {
 	for _, c := range changes {
-		if storedOf(&c.Row).inRows {
-			all.add(c)
-		}
+		all.add(c)
 	}
 	return all
 }
@@ -158,8 +154,6 @@ func (g *group) listStateChanges(m *mysqlStore, rows []leaseRow, state int64) (s
 // write succeeds. Call it after listLeaseChanges, which needs the old description.
 func describeWritten(changes []*delivery.Change) {
 	for _, c := range changes {
-		if storedOf(&c.Row).inRows {
-			c.Own = &storedLedger{inRows: true, leases: listLeases(c.Ledger, c.Partition)}
-		}
+		c.Own = &storedLedger{leases: listLeases(c.Ledger, c.Partition)}
 	}
 }

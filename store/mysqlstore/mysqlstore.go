@@ -51,8 +51,8 @@ package mysqlstore
 //   - A ledger is the row that holds a group's cursor and open (unfinished) events for one partition. Package delivery
 //     changes it. If many events are waiting, they overflow into waiting rows (package waiting).
 //   - A script is several statements sent in one round trip. Not every server or pool accepts scripts.
-//   - A claim is a lease's fencing token. In the [Rows] layout, a user's transaction acknowledges an event in its lease
-//     row (lease_rows.go). Until the ledger is updated, that acknowledgement is called a note.
+//   - A claim is a lease's fencing token. A user's transaction acknowledges an event in its lease row (lease_rows.go).
+//     Until the ledger is updated, that acknowledgement is called a note.
 //   - A repair is an operator's change to ledgers, such as a replay, a seek or giving up on an event, which makes it a
 //     dead letter. Dead letters are in the rejected table.
 //   - A staged event was appended in a user's transaction. It waits in the pending table, under an arrival number,
@@ -63,9 +63,8 @@ package mysqlstore
 //
 // # Changing the source
 //
-// The delivery*.go files only read and write; the rules for fetching and settling are in package delivery. Processes of
-// the previous release share these tables, so a column's meaning must not change. TestConformance checks the
-// guarantees, TestCutOff interrupted calls, and TestPairs concurrent calls.
+// The delivery*.go files only read and write; the rules for fetching and settling are in package delivery. TestConformance
+// checks the guarantees, TestCutOff interrupted calls, and TestPairs concurrent calls.
 //
 // Rare changes, such as a trim, a replay or an erasure, first lock their stream's row (changeStream), which appends,
 // fetches and settlements don't need. Ledgers are locked before their lease rows, and a trim locks the partitions last.

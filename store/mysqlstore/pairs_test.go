@@ -12,19 +12,18 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
-	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
 // It is not parallel, because it takes each lock wait in the server for its own.
 func TestPairs(t *testing.T) {
-	t.Run("rows", func(t *testing.T) { runPairs(t, mysqlstore.Rows, mysqlstore.Ledgers) })
+	t.Run("with lease rows", func(t *testing.T) { runPairs(t, true) })
 	if flag.Lookup("cutoff.all").Value.String() == "true" { // a sample would mostly repeat the same code
-		t.Run("ledgers", func(t *testing.T) { runPairs(t, mysqlstore.Ledgers, mysqlstore.Rows) })
+		t.Run("without lease rows", func(t *testing.T) { runPairs(t, false) })
 	}
 }
 
-func runPairs(t *testing.T, layout, other mysqlstore.Layout) {
+func runPairs(t *testing.T, hasLeaseRows bool) {
 	t.Helper()
 	cutter := new(cutoff.Cutter)
 	config := cutoff.PairConfig{Stopper: cutter, Clock: new(cutoff.Clock)}
@@ -32,6 +31,9 @@ func runPairs(t *testing.T, layout, other mysqlstore.Layout) {
 		s := mysqlstore.New(db, &mysqlstore.Options{Clock: config.Clock})
 		t.Cleanup(func() { noError(t, s.Close()) })
 		noError(t, s.EnsureSchema(t.Context()))
+		if !hasLeaseRows {
+			s.FetchWithoutLeaseRows()
+		}
 		inTx := func(ctx context.Context, run func(rheo.Tx) error) error {
 			tx, err := db.BeginTx(ctx, nil)
 			if err != nil {
@@ -42,14 +44,9 @@ func runPairs(t *testing.T, layout, other mysqlstore.Layout) {
 			}
 			return tx.Commit()
 		}
-		switchGroup := func(ctx context.Context, stream, group string) error {
-			_, err := s.Switch(ctx, other, store.GroupName{Stream: stream, Group: group})
-			return err
-		}
-		return cutoff.Peer{Store: s, InTx: inTx, Switch: switchGroup}
+		return cutoff.Peer{Store: s, InTx: inTx}
 	}
 	dsn := newDatabase(t)
-	newProcess(t, dsn, nil).switchTo(layout) // its group stays, so that no switch changes the layout of later trials
 	stopped, err := mysql.ParseDSN(dsn)
 	noError(t, err)
 	stopped.DialFunc = cutter.Dial

@@ -34,18 +34,7 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 	if checkPrefix(prefix) != nil {
 		return func(func(name, sql string) bool) {}
 	}
-	return func(yield func(name, sql string) bool) {
-		// Only a new database runs the first migration, so creating the ledgers table here gives new databases the
-		// CHECK constraint from switch.go without altering older ones.
-		prelude := "-- A new database gets this table with a constraint, so the later statement for it does nothing.\n" +
-			loadStatements(prefix)["create-guarded-ledgers"] + ";\n\n"
-		for name, script := range readSQLFiles("migrations", prefix) {
-			if !yield(name, prelude+script) {
-				return
-			}
-			prelude = ""
-		}
-	}
+	return readSQLFiles("migrations", prefix)
 }
 
 // EnsureSchema creates the tables or brings them up to date. Call it at startup, or apply the [Migrations]

@@ -35,7 +35,6 @@ func Baseline(options *Options) iter.Seq2[string, string] {
 			"@PREFIX", prefix,
 			"@TABLE_NAMES", quoteRequiredTables(prefix),
 			"@TABLE_CHECKS", sqlschema.JoinInLines(checks, 2),
-			"@GUARDED_LEDGERS", loadStatements(prefix)["create-guarded-ledgers"],
 			"{", "`"+prefix,
 			"}", "`",
 		).Replace(parsedSchema().Expand(baselineTemplate))

@@ -15,8 +15,8 @@ import (
 // another store's events.
 
 // Inspect compares the database with the schema that Rheo created, and returns each difference along with its
-// remedy. It also reports whether you should run [Store.Switch]. Inspect is read-only; [Store.EnsureSchema] repairs
-// what it safely can and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
+// remedy. Inspect is read-only; [Store.EnsureSchema] repairs what it safely can and logs the rest. If migrations are
+// missing, Inspect returns [rheo.ErrRefused].
 func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	if err := s.Ping(ctx); err != nil {
 		return nil, err
@@ -29,8 +29,7 @@ func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	for _, view := range views {
 		defects = append(defects, describeBadView(view))
 	}
-	due, err := s.mysql.findDueSwitch(ctx)
-	return append(defects, due...), err
+	return defects, nil
 }
 
 func listVersionDefects(version, prefix string) []store.Defect {

@@ -33,9 +33,8 @@ func (m *mysqlStore) checkTables(ctx context.Context, version int) error {
 	if err != nil {
 		return err
 	}
-	// The first migration may be running, or may have been interrupted. It starts with these two tables.
-	hasStarted := slices.Equal(present, []string{prefix + "ledgers"}) || slices.Contains(present, prefix+"migrations")
-	if version == 0 && hasStarted {
+	// The first migration may be running, or may have been interrupted. It starts with this table.
+	if version == 0 && slices.Contains(present, prefix+"migrations") {
 		return nil
 	}
 	missing := parsedSchema().FindMissing(prefix, version, present)

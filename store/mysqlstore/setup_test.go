@@ -124,6 +124,14 @@ func newProcess(tb testing.TB, dsn string, options *mysqlstore.Options) *process
 	return p
 }
 
+// newProcessWithoutRows returns a process whose leases have no rows, so that transactions lock the ledger.
+func newProcessWithoutRows(t *testing.T, dsn string, options *mysqlstore.Options) *process {
+	t.Helper()
+	p := newProcess(t, dsn, options)
+	p.store.FetchWithoutLeaseRows()
+	return p
+}
+
 // newProxiedProcess returns a process whose clock stands still, behind a proxy.
 func newProxiedProcess(t *testing.T, dsn string) (*process, *testservers.Proxy) {
 	t.Helper()

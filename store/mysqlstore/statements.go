@@ -43,7 +43,7 @@ func checkPrefix(prefix string) error {
 // name of that table or view.
 func readSQLFiles(folder, prefix string) iter.Seq2[string, string] {
 	return func(yield func(name, text string) bool) {
-		names := strings.NewReplacer("{guard}", nameGuard(prefix), "{", "`"+prefix, "}", "`")
+		names := strings.NewReplacer("{", "`"+prefix, "}", "`")
 		files, _ := sqlFiles.ReadDir(folder) // reading embedded files can't fail
 		for _, file := range files {
 			text, _ := sqlFiles.ReadFile(folder + "/" + file.Name())

@@ -27,8 +27,7 @@ import (
 // warning if the dropped event had a different key, type or payload. Like any INSERT, AppendTx changes the result
 // of LAST_INSERT_ID().
 //
-// Call AckTx last, because it blocks any replay, seek or erasure of its events until you commit. In the [Ledgers]
-// layout, it blocks all of the group's consumers on that partition.
+// Call AckTx last, because it blocks any replay, seek or erasure of its events until you commit.
 //
 // Roll back if a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused]. After a deadlock, MySQL has already
 // aborted your transaction and would autocommit every later statement, so Rheo's calls fail with ErrUnavailable.

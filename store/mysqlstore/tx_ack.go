@@ -177,7 +177,7 @@ func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(rows, func(r leaseRow) bool { return r.state == rowSwitchedBack }) {
+	if slices.ContainsFunc(rows, func(r leaseRow) bool { return r.state == rowAbandoned }) {
 		updated := slices.DeleteFunc(rows, func(r leaseRow) bool { return r.state != a.state })
 		if err := a.reopenRows(ctx, updated); err != nil {
 			return nil, err

@@ -69,8 +69,10 @@ func TestAckTxWithOldSnapshot(t *testing.T) {
 	}
 	p := newProcess(t, dsn, nil)
 	p.appendTo(make([]int, 8)...)
-	for i, layout := range []mysqlstore.Layout{mysqlstore.Rows, mysqlstore.Rows, mysqlstore.Ledgers, mysqlstore.Ledgers} {
-		p.switchTo(layout)
+	for i := range 4 {
+		if i == 2 {
+			p.store.FetchWithoutLeaseRows()
+		}
 		wrapsTx := i%2 == 1
 		leases := p.fetchLeases(2)
 		tx := beginTx(t, p.db)
@@ -89,7 +91,7 @@ func TestAckTxWithOldSnapshot(t *testing.T) {
 
 func TestWaitingDoesNotShortenLeases(t *testing.T) {
 	clock := storetest.NewClock()
-	p := newProcessWithLedgers(t, newDatabase(t), &mysqlstore.Options{Clock: clock})
+	p := newProcessWithoutRows(t, newDatabase(t), &mysqlstore.Options{Clock: clock})
 	p.appendTo(0, 0)
 	tx := beginTx(t, p.db)
 	noError(t, p.ackInTx(tx, p.fetchLeases(1)))
@@ -161,7 +163,7 @@ func TestValuesComeBackUnchanged(t *testing.T) {
 func TestAckTxWithSettings(t *testing.T) {
 	dsn := newDatabase(t)
 	checkAckTxWithSettings(t, newProcess(t, dsn, nil), dsn)
-	checkAckTxWithSettings(t, newProcessWithLedgers(t, dsn, nil), dsn)
+	checkAckTxWithSettings(t, newProcessWithoutRows(t, dsn, nil), dsn)
 }
 
 func checkAckTxWithSettings(t *testing.T, p *process, dsn string) {

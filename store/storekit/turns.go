@@ -28,10 +28,3 @@ func (f *Fetch) countLeasable() int {
 	}
 	return f.missing
 }
-
-func (f *Fetch) countWantedNew() int {
-	if f.takesTurns() {
-		return f.request.CountWantedNew()
-	}
-	return f.missing
-}

@@ -10,7 +10,7 @@ SET @rheo_tables = (
     SELECT COALESCE(GROUP_CONCAT(SUBSTRING(table_name, LENGTH('@PREFIX') + 1)), '-') FROM information_schema.tables
     WHERE table_schema = DATABASE() AND table_name IN (
     @TABLE_NAMES));
-SET SESSION sql_mode = IF(@rheo_tables IN ('-', 'ledgers') OR FIND_IN_SET('migrations', @rheo_tables), @@sql_mode, @rheo_refusal);
+SET SESSION sql_mode = IF(@rheo_tables = '-' OR FIND_IN_SET('migrations', @rheo_tables), @@sql_mode, @rheo_refusal);
 
 -- The migrations that have been applied. A row with version -N says that older programs can ignore migration N.
 @COPY TABLE migrations
@@ -50,9 +50,8 @@ SET SESSION sql_mode = IF(@rheo_missing = 0, @@sql_mode, @rheo_refusal);
 -- The consumer groups and their settings.
 @COPY TABLE groups
 
--- A ledger is a group's progress in one partition, encoded as a single value. The constraint stops older versions of
--- Rheo from changing a ledger that they would misread, and its name becomes their error message.
-@GUARDED_LEDGERS;
+-- A ledger is a group's progress in one partition, encoded as a single value.
+@COPY TABLE ledgers
 
 -- Rows that processes lock in order to take turns at a ledger. They contain no data.
 @COPY TABLE ledger_queues
@@ -80,6 +79,10 @@ SET SESSION sql_mode = IF(@rheo_missing = 0, @@sql_mode, @rheo_refusal);
 
 -- Each group's progress and backlog, per partition. The view is long because it decodes the ledgers.
 @COPY VIEW lag
+
+-- If the script runs on an older schema, these statements convert its groups, as the migration 0012_one_layout does.
+UPDATE {ledgers} SET version = -version WHERE group_id > 0 AND version > 0;
+DELETE FROM {limits} WHERE group_id = -2 AND id = 0;
 
 -- Record the migrations that this baseline stands for.
 INSERT IGNORE INTO {migrations} (version) VALUES

@@ -96,9 +96,9 @@ $1 AND @rheo_count = $2;
 SELECT ABS(version) FROM $1;
 
 -- name: swap-ledgers
--- Every row gets a new version, so it counts as affected with or without clientFoundRows. The version keeps its sign,
--- which encodes the layout (switch.go).
-UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = IF(version < 0, -1, 1) * $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
+-- Every row gets a new version, so it counts as affected with or without clientFoundRows. Versions are stored
+-- negated, which the constraint on this table in an upgraded database requires.
+UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = 0 - $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
 WHERE group_id = $1 AND part IN ($2) AND $3;
 
 -- name: and-has-config

@@ -1,6 +1,6 @@
 -- The opaque records of store.LimitKeeper, for limits.go. Reads take no locks, because swap-limits compares versions.
--- The table also holds heartbeats (heartbeats.go), lease rows (lease_rows.sql) and the default layout (switch.sql)
--- under IDs that no group has, so every statement must restrict itself to one group_id.
+-- The table also holds heartbeats (heartbeats.go) and lease rows (lease_rows.sql) under IDs that no group has, so every
+-- statement must restrict itself to one group_id.
 
 -- name: read-limits
 SELECT id, version, expires, value FROM {limits} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND id IN ($2);
