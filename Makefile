@@ -143,9 +143,8 @@ demo: ## take the tour on real events
 	@go run ./cmd/rheo/tour
 
 .PHONY: api
-api: ## compare the exported API, the commands, the flags and the migrations with the last release
-	@bash .ci/api check
-	@go test -vet=off -run '^TestReleased(Flags|Migrations)$$' ./cmd/rheo/internal/cli ./internal/tests/archtest
+api: ## check the last release's examples, documented commands and migrations against the working tree
+	@go test -vet=off -count=1 -run '^Test(LastRelease|ReleasedMigrations)$$' ./cmd/rheo/internal/cli ./internal/tests/archtest
 
 .PHONY: pins
 pins: ## let the modules require each other at HEAD, so that main installs from git; adds a commit

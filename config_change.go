@@ -220,10 +220,9 @@ func (g *Group) logCreation(ctx context.Context, start Position, stream *StreamI
 // warnOfConsumers logs each group that is about to be deleted while it has consumers. Without names, it checks all
 // groups. It fails only if the store is unreachable, because a damaged group must remain deletable.
 func (s *Stream) warnOfConsumers(ctx context.Context, message string, names ...string) error {
-	askedAt := time.Now()
 	groups, err := s.client.store.Groups(store.AllowPending(ctx), s.name, names...)
 	if err == nil {
-		err = s.client.addProcesses(ctx, groups, askedAt)
+		err = s.client.addProcesses(ctx, groups)
 	}
 	if errors.Is(err, ErrUnavailable) {
 		return err

@@ -277,7 +277,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	if c.StrictOrder {
 		c.Ordering = cmp.Or(c.Ordering, OrderingKey)
-		c.MaxAttempts = -1 // stores and older releases ignore StrictOrder, but obey MaxAttempts
+		c.MaxAttempts = -1 // stores ignore StrictOrder, but obey MaxAttempts
 	}
 	var before *GroupInfo
 	start := c.Start
@@ -505,11 +505,10 @@ func (g *Group) Info(ctx context.Context) (GroupInfo, error) {
 }
 
 func (g *Group) readInfoWithProcesses(ctx context.Context) (GroupInfo, error) {
-	askedAt := time.Now()
 	info, err := g.readInfo(ctx)
 	infos := []GroupInfo{info}
 	if err == nil {
-		err = g.stream.client.completeGroups(ctx, infos, askedAt)
+		err = g.stream.client.completeGroups(ctx, infos)
 	}
 	return infos[0], err
 }

@@ -22,8 +22,8 @@ import (
 // The lag views of PostgreSQL and MySQL duplicate these rules, and TestLagViewHasTheCountsOfInfo compares them.
 
 // completeGroups adds each group's processes and throttle, which are stored separately. Call completeCounts first.
-func (c *Client) completeGroups(ctx context.Context, infos []GroupInfo, askedAt time.Time) error {
-	if err := c.addProcesses(ctx, infos, askedAt); err != nil {
+func (c *Client) completeGroups(ctx context.Context, infos []GroupInfo) error {
+	if err := c.addProcesses(ctx, infos); err != nil {
 		return err
 	}
 	for i := range infos {
@@ -117,7 +117,7 @@ func (info *GroupInfo) isSaturated() bool {
 	var busy, capacity time.Duration
 	for i := range info.Processes {
 		p := &info.Processes[i]
-		if p.Concurrency == 0 || p.StartedAt.IsZero() || p.LastSeen.Sub(p.StartedAt) < minUptime {
+		if p.Concurrency == 0 || p.LastSeen.Sub(p.StartedAt) < minUptime {
 			continue
 		}
 		calls := cmp.Or(p.Activity, &Activity{})

@@ -23,8 +23,7 @@ type ProcessInfo struct {
 	Name    string `json:"name,omitempty"`
 	Version string `json:"version,omitempty"`
 	// Build is the process's [Options].Build. StartedAt is when the process created its client, according to the
-	// store's clock. StartedAt is zero if the process runs a version of Rheo that is too old to report a start time and
-	// Activity.
+	// store's clock.
 	Build     string    `json:"build,omitempty"`
 	StartedAt time.Time `json:"started_at,omitzero"`
 	// Activity describes the process's handlers as of LastSeen, or is nil if unknown. The process reports it in a
@@ -49,13 +48,6 @@ type ProcessInfo struct {
 	// process sends a heartbeat every 15s, and remains listed for 45s after its last one.
 	LastSeen time.Time     `json:"last_seen"`
 	Idle     time.Duration `json:"idle"`
-	// IsEarlierRelease is true if this entry represents one or more processes whose version of Rheo does not send
-	// heartbeats. Only LastSeen and Idle are set, and the entry remains listed for two minutes after the last
-	// report. It can be missing for up to a minute when newer processes are also running.
-	IsEarlierRelease bool `json:"earlier_release,omitempty"`
-	// IgnoresStrictOrder is true if the process sends heartbeats, but runs a version of Rheo that makes a dead letter
-	// of a rejected event even if the group has [GroupConfig].StrictOrder.
-	IgnoresStrictOrder bool `json:"ignores_strict_order,omitempty"`
 }
 
 // Activity summarizes the recent handler calls of one process for a group. It counts individual events, even in a
@@ -92,14 +84,12 @@ type Activity struct {
 	OldestPartition int64         `json:"oldest_partition,omitempty"`
 	OldestSequence  int64         `json:"oldest_sequence,omitempty"`
 	// BusyPerSecond is the time spent in handlers per second, averaged over roughly the last half minute. For example,
-	// 4s means that four calls were running at once. The field is 0 if the process runs a version of Rheo that does not
-	// measure it.
+	// 4s means that four calls were running at once.
 	BusyPerSecond time.Duration `json:"busy_per_second,omitempty"`
 	// StoreLatency is the average duration of the consumer's recent store calls, including any wait for a connection.
-	// The field is 0 if the process runs a version of Rheo that does not measure it.
 	StoreLatency time.Duration `json:"store_latency,omitempty"`
 	// LastRejection is when a handler last returned [Reject], and LastRetry is when a handler last failed in any other
-	// way. Both are zero if the process runs a version of Rheo that does not distinguish the two kinds of failure.
+	// way.
 	LastRejection time.Time `json:"last_rejection,omitzero"`
 	LastRetry     time.Time `json:"last_retry,omitzero"`
 }
@@ -164,9 +154,8 @@ func (c *Client) saveLastHeartbeat() {
 	_ = c.heartbeats.SaveChanges(ctx)
 }
 
-// addProcesses adds each group's processes from the heartbeats. askedAt is the local time at which the caller started
-// reading infos.
-func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo, askedAt time.Time) error {
+// addProcesses adds each group's processes from the heartbeats.
+func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo) error {
 	if len(infos) == 0 {
 		return nil
 	}
@@ -181,9 +170,8 @@ func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo, askedAt ti
 	for i := range infos {
 		names[i] = store.GroupName{Stream: infos[i].Stream, Group: infos[i].Name}
 	}
-	describedAt := now.Add(-time.Since(askedAt))
 	for i, group := range heartbeat.Describe(names, records, now) {
-		infos[i].setProcesses(&group, describedAt, now)
+		infos[i].setProcesses(&group, now)
 	}
 	return nil
 }
@@ -194,8 +182,9 @@ func lacksHeartbeats(err error) bool {
 }
 
 // setProcesses fills in Processes from the heartbeats, and corrects HasConsumers and Idle, which the store derived from
-// KeepAlive calls. describedAt is the store's time just before info was read.
-func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now time.Time) {
+// KeepAlive calls. It leaves those two alone if no heartbeat mentions the group, because a process may be unable to
+// save its heartbeat, or have more groups than fit into it.
+func (info *GroupInfo) setProcesses(group *heartbeat.Group, now time.Time) {
 	for _, p := range group.Processes {
 		filter, ok := changes.DecodeFilter[Filter](p.Filter)
 		if !ok {
@@ -204,15 +193,12 @@ func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now tim
 		info.Processes = append(info.Processes, ProcessInfo{
 			Name: p.Name, Version: p.Version, Concurrency: p.Concurrency, FullPool: FullPool(p.FullPool),
 			Build: p.Build, StartedAt: p.StartedAt, Activity: (*Activity)(p.Activity),
-			CallLimit: p.CallLimit, CallInterval: p.CallInterval, IgnoresStrictOrder: p.IgnoresStrictOrder,
+			CallLimit: p.CallLimit, CallInterval: p.CallInterval,
 			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)), Filter: filter,
 		})
 	}
-	if info.HasConsumers && group.IsKeptAliveByOther(describedAt.Add(-info.Idle)) {
-		info.Processes = append(info.Processes, ProcessInfo{LastSeen: now.Add(-info.Idle), Idle: info.Idle, IsEarlierRelease: true})
-	}
-	info.HasConsumers = len(info.Processes) > 0
 	if !group.SeenAt.IsZero() {
+		info.HasConsumers = len(info.Processes) > 0
 		info.Idle = min(info.Idle, max(0, now.Sub(group.SeenAt)))
 	}
 }

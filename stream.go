@@ -232,11 +232,10 @@ func (s *Stream) Groups(ctx context.Context) ([]GroupInfo, error) {
 	if err := s.checkCall(ctx); err != nil {
 		return nil, s.wrapError("list the groups of", err)
 	}
-	askedAt := time.Now()
 	infos, err := s.client.store.Groups(ctx, s.name)
 	completeCounts(infos)
 	if err == nil {
-		err = s.client.completeGroups(ctx, infos, askedAt)
+		err = s.client.completeGroups(ctx, infos)
 	}
 	return infos, s.wrapError("list the groups of", err)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 )
 
 // A service with one stream per tenant has thousands of streams, and querying them one by one at 10 ms per round trip
@@ -26,11 +25,10 @@ type Surveyor interface {
 // name. Unknown streams are omitted. Prefer it to calling [Stream.Groups] in a loop: it takes a few round trips
 // regardless of the number of streams, plus one for each group that has a throttle or a temporarily paused key.
 func (c *Client) Groups(ctx context.Context, streams ...string) ([]GroupInfo, error) {
-	askedAt := time.Now()
 	infos, err := c.describeGroups(ctx, streams)
 	completeCounts(infos)
 	if err == nil {
-		err = c.completeGroups(ctx, infos, askedAt)
+		err = c.completeGroups(ctx, infos)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("rheo: list groups: %w", err)

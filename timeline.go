@@ -251,7 +251,6 @@ func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupNam
 		groups = append(groups, name.Group)
 	}
 	streams = slices.Compact(slices.Sorted(slices.Values(streams)))
-	askedAt := time.Now()
 	if len(streams) == 1 {
 		infos, err = c.store.Groups(ctx, streams[0], groups...)
 	} else if len(streams) > 1 {
@@ -260,7 +259,7 @@ func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupNam
 	if err != nil {
 		return nil, err
 	}
-	return infos, c.addProcesses(ctx, infos, askedAt)
+	return infos, c.addProcesses(ctx, infos)
 }
 
 // addSample adds a sample to t, unless there is nothing new to record, and reports whether it did. The parameter now is

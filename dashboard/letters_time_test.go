@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -97,10 +96,9 @@ func TestPeriodOfFailureIsNeverIgnored(t *testing.T) {
 				t.Errorf("%s: status %d", action, w.Code)
 			}
 		}
-		// An older release reads only the conditions, and refuses this field.
 		link := must(url.Parse(findLink(b.see("letters?failed-since=1h", "5 of 15"), "Discard 5…")))
-		if !slices.Contains(link.Query()["field"], failedAt) {
-			t.Errorf("an older release would ignore the period in %s", link)
+		if !link.Query().Has("failed-since") {
+			t.Errorf("the period is missing in %s", link)
 		}
 	})
 }

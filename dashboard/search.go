@@ -29,11 +29,6 @@ type condition struct{ Field, Op, Value string }
 
 var operators = []string{"=", "!=", ">", ">=", "<", "<=", "in", "exists"}
 
-// failedAt is the field of the conditions that stand for FailedSince and FailedBefore in the URLs that we generate.
-// During a deploy, an action can reach a process of an older release. That process would ignore an unknown parameter,
-// and discard more than the user has seen, but it refuses an unknown field.
-const failedAt = "failed_at"
-
 func parseSearch(q url.Values) search {
 	s := search{Type: q.Get("type"), Key: q.Get("key"), Error: q.Get("error")}
 	s.Since = strings.TrimSpace(q.Get("since"))
@@ -48,13 +43,7 @@ func parseSearch(q url.Values) search {
 		if i < len(q["value"]) {
 			c.Value = q["value"][i]
 		}
-		isFailureTime := c.Field == failedAt && strings.TrimSpace(c.Value) != ""
-		switch {
-		case isFailureTime && c.Op == ">=" && s.FailedSince == "":
-			s.FailedSince = c.Value
-		case isFailureTime && c.Op == "<" && s.FailedBefore == "":
-			s.FailedBefore = c.Value
-		case c.Field != "" || c.Value != "":
+		if c.Field != "" || c.Value != "" {
 			s.Conditions = append(s.Conditions, c)
 		}
 	}
@@ -73,19 +62,16 @@ func (*search) Operators() []string { return operators }
 
 func (s *search) query(stream string) url.Values {
 	q := url.Values{"stream": {stream}}
-	for name, value := range map[string]string{"type": s.Type, "key": s.Key, "since": s.Since, "before": s.Before, "error": s.Error} {
+	fields := map[string]string{
+		"type": s.Type, "key": s.Key, "since": s.Since, "before": s.Before,
+		"error": s.Error, "failed-since": s.FailedSince, "failed-before": s.FailedBefore,
+	}
+	for name, value := range fields {
 		if value != "" {
 			q.Set(name, value)
 		}
 	}
-	conditions := slices.Clone(s.Conditions)
-	if s.FailedSince != "" {
-		conditions = append(conditions, condition{failedAt, ">=", s.FailedSince})
-	}
-	if s.FailedBefore != "" {
-		conditions = append(conditions, condition{failedAt, "<", s.FailedBefore})
-	}
-	for _, c := range conditions {
+	for _, c := range s.Conditions {
 		q.Add("field", c.Field)
 		q.Add("op", c.Op)
 		q.Add("value", c.Value)

@@ -152,7 +152,6 @@ const (
 	ProcessFailing     Cause = "process_failing"     // calls fail in some processes, and succeed in the others
 	Released           Cause = "released"            // handlers keep releasing the same events
 	ConcurrencyLimited Cause = "concurrency_limited" // events are held back by MaxConcurrent
-	LimitIgnored       Cause = "limit_ignored"       // an old process ignores MaxConcurrent or StrictOrder
 	FilterConflict     Cause = "filter_conflict"     // the stored filter is not what the processes ask for
 	ScheduleLate       Cause = "schedule_late"       // scheduled events are overdue although consumers are running
 	NoProgress         Cause = "no_progress"         // work is not getting done, and no other cause explains it
@@ -166,7 +165,7 @@ var (
 	causes     = []Cause{
 		BeyondEnd, NoConsumer, AllFailing, Blocked, NotFetching, Paused, HandlersStuck, ProcessFailing, PoolFull,
 		SomeFailing, KeyBlocked, Retrying, Released, ScheduleLate, NoProgress, StoreSlow, RateLimited, ConcurrencyLimited, Throttled, OldEvent,
-		FallingBehind, FilterConflict, LimitIgnored, KeyPaused, Backlog, DeadLetters, Incomplete, Missed,
+		FallingBehind, FilterConflict, KeyPaused, Backlog, DeadLetters, Incomplete, Missed,
 	}
 )
 
@@ -224,8 +223,6 @@ func Diagnose(s *State) Report {
 	d.checkSpeed()
 	d.explainVerdict()
 	d.noteMissingEvidence()
-	d.checkOldProcesses()
-	d.checkStrictOrder()
 	d.checkFilters()
 	d.checkDeadLetters()
 	d.checkMissed()

@@ -37,9 +37,8 @@ func (d *diagnosis) measureBusyHandlers() (busy float64) {
 			continue
 		}
 		calls := a.BusyPerSecond.Seconds()
-		// Older releases don't report their busy time, so estimate it from the call times. Do the same for receivers,
-		// where every event takes a concurrency slot.
-		if calls == 0 || p.Concurrency == 0 {
+		// In a receiver, every event takes a concurrency slot, so estimate the busy time from the call times.
+		if p.Concurrency == 0 {
 			worked := float64(a.CountResults())*a.HandlerTime.Seconds() + float64(a.Running)*a.OldestCall.Seconds()/2
 			calls = worked / a.Span.Seconds()
 		}

@@ -38,16 +38,6 @@ func TestAdviceRestsOnMeasurements(t *testing.T) {
 		s.start(take(time.Second, nil), nil)
 		s.expectOnly(diagnosis.ConcurrencyLimited, "2.0 of 10 handlers", "--max-concurrent")
 	})
-	simulate(t, "a process of the last release uses the limit up", limited, func(s *service) {
-		s.add(500, "")
-		s.start(take(time.Second, nil), nil)
-		s.pass(100 * time.Second)
-		state := s.read(nil)
-		state.Group.Processes[0].Activity.BusyPerSecond = 0
-		if first := diagnosis.Diagnose(state).Findings[0]; first.Cause != diagnosis.ConcurrencyLimited {
-			s.Errorf("got %+v", first)
-		}
-	})
 	simulate(t, "the store is slow", limited, func(s *service) {
 		s.store.fetchTime = 2 * time.Second
 		s.add(3000, "")

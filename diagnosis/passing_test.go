@@ -92,7 +92,7 @@ func TestFilteredGroupCountsItsOwnWork(t *testing.T) {
 			s.Errorf("Finishing is %v, want 3, with the skipped events and the dead letters", report.Outlook.Finishing)
 		}
 
-		state.Group.Processes[0].Activity = nil // as with an old release
+		state.Group.Processes[0].Activity = nil // as with a full heartbeat
 		text := diagnosis.Diagnose(state).Outlook.Text
 		if !strings.Contains(text, "3/s were finished or skipped by the filter") {
 			s.Errorf("without a report of the handlers, the outlook is %q", text)

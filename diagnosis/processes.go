@@ -12,16 +12,11 @@ import (
 
 func (d *diagnosis) nameProcesses(processes ...rheo.ProcessInfo) string {
 	p := &processes[0]
-	name := fmt.Sprintf("process %.60q", p.Name)
-	started := "started " + wording.Duration(p.LastSeen.Sub(p.StartedAt)+p.Idle) + " ago"
-	switch {
-	case p.IsEarlierRelease:
-		name = "a process without heartbeats"
-	case p.Build != "":
-		name += fmt.Sprintf(" (build %.60q, %s)", p.Build, started)
-	case !p.StartedAt.IsZero():
-		name += " (" + started + ")"
+	details := "started " + wording.Duration(p.LastSeen.Sub(p.StartedAt)+p.Idle) + " ago"
+	if p.Build != "" {
+		details = fmt.Sprintf("build %.60q, %s", p.Build, details)
 	}
+	name := fmt.Sprintf("process %.60q (%s)", p.Name, details)
 	if len(processes) > 1 {
 		name += " and " + wording.Count(len(processes)-1, "other")
 	}
@@ -62,31 +57,6 @@ func (d *diagnosis) describeLoneFailure() string {
 		return ""
 	}
 	return "All recent failures were in " + d.nameProcesses(failing...) + "."
-}
-
-func (d *diagnosis) checkOldProcesses() {
-	old := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.StartedAt.IsZero() })
-	if d.g.Config.MaxConcurrent <= 0 || len(old) == 0 {
-		return
-	}
-	d.add(Finding{
-		Cause: LimitIgnored, Severity: Warning,
-		Summary: "may exceed its limit of " + wording.Count(d.g.Config.MaxConcurrent, "concurrent call"),
-		Detail:  "The release of Rheo in " + d.nameProcesses(old...) + " ignores MaxConcurrent.",
-		Advice:  "Upgrade or stop these processes.",
-	})
-}
-
-func (d *diagnosis) checkStrictOrder() {
-	old := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.IgnoresStrictOrder || p.IsEarlierRelease })
-	if !d.g.Config.StrictOrder || len(old) == 0 {
-		return
-	}
-	d.add(Finding{
-		Cause: LimitIgnored, Severity: Warning, Summary: "may let later events overtake a rejected one",
-		Detail: "The release of Rheo in " + d.nameProcesses(old...) + " ignores StrictOrder, so Reject still makes a dead letter there.",
-		Advice: "Upgrade or stop these processes.",
-	})
 }
 
 const restartAdvice = "If the handler should not take this long, restart its process and give its calls a timeout. To see all calls:"
@@ -179,11 +149,7 @@ func (d *diagnosis) describeOldestCall() string {
 func (d *diagnosis) describeMissingEvidence() string {
 	const consequence = ", so this relies on the store's counts."
 	if unknown := d.selectProcesses(lacksActivity); len(unknown) > 0 {
-		reason := "which runs an older release of Rheo"
-		if !unknown[0].StartedAt.IsZero() {
-			reason = "whose heartbeat is full"
-		}
-		return "There are no handler statistics from " + d.nameProcesses(unknown...) + ", " + reason + consequence
+		return "There are no handler statistics from " + d.nameProcesses(unknown...) + ", whose heartbeat is full" + consequence
 	}
 	if silent := d.selectProcesses(isSilent); len(silent) > 0 {
 		return "The last heartbeat of " + d.nameProcesses(silent...) + " is " + wording.Duration(silent[0].Idle) + " old."

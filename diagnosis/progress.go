@@ -15,9 +15,7 @@ import (
 // This file measures a group's progress. The best evidence is the call statistics in its processes' heartbeats. Without
 // those we fall back on the store's counts, which also treat dead letters and filtered events as finished.
 
-func isSilent(p rheo.ProcessInfo) bool {
-	return !p.IsEarlierRelease && p.Idle > heartbeat.Interval+5*time.Second
-}
+func isSilent(p rheo.ProcessInfo) bool { return p.Idle > heartbeat.Interval+5*time.Second }
 
 func lacksActivity(p rheo.ProcessInfo) bool { return p.Activity == nil }
 

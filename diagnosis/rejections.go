@@ -95,7 +95,8 @@ func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 	for i := range d.DeadLetters {
 		perSample[d.findSampleAfter(d.DeadLetters[i].FailedAt)]++
 	}
-	lastSettled := d.findLastRejection(since).Add(2*time.Second + 2*d.calls.StoreLatency)
+	lastRejection := timing.Later(d.Timeline.LastRejection, d.calls.LastRejection)
+	lastSettled := lastRejection.Add(2*time.Second + 2*d.calls.StoreLatency)
 	haveRejectionsEnded := d.Now.Sub(lastSettled) >= stuckAge
 	return slices.DeleteFunc(slices.Clone(d.DeadLetters), func(l rheo.DeadLetter) bool {
 		switch {
@@ -109,15 +110,6 @@ func (d *diagnosis) listRejectedSince(since time.Time) []rheo.DeadLetter {
 		i := d.findSampleAfter(l.FailedAt)
 		return i > 0 && 2*(d.samples[i-1].Retrying-d.samples[i].Retrying) >= perSample[i] && !d.isRejectingNow()
 	})
-}
-
-// findLastRejection returns the latest time at which a handler may have rejected an event. A recently reported retry
-// proves that the processes report retries and rejections separately. Without one, any call may have been a rejection.
-func (d *diagnosis) findLastRejection(since time.Time) time.Time {
-	if timing.Later(d.Timeline.LastRetry, d.calls.LastRetry).Before(since.Add(-time.Second)) {
-		return d.lastCall()
-	}
-	return timing.Later(d.Timeline.LastRejection, d.calls.LastRejection)
 }
 
 func (d *diagnosis) lastCall() time.Time {

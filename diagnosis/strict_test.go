@@ -51,15 +51,6 @@ func TestVerdictWithStrictOrder(t *testing.T) {
 		s.add(20, "")
 		s.expect(12*time.Minute, diagnosis.Critical)
 	})
-	simulate(t, "a process of an earlier release is named", strict, func(s *service) {
-		stop := s.start(succeed, nil)
-		s.expectNo(s.expect(time.Second, ""), diagnosis.LimitIgnored)
-		stop()
-		s.pass(time.Second)
-		s.store.ignoresStrictOrder.Store(true)
-		s.start(succeed, nil)
-		s.expect(time.Second, "", "limit_ignored", "ignores StrictOrder", "worker-2")
-	})
 	simulate(t, "dead letters in an ordered group", rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(s *service) {
 		s.add(50, "acme")
 		s.start(rejectPrice, nil)

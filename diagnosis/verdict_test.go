@@ -24,15 +24,13 @@ import (
 
 // These tests run real consumers in simulated time, in the shapes that the generated incidents lack.
 
-// watchedStore counts the writes of timelines, and can lose what an earlier release does not write.
+// watchedStore counts the writes of timelines, and can lose the timelines and the handler statistics.
 type watchedStore struct {
 	*memstore.Store
-	isOld  bool
-	writes atomic.Int64
-	hasKey atomic.Bool
-	isCut  atomic.Bool // the next fetch fails
-
-	ignoresStrictOrder atomic.Bool
+	losesEvidence bool
+	writes        atomic.Int64
+	hasKey        atomic.Bool
+	isCut         atomic.Bool // the next fetch fails
 
 	fetchTime time.Duration
 	fullSince time.Time
@@ -50,7 +48,7 @@ func (w *watchedStore) SwapLimits(ctx context.Context, g store.LimitGroup, swaps
 	if g != (store.LimitGroup{}) {
 		return w.Store.SwapLimits(ctx, g, swaps)
 	}
-	if w.isOld {
+	if w.losesEvidence {
 		return nil, rheo.ErrNotFound
 	}
 	stored, err := w.Store.SwapLimits(ctx, g, swaps)
@@ -63,11 +61,8 @@ func (w *watchedStore) SwapLimits(ctx context.Context, g store.LimitGroup, swaps
 
 func (w *watchedStore) SaveHeartbeat(ctx context.Context, id int64, value string) error {
 	w.hasKey.CompareAndSwap(false, strings.Contains(value, "acme"))
-	if w.isOld {
-		value = strings.NewReplacer(`"uptime"`, `"unknown"`, `"build"`, `"other"`).Replace(value)
-	}
-	if w.ignoresStrictOrder.Load() {
-		value = strings.Replace(value, `"strict"`, `"unknown"`, 1)
+	if w.losesEvidence {
+		value = strings.Replace(value, `"activity"`, `"partial":true,"unknown"`, 1)
 	}
 	return w.Store.SaveHeartbeat(ctx, id, value)
 }
@@ -298,11 +293,11 @@ func TestVerdictOnFailures(t *testing.T) {
 		s.feed("slow")
 		s.expect(25*time.Minute, diagnosis.Warning, `"falling_behind","severity":"warning"`)
 	})
-	simulate(t, "an older process", rheo.GroupConfig{MaxConcurrent: 5}, func(s *service) {
-		s.store.isOld = true
+	simulate(t, "a process whose heartbeat is full", rheo.GroupConfig{MaxConcurrent: 5}, func(s *service) {
+		s.store.losesEvidence = true
 		s.feed("")
 		stop := s.start(succeed, nil)
-		s.expect(time.Minute, "", "limit_ignored", "worker-1")
+		s.expect(time.Minute, "")
 		stop()
 		s.start(fail, nil)
 		s.expect(8*time.Minute, diagnosis.Critical, "no handler statistics")

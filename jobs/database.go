@@ -101,14 +101,9 @@ func openDatabase(ctx context.Context, p pool, name string) (*database, error) {
 	if err != nil {
 		return nil, err
 	}
-	db, err := newDatabase(p, []dialect{sqlite, postgres, mysql}[number], name)
-	db.isMariaDB = mariaDB == 1
-	return db, err
-}
-
-func newDatabase(p pool, d dialect, name string) (*database, error) {
+	d := []dialect{sqlite, postgres, mysql}[number]
 	names, err := parseName(d, name)
-	db := &database{pool: p, dialect: d, name: name, names: names}
+	db := &database{pool: p, dialect: d, isMariaDB: mariaDB == 1, name: name, names: names}
 	db.writer = newCombiner(db.commitOnSQLite)
 	db.starts = db.newShortcut("start_many")
 	db.successes = db.newShortcut("succeed_many")

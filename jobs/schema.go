@@ -81,7 +81,7 @@ func (db *database) ensureTable(ctx context.Context) error {
 		err = fmt.Errorf("%w; creating it: %w", err, createErr)
 	}
 	return fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
-		"if it has other columns, choose another Options.Table, and call Import if it comes from a copy of jobs.go", db.name, err)
+		"if it has other columns, choose another Options.Table, and see the changelog if it comes from a copy of jobs.go", db.name, err)
 }
 
 // createTable never leaves a table without its indexes. PostgreSQL runs a script as one transaction, the writer does

@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # the pins name earlier commits
+          fetch-depth: 0 # the pins and the check of the last release name earlier commits
       - uses: ./.github/actions/setup
       # The maintainer who lands a pull request moves the pins.
       - run: bash .ci/run ${{ github.event_name == 'pull_request' && '--skip-pins' || '' }}

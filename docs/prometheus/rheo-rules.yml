@@ -97,7 +97,7 @@ groups:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} is failing on some keys or types ({{ $labels.rheo_cause }})"
           description: "The handler keeps failing for these events. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoProcessFails
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"process_failing|limit_ignored|filter_conflict", rheo_severity="warning"}[2m]))
+        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"process_failing|filter_conflict", rheo_severity="warning"}[2m]))
         for: 10m
         labels: {severity: warning}
         annotations:

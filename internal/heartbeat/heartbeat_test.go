@@ -6,7 +6,6 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/activity"
@@ -59,38 +58,6 @@ func TestOneRecordHasThousandsOfGroups(t *testing.T) {
 			t.Errorf("%d saves of %d bytes list %d of %d groups, want one that lists %d", keeper.saves, size, listed, groups, wantListed)
 		}
 	}
-}
-
-func TestCallsOfOthersAreToldApart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		stays := store.GroupName{Stream: "orders", Group: "stays"}
-		stops := store.GroupName{Stream: "orders", Group: "stops"}
-		running := map[store.GroupName]Work{stays: {}, stops: {}}
-		var keeper lastRecord
-		w := NewWriter(&keeper, "pod", func() map[store.GroupName]Work { return running })
-		check := func(what string, g store.GroupName, at time.Time, want bool) {
-			t.Helper()
-			if got := keeper.describe(g)[0].IsKeptAliveByOther(at); got != want {
-				t.Errorf("%s counts as that of another process: %v, want %v", what, got, want)
-			}
-		}
-		var own time.Time
-		keepAlive := func() {
-			time.Sleep(time.Second)
-			own = time.Now()
-		}
-		_ = w.SaveBefore(t.Context(), keepAlive)
-		check("the own call before the next save", stays, own, false)
-		time.Sleep(Interval)
-		running = map[store.GroupName]Work{stays: {}}
-		_ = w.SaveChanges(t.Context())
-		check("the own call after the next save", stays, own, false)
-		check("the own call for a group that has stopped", stops, own, false)
-		check("a later call", stays, own.Add(time.Second), true)
-		time.Sleep(KeepAliveInterval)
-		_ = w.SaveBefore(t.Context(), keepAlive)
-		check("a call after the stop", stops, own.Add(-Interval), true)
-	})
 }
 
 func TestFullRecordKeepsTheActivityOfGroupsInTrouble(t *testing.T) {

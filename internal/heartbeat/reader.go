@@ -10,11 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file works out from the heartbeat records which processes run each group, for rheo.GroupInfo. Any field of a
-// record may be missing, because the record may come from another release.
-
-// clockError is the tolerance needed for stores that only estimate their database's time.
-const clockError = 500 * time.Millisecond
+// This file works out from the heartbeat records which processes run each group, for rheo.GroupInfo.
 
 // Process describes a process that runs a group.
 type Process struct {
@@ -23,8 +19,6 @@ type Process struct {
 	StartedAt, SeenAt time.Time
 	Activity          *activity.Report // nil if unknown
 	Filter            string           // the program's filter as JSON; empty if it has none, or if that is unknown
-
-	IgnoresStrictOrder bool
 
 	id int64
 }
@@ -35,12 +29,7 @@ type Group struct {
 	Processes []Process
 	// SeenAt is the last time that any process is known to have run the group, or zero if no record mentions the group.
 	SeenAt time.Time
-
-	keptAliveAt time.Time // the latest KeepAlive for the group by a process that saves a record
 }
-
-// IsKeptAliveByOther reports whether a KeepAlive at the given time must have come from a process that saves no record.
-func (g *Group) IsKeptAliveByOther(at time.Time) bool { return at.After(g.keptAliveAt.Add(clockError)) }
 
 // Describe returns what the records say about each of the groups. It ignores records that it cannot decode.
 func Describe(groups []store.GroupName, heartbeats []store.Heartbeat, now time.Time) []Group {
@@ -76,16 +65,8 @@ func Describe(groups []store.GroupName, heartbeats []store.Heartbeat, now time.T
 
 func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 	seenAt := savedAt.Add(-time.Duration(u.StoppedAgo) * time.Second)
-	keptAliveAt := savedAt.Add(time.Duration(r.KeepAlive) * time.Millisecond)
-	// A KeepAlive after the process stopped running this group was for its other groups.
-	if u.IsStopped && keptAliveAt.After(seenAt) {
-		keptAliveAt = seenAt
-	}
 	if seenAt.After(g.SeenAt) {
 		g.SeenAt = seenAt
-	}
-	if keptAliveAt.After(g.keptAliveAt) {
-		g.keptAliveAt = keptAliveAt
 	}
 	if !u.IsStopped && now.Sub(savedAt) < longestSilence {
 		g.Processes = append(g.Processes, r.describeProcess(digest, u.Work, savedAt))
@@ -93,12 +74,9 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 }
 
 func (r *record) describeProcess(digest string, work Work, savedAt time.Time) Process {
-	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt, IgnoresStrictOrder: !r.KnowsStrictOrder}
+	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt}
 	p.id = r.ID
 	p.Filter = r.filterByDigest[digest]
-	if r.Uptime == 0 {
-		return p
-	}
 	p.StartedAt = savedAt.Add(-time.Duration(r.Uptime) * time.Millisecond)
 	if stored, ok := r.Activity[digest]; ok || !r.IsPartial {
 		p.Activity = stored.Decode(savedAt)

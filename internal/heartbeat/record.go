@@ -2,10 +2,6 @@
 //
 // Each process saves a single record for all of its groups every 15 seconds, and immediately when a consumer starts or
 // stops. A process counts as gone once its record is 45 seconds old.
-//
-// Earlier releases save no records. They only call KeepAlive once a minute, which updates a timestamp in each group.
-// This release calls KeepAlive too, because retention relies on it, and each record says when its process last did so.
-// If a group's timestamp is later than all of those times, a process of an earlier release must be running the group.
 package heartbeat
 
 import (
@@ -34,22 +30,16 @@ const (
 )
 
 // record is the value of a [store.Heartbeat]. Its times are relative to the save, so the process's clock does not have
-// to be accurate. Other releases and the SQL stores' lag views read these records, so neither the JSON names nor
-// digestOf may change.
+// to be accurate. The SQL stores' lag views read these records, so neither the JSON names nor digestOf may change.
 type record struct {
-	ID      int64  `json:"id,omitempty,string"` // lets a writer recognize its own record
-	Name    string `json:"name"`
-	Version string `json:"version"`
-	// KeepAlive is when the last KeepAlive call ended, in milliseconds relative to the save. It is positive if a call
-	// is about to follow.
-	KeepAlive int64   `json:"keep_alive"`
-	Entries   []entry `json:"groups"`
+	ID      int64   `json:"id,omitempty,string"` // lets a writer recognize its own record
+	Name    string  `json:"name"`
+	Version string  `json:"version"`
+	Entries []entry `json:"groups"`
 
 	Build string `json:"build,omitempty"`
-	// Uptime is the client's age in milliseconds, and is at least 1. Releases that do not report Activity omit it.
+	// Uptime is the client's age in milliseconds.
 	Uptime int64 `json:"uptime,omitempty"`
-	// KnowsStrictOrder is always true. Releases that ignore GroupConfig.StrictOrder omit it.
-	KnowsStrictOrder bool `json:"strict,omitempty"`
 	// Activity describes the busy groups, keyed by digest. The other groups are idle, unless IsPartial is true, which
 	// means that some busy groups did not fit.
 	Activity  map[string]activity.Stored `json:"activity,omitempty"`

@@ -14,9 +14,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// keepAliveTime is how soon after a save we expect the KeepAlive call that follows it to have finished.
-const keepAliveTime = 5 * time.Second
-
 // Writer saves the record of one client. It is safe for concurrent use.
 type Writer struct {
 	// These fields are optional, and must be set before the first save. ReportActivity returns a report for each busy
@@ -32,11 +29,10 @@ type Writer struct {
 	listRunning func() map[store.GroupName]Work
 	peers       peerCache
 
-	lock        chan struct{} // a cancellable mutex that guards the fields below
-	running     map[store.GroupName]Work
-	isSaved     bool // whether the stored record reflects running
-	stoppedAt   map[store.GroupName]time.Time
-	keptAliveAt time.Time
+	lock      chan struct{} // a cancellable mutex that guards the fields below
+	running   map[store.GroupName]Work
+	isSaved   bool // whether the stored record reflects running
+	stoppedAt map[store.GroupName]time.Time
 }
 
 // NewWriter returns a writer for the process with this name.
@@ -61,18 +57,6 @@ func (w *Writer) SaveChanges(ctx context.Context) error {
 			return nil
 		}
 		return w.save(ctx, running)
-	})
-}
-
-// SaveBefore saves the record and then calls keepAlive, even if the save failed. The save must come first, or readers
-// would attribute the KeepAlive to an earlier release, which saves no records. It returns the save's error.
-func (w *Writer) SaveBefore(ctx context.Context, keepAlive func()) error {
-	return w.withLock(ctx, func() error {
-		w.keptAliveAt = time.Now().Add(keepAliveTime)
-		err := w.save(ctx, w.listRunning())
-		keepAlive()
-		w.keptAliveAt = time.Now()
-		return err
 	})
 }
 
@@ -113,11 +97,7 @@ func (w *Writer) newRecord(now time.Time) *record {
 		u := usage{IsStopped: true, StoppedAgo: int64(now.Sub(at) / time.Second)}
 		digests[u] = append(digests[u], digestOf(g))
 	}
-	keepAlive := max(w.keptAliveAt.Sub(now), -store.HeartbeatRetention)
-	r := &record{
-		ID: w.id, Name: w.name, Version: readVersion(), KeepAlive: keepAlive.Milliseconds(),
-		Build: w.Build, Uptime: max(1, now.Sub(w.startedAt).Milliseconds()), KnowsStrictOrder: true,
-	}
+	r := &record{ID: w.id, Name: w.name, Version: readVersion(), Build: w.Build, Uptime: now.Sub(w.startedAt).Milliseconds()}
 	for u, list := range digests {
 		slices.Sort(list)
 		r.Entries = append(r.Entries, entry{usage: u, Digests: strings.Join(list, "")})

@@ -54,12 +54,9 @@ func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
 		}
 		groups := slices.DeleteFunc(GroupsOf(c.Client.ListRuns()), func(g store.GroupName) bool { return isKeptAlive[g] })
 		maps.Copy(isKeptAlive, setOf(groups))
-		if len(groups) > 0 {
-			keepAlive := func() {
-				_ = c.callStore(ctx, &calls, func(ctx context.Context) error { return c.Store.KeepAlive(ctx, groups) })
-			}
-			save = func(ctx context.Context) error { return c.Heartbeats.SaveBefore(ctx, keepAlive) }
-		}
 		_ = c.callStore(ctx, &saves, save)
+		if len(groups) > 0 {
+			_ = c.callStore(ctx, &calls, func(ctx context.Context) error { return c.Store.KeepAlive(ctx, groups) })
+		}
 	}
 }

@@ -12,8 +12,8 @@
 //	9:00:00.200  The handler returns Throttle(time.Minute), and the time becomes 9:01:00.200.
 //
 // Advancing the time is called a charge (charge.go), and tolerances.go limits how far events may deviate from their
-// exact times. This file defines the stored state and derives the not-before time from it. Because processes of earlier
-// releases read and write the same states, you may add a field, but must not rename a field or change its meaning.
+// exact times. This file defines the stored state and derives the not-before time from it. Because the states outlive an
+// upgrade, you may add a field, but must not rename a field or change its meaning.
 //
 // The package has no I/O, clock or locks. Package limiter reads a [Snapshot], calls [Rule.Decide], and stores each
 // [Charge] by compare-and-swap. See docs/design/rates.md for the whole design.
@@ -97,7 +97,7 @@ func (r Rule) RateUntil(scope Scope, s State, now Time) Time {
 	if rate.Events == 0 || s.Count == 0 {
 		return past
 	}
-	// Earlier releases may set Start in the future, by up to one event's cost plus 2 seconds. If Start is more than
+	// Earlier releases may have set Start in the future, by up to one event's cost plus 2 seconds. If Start is more than
 	// twice that far ahead, it was written under a lower rate or the clock has gone back, and it must not block the
 	// scope.
 	maxAhead := findCost(rate, 1) + 2*time.Second

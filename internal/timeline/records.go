@@ -15,9 +15,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Like heartbeats, timelines are stored as [store.LimitKeeper] records that belong to no group. If a timeline were
-// among its group's own records, earlier releases would mistake it for a key's rate limit state. Storing timelines
-// together also lets one call serve many groups.
+// Like heartbeats, timelines are stored as [store.LimitKeeper] records that belong to no group. Storing them together
+// lets one call serve many groups.
 
 const (
 	// retention is how long a timeline is kept after its last write. It is long enough for a drain that runs monthly.

@@ -21,17 +21,16 @@ const (
 	keptDrains  = 8
 )
 
-// Timeline is the stored value. Processes of different releases share it, so no field may change its meaning.
+// Timeline is the stored value. It outlives an upgrade, so no field may change its meaning.
 type Timeline struct {
 	// GroupID distinguishes the group from an earlier group with the same name.
 	GroupID string   `json:"group"`
 	Samples []Sample `json:"samples,omitempty"`
 	Drains  []Drain  `json:"drains,omitempty"`
 	// LastRun is the time of the last sample taken by a continuously running consumer, as opposed to a drain.
-	LastRun      int64 `json:"run,omitempty"`
-	LastCall     int64 `json:"call,omitempty"`
-	LastProgress int64 `json:"progress,omitempty"`
-	// Releases that do not know LastRejection and LastRetry drop them when they add a sample.
+	LastRun       int64 `json:"run,omitempty"`
+	LastCall      int64 `json:"call,omitempty"`
+	LastProgress  int64 `json:"progress,omitempty"`
 	LastRejection int64 `json:"rejection,omitempty"`
 	LastRetry     int64 `json:"retry,omitempty"`
 	// FirstWait is the wait that ends first, among the waits since the last progress. LongestWait is the longest recent
@@ -53,7 +52,6 @@ type Sample struct {
 	HandlerTime int64 `json:"h,omitempty"` // in microseconds
 	IsPaused    bool  `json:"p,omitempty"`
 
-	// A release that does not know SuccessRate drops it from all samples when it adds one.
 	SuccessRate *float64 `json:"s,omitempty"`
 }
 

@@ -1,7 +1,5 @@
 // Package wording formats numbers, rates and durations for display, as in "1,204 events" and "4 min". It also quotes
 // words for a shell.
-//
-// Because the command-line tool imports it from another module, .ci/api checks that it stays compatible.
 package wording
 
 import (

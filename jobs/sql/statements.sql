@@ -195,11 +195,3 @@ UPDATE {by_id} SET job_key = '', args = '', metadata = '', error = '', result = 
     unique_key = CASE WHEN status = 'running' THEN unique_key END,
     status = CASE WHEN status IN ('queued', 'retrying') THEN 'cancelled' ELSE status END
 WHERE id IN ({list}) AND args <> ''
-
--- name: list_copied
--- Here and in remove_copied, the table is the one that the copied file jobs.go has made.
-SELECT id, type, key, args, status, attempt, error, result, cancel_requested, run_at, updated_at FROM {table}
-WHERE id > $1 ORDER BY id LIMIT $2
-
--- name: remove_copied
-DELETE FROM {table} WHERE id IN ({list})

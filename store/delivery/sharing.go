@@ -83,11 +83,8 @@ func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 			switch {
 			case run.At <= now:
 				due += run.To - run.From + 1
-			case run.State != ledger.Leased || tag == f.tag:
-			case run.Consumer != f.request.Consumer: // use only the name, because earlier releases set no tag
-				others[holder{name: run.Consumer}] = true
-			default:
-				others[holder{tag: tag}] = true
+			case run.State == ledger.Leased && tag != f.tag:
+				others[holder{name: run.Consumer, tag: tag}] = true
 			}
 		}
 		rows := c.Ledger.Rows()

@@ -68,30 +68,13 @@ func (j *joinedStore) Close() error {
 	return j.local.Close()
 }
 
-// sendChange sends a request that may change settings, along with who is making the change. If the owner's release is
-// too old to know the Progress, Role or Author field, sendChange retries without it.
+// sendChange sends a request that may change settings, along with who is making the change.
 func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
 	r.Author = settings.FindAuthor(ctx)
 	r.Role = storeparts.FindRole(ctx)
 	r.Progress = storeparts.FindProgress(ctx)
 	_, err := j.callOwner(ctx, r)
-	if isUnknownField(err) && r.Progress.Cursor != nil {
-		r.Progress = storeparts.Progress{}
-		_, err = j.callOwner(ctx, r)
-	}
-	if isUnknownField(err) && r.Role != "" {
-		r.Role = ""
-		_, err = j.callOwner(ctx, r)
-	}
-	if isUnknownField(err) {
-		r.Author = settings.Author{}
-		_, err = j.callOwner(ctx, r)
-	}
 	return err
-}
-
-func isUnknownField(err error) bool {
-	return errors.Is(err, rheo.ErrUnsupported) && !errors.Is(err, errOtherProtocol)
 }
 
 func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) {
@@ -175,9 +158,6 @@ func (j *joinedStore) findOwner(ctx context.Context) (connection, error) {
 	}
 }
 
-// errOtherProtocol means that the owner speaks another protocol version, so retrying with fewer fields won't help.
-var errOtherProtocol = errors.New("its protocol has version")
-
 func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 	dir, err := filepath.Abs(j.local.path)
 	if err != nil {
@@ -191,7 +171,7 @@ func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 	var g greeting
 	err = json.NewDecoder(conn).Decode(&g)
 	if err == nil && g.Version != protocolVersion {
-		err = unknownRequestError(fmt.Errorf("%w %d, not %d", errOtherProtocol, g.Version, protocolVersion))
+		err = unknownRequestError(fmt.Errorf("its protocol has version %d, not %d", g.Version, protocolVersion))
 	}
 	if err != nil {
 		_ = conn.Close()

@@ -17,8 +17,7 @@ import (
 // time, for finding the next one due, and one by key and name, for replacing or cancelling an event. A single commit
 // removes a due event from both buckets and appends it to the log, so it is appended exactly once.
 
-// schedule holds a stream's two buckets of scheduled events. They are created with the stream's first scheduled event,
-// and older releases ignore them.
+// schedule holds a stream's two buckets of scheduled events. They are created with the stream's first scheduled event.
 type schedule struct {
 	byTime, byName         *bbolt.Bucket
 	timeBucket, nameBucket []byte

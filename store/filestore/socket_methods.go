@@ -2,8 +2,6 @@ package filestore
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -131,10 +129,6 @@ func (j *joinedStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 
 func (j *joinedStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) ([]rheo.Event, int, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Append", Append: r, Events: events})
-	if r.OnlyKey != "" && isUnknownField(err) {
-		r.OnlyKey = ""
-		return j.Append(ctx, r, events)
-	}
 	return out.Events, out.Duplicates, err
 }
 
@@ -153,7 +147,6 @@ func (j *joinedStore) Trim(ctx context.Context, r store.TrimRequest) (int64, err
 	return out.Count, err
 }
 
-// CountKept returns [rheo.ErrUnsupported] if the owner's release is too old to have this method.
 func (j *joinedStore) CountKept(ctx context.Context, stream string) (int64, error) {
 	out, err := j.callOwner(ctx, &request{Method: "CountKept", Stream: stream})
 	return out.Count, err
@@ -199,13 +192,6 @@ func (j *joinedStore) Groups(ctx context.Context, stream string, names ...string
 
 func (j *joinedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
-	if errors.Is(err, rheo.ErrUnsupported) { // an older owner refuses unknown fields, so retry without the newer ones
-		r.GroupID = ""
-		r.StoredFilter = false
-		r.MaxBytes = 0
-		r.OpenFirst = false
-		out, err = j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
-	}
 	return out.Deliveries, out.Report, err
 }
 
@@ -216,22 +202,6 @@ func (j *joinedStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 
 func (j *joinedStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Settle", Settle: r})
-	if errors.Is(err, rheo.ErrUnsupported) { // an older owner does not know the fields for deferred events
-		r.Settlements = slices.Clone(r.Settlements)
-		for i := range r.Settlements {
-			s := &r.Settlements[i]
-			s.Held = false
-			s.Lease.WasHeld = false
-			s.Lease.WasWoken = false
-		}
-		out, err = j.callOwner(ctx, &request{Method: "Settle", Settle: r})
-	}
-	if errors.Is(err, rheo.ErrUnsupported) { // an even older owner does not know Settlement.After
-		for i := range r.Settlements {
-			r.Settlements[i].After = 0
-		}
-		out, err = j.callOwner(ctx, &request{Method: "Settle", Settle: r})
-	}
 	return out.LeaseErrors, err
 }
 

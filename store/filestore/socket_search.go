@@ -33,8 +33,7 @@ func (f *fileStore) callSearchLog(ctx context.Context, r *request) (out reply, e
 	return out, err
 }
 
-// OpenLog implements [rheo.Searcher]. It returns [rheo.ErrUnsupported] if the owner's release is too old to have this
-// method.
+// OpenLog implements [rheo.Searcher].
 func (j *joinedStore) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	out, err := j.callOwner(ctx, &request{Method: "OpenLog", Stream: stream})
 	return joinedLog{store: j, name: stream, identity: out.StreamID}, err

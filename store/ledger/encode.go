@@ -7,8 +7,8 @@ import (
 
 // This file writes the format described in format.go.
 //
-// Processes of earlier releases read these bytes, so every state that exists today must keep its exact encoding, which
-// TestEncodingIsPinned checks. decode.go must read the fields in the order in which they are written here.
+// These bytes are stored, so every state that exists today must keep its exact encoding, which TestEncodingIsPinned
+// checks. decode.go must read the fields in the order in which they are written here.
 
 // MarshalBinary implements [encoding.BinaryMarshaler]. It never fails.
 func (l *Ledger) MarshalBinary() ([]byte, error) {

@@ -6,9 +6,8 @@ import "hash/crc32"
 // format is compact: it stores sequences and times as deltas and refers back to repeated leases and strings, so a run
 // usually takes only a few bytes.
 //
-// Besides decode.go, the format is read by processes of earlier releases, by mysqlstore's rheo_lag view and by the
-// functions in pgstore/sql/functions/ledger. pgstore's add_leases.sql and write_stand_in.sql also write it. Never
-// change a constant here. New state needs a new version, used only for ledgers that contain that state.
+// Besides decode.go, the format is read by mysqlstore's rheo_lag view and by pgstore's migrations. Never change a
+// constant here. New state needs a new version, used only for ledgers that contain that state.
 // TestEncodingIsPinned guards the existing versions.
 
 // The layout of an encoded ledger. Unless noted, numbers are uvarints in their shortest form. A delta is a zigzag-coded

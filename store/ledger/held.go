@@ -4,8 +4,8 @@ package ledger
 // "held". When the breaker closes, Wake must cancel exactly these delays and leave alone the delays that handlers asked
 // for, so held events need a mark.
 //
-// The mark is encoded in the due time. That way it needs no field in ledgers or rows, earlier releases can still read
-// the ledger, and the mark disappears as soon as any process settles the event again:
+// The mark is encoded in the due time. That way it needs no field in ledgers or rows, and it disappears as soon
+// as any process settles the event again:
 //
 //	mark   At of the available run                                    set by
 //	held   microsecond 999,983 of any second, as in 14:30:07.999983   DueAt

@@ -77,7 +77,7 @@ func TestMigrationAfterASwitchBack(t *testing.T) {
 			noError(t, old.store.Ping(t.Context()))
 			p := newProcess(t, dsn, nil)
 			checkEqual(t, "positive versions", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledgers WHERE version > 0"), 0)
-			checkEqual(t, "choices", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_limits WHERE group_id = -2"), 0)
+			checkEqual(t, "choices", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_limits WHERE group_id = -2 AND id = 0"), 0)
 			checkEqual(t, "unfinished events", p.describeGroup().Unfinished, 4)
 			checkEqual(t, "unfinished events in the view", queryValue[int](t, p.db, "SELECT SUM(unfinished) FROM rheo_lag"), 4)
 

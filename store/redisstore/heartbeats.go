@@ -10,8 +10,7 @@ import (
 )
 
 // Each process periodically saves a heartbeat, so that tools can list the running processes. All heartbeats are in one
-// hash, as "<time in ms> <value>". heartbeats.lua adds the server's time and removes expired heartbeats. Other releases
-// read the same hash, so the format must not change.
+// hash, as "<time in ms> <value>". heartbeats.lua adds the server's time and removes expired heartbeats.
 
 var heartbeatsScript = loadScript("heartbeats")
 

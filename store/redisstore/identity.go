@@ -18,8 +18,8 @@ import (
 //	the record doesn't have the cached ID   the cache was stale, and the caller gets an error
 //	the record has the cached ID            the partition is wrong, so correctID fixes it and the caller retries
 
-// identityOf derives a stream's or group's ID from its creation time. A random part would need a new field in the
-// record, which older releases would drop.
+// identityOf derives a stream's or group's ID from its creation time. Saved positions contain the ID, so it
+// must not change.
 func identityOf(createdAt int64) string { return storekit.Identity(time.UnixMicro(createdAt), "") }
 
 // correctID overwrites the ID in the hash that an OTHERID error names with the registered ID. The two can differ if two

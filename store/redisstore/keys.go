@@ -123,8 +123,8 @@ func (rs *redisStore) limitKeysOfNoGroup() []string {
 	return []string{base + "limits", base + "expiries"}
 }
 
-// timeMarksKey names the sorted set that speeds up searches by time (read_marks.lua). Older releases leave this key
-// behind when they delete a stream, so the name includes the stream's ID to keep a new stream from inheriting it.
+// timeMarksKey names the sorted set that speeds up searches by time (read_marks.lua). Earlier releases left this key
+// behind when they deleted a stream, so the name includes the stream's ID to keep a new stream from inheriting it.
 func (s *stream) timeMarksKey(partition int) string {
 	return s.partitions[partition].base + "times:" + s.identity
 }

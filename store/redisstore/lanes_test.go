@@ -286,33 +286,32 @@ func TestFloodOfOneKey(t *testing.T) {
 	expectSequences(t, "after one has finished", s.fetchPast(t, 10), 3)
 }
 
-// TestOlderVersionsAreFenced checks the field with which the fetch of an older version fails before its first write.
-func TestOlderVersionsAreFenced(t *testing.T) {
+func TestLapsesSayWhetherEventsAreParked(t *testing.T) {
 	t.Parallel()
 	clock := newTestClock()
 	s := newSubject(t, redisstore.Options{Clock: clock})
 	s.createKeyed(t, rheo.GroupConfig{})
-	expectFence := func(when string, want bool) {
+	expectParked := func(when string, want bool) {
 		t.Helper()
 		_, err := strconv.ParseInt(fmt.Sprint(s.do(t, "hget", s.key("g:g"), "lapses")), 10, 64)
 		keys := s.do(t, "exists", s.key("parked:g"), s.key("lanes:g"), s.key("turns:g"))
 		if (err != nil) != want || (keys != int64(0)) != want {
-			t.Errorf("%s: the field is no number: %v; %v keys of lanes; want a fence: %t", when, err, keys, want)
+			t.Errorf("%s: the field is no number: %v; %v keys of lanes; want parked events: %t", when, err, keys, want)
 		}
 	}
 	s.appendKeyed(t, 64, strconv.Itoa)
 	s.failAll(t)
-	expectFence("with 64 retries", false)
+	expectParked("with 64 retries", false)
 	s.appendKeyed(t, 1, strconv.Itoa)
 	s.failAll(t)
-	expectFence("with 65 retries", true)
+	expectParked("with 65 retries", true)
 	clock.advance(2 * time.Hour)
 	if err := joinErrors(s.Renew(t.Context(), renewRequest(time.Second, s.fetchPast(t, 1)...))); err != nil {
 		t.Fatal(err)
 	}
-	expectFence("after a renewal", true)
+	expectParked("after a renewal", true)
 	s.fetchPast(t, 100)
-	expectFence("after the last one was leased", false)
+	expectParked("after the last one was leased", false)
 }
 
 // TestLostLanes removes each key of the lanes, as an eviction does. The events must still come, in order.

@@ -20,8 +20,6 @@ import (
 //
 // This file formats and parses lease IDs. It also merges consecutive leases into runs, so that 100 consecutive
 // acknowledgements reach the script as a single range.
-//
-// A process of another release may settle a lease that this one fetched, so the ID format must not change.
 
 // All the leases from one fetch share a token. Tokens are random, because a counter would repeat itself after a crash
 // that loses the server's last writes. A token and an attempt count together fit in the 53 bits of a Lua integer.

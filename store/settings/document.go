@@ -1,7 +1,7 @@
 // Package settings reads and updates the stored settings of streams and groups. You need it only to write a store.
 //
-// During a rolling deploy, two releases of Rheo may run side by side. If the older one decoded the settings into
-// its structs and encoded them again, it would drop any fields that only the newer one knows. A store therefore
+// A later release of Rheo may have written the settings, for example before a rollback. Decoding them into
+// structs and encoding them again would drop any fields that only that release knows. A store therefore
 // keeps the settings as one JSON document, and delegates every change to this package:
 //
 //	stored, err := settings.DecodeGroup(document)            // {"max_attempts":25,"future":5}

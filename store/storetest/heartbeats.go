@@ -22,7 +22,7 @@ func heartbeatCases() []testCase {
 		{name: "records outlast a restart and the deletion of a stream", needs: []ability{durable}, run: afterOldHeartbeats(heartbeatsAreKept)},
 		{name: "a process is listed until it stops", run: afterOldHeartbeats(processIsListedUntilItStops)},
 		{name: "a killed process is gone within a minute", run: afterOldHeartbeats(killedProcessIsGone)},
-		{name: "a process without a heartbeat shows as an earlier release", run: afterOldHeartbeats(earlierReleaseIsListed)},
+		{name: "a process without a heartbeat counts as a consumer", run: afterOldHeartbeats(unlistedProcessCounts)},
 		{name: "timelines are records apart from heartbeats and groups", needs: []ability{timelineKeeper}, run: afterOldHeartbeats(timelinesAreKeptApart)},
 	})
 }
@@ -159,12 +159,8 @@ func (s *subject) describeProcesses(group string) string {
 	equal(s, "HasConsumers", info.HasConsumers, len(info.Processes) > 0)
 	var lines []string
 	for _, p := range info.Processes {
-		equal(s, "the process has a version", p.Version != "", !p.IsEarlierRelease)
-		if p.IsEarlierRelease {
-			lines = append(lines, "earlier release")
-		} else {
-			lines = append(lines, fmt.Sprint(p.Name, " ", p.Concurrency))
-		}
+		equal(s, "the process has a version", p.Version != "", true)
+		lines = append(lines, fmt.Sprint(p.Name, " ", p.Concurrency))
 	}
 	return strings.Join(lines, ", ")
 }
@@ -240,15 +236,14 @@ func killedProcessIsGone(s *subject) {
 	equal(s, "processes after 50 seconds", s.describeProcesses("g"), "")
 }
 
-func earlierReleaseIsListed(s *subject) {
+func unlistedProcessCounts(s *subject) {
 	s.createStream(1, "g")
 	s.clock.Advance(time.Second)
-	stop := s.startProcess(s.store, "pod-a", "g")
-	s.clock.Advance(time.Second)
-	stop()
-	s.clock.Advance(10 * time.Second)
 	s.noError(s.store.KeepAlive(s.Context(), []store.GroupName{{Stream: s.stream.Name(), Group: "g"}}))
-	equal(s, "processes", s.describeProcesses("g"), "earlier release")
+	info, err := s.stream.Group("g").Info(s.Context())
+	s.noError(err)
+	equal(s, "HasConsumers", info.HasConsumers, true)
+	equal(s, "processes", len(info.Processes), 0)
 	s.clock.Advance(3 * time.Minute)
 	equal(s, "processes three minutes later", s.describeProcesses("g"), "")
 }

@@ -9,7 +9,6 @@ import "github.com/rheo-go/rheo/store/ledger"
 //
 // The summary has no field for this, but its Due is always allowed to be too early. A fetch that finds idle keys
 // therefore marks Due by storing it in seconds, which makes it far smaller than any real queue position (position.go).
-// A process of an earlier release reads the number as a position that is due, and drops the mark with its next fetch.
 //
 // The mark affects only the counts, which storetest's idleKeysAreClaimable checks.
 

@@ -12,7 +12,7 @@ import (
 // and a text. The text holds the last error and the progress, a checkpoint that a handler saves with rheo.Continue and
 // gets back on the next delivery.
 //
-// Earlier releases read this text too, so the only compatible change is to add a label before the progress.
+// This text is stored, so later releases must still be able to read it.
 
 // Decision says how to settle an event. It comes from the handler's result, but the circuit breaker and the limiter may
 // change it before it is sent.
@@ -48,7 +48,7 @@ func (d *Decision) ComesAgain() bool { return d.Outcome == store.Retry || d.Outc
 //	rheo failures before progress: 3
 //	rheo progress: page 7
 //
-// The progress must come last, because earlier releases treat everything after its label as progress.
+// The progress must come last, because everything after its label counts as progress.
 const (
 	failuresLabel = "\nrheo failures before progress: "
 	progressLabel = "\nrheo progress: "

@@ -11,9 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The concurrency slots ("places") of a group's MaxConcurrent are stored in a separate record. They cannot share the
-// group's record, because earlier releases drop unknown fields when they rewrite that record. To those releases, the
-// separate record looks like the state of a key that has no wait (TestPlacesLookLikeAKeyWithoutWait).
+// The concurrency slots ("places") of a group's MaxConcurrent are stored in a record of their own.
 
 // PlacesRecord is the ID of the record that stores the concurrency slots. It is stored, so it must never change. A
 // key's hash is no more likely to collide with this ID than with another key's hash.

@@ -25,7 +25,7 @@ import (
 // 9:01". All of the group's processes share these records without locks, by compare-and-swap. Package limiter uses Read
 // and Swap to charge events against a rate, while pauses, throttles and refunds use Edit.
 //
-// Earlier releases use the same records, so neither their IDs nor their JSON may change, except by adding fields.
+// The records outlive an upgrade, so neither their IDs nor their JSON may change, except by adding fields.
 
 // Records reads and writes a group's limit records.
 type Records struct {

@@ -35,8 +35,7 @@ import (
 // is removed.
 const maxHolders = 250
 
-// Table records who holds a group's concurrency slots. It is stored as JSON, which earlier releases decode as a
-// [rates.State], so the two types must have no JSON field names in common.
+// Table records who holds a group's concurrency slots. It is stored as JSON.
 type Table struct {
 	Holders []Holder `json:"holders,omitempty"`
 	Request Request  `json:"request,omitzero"`

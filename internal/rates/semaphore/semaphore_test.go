@@ -146,14 +146,6 @@ func TestTableFitsIntoRecord(t *testing.T) {
 	}
 }
 
-func TestPlacesLookLikeAKeyWithoutWait(t *testing.T) {
-	t.Parallel()
-	var state rates.State
-	if err := json.Unmarshal(encodeFullTable(t), &state); err != nil || state != (rates.State{}) {
-		t.Errorf("an earlier release reads %+v: %v", state, err)
-	}
-}
-
 func TestHolderDoesNotOvertakeTheRequestThatItServes(t *testing.T) {
 	now := rates.Time(0).Add(time.Hour)
 	expires := now.Add(time.Minute)

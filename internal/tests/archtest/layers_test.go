@@ -50,7 +50,7 @@ var layers = map[string]layer{
 	"internal":                 internal,
 	"internal/tests/crashload": harness,
 	"internal/tests/cutoff":    harness,
-	"internal/storeparts":      kit, // other modules may import it, because .ci/api keeps it compatible
+	"internal/storeparts":      kit, // the stores' modules import it
 	"internal/sqlschema":       kit, // likewise
 
 	"internal/tests/simulation": harness,
@@ -163,7 +163,7 @@ func importFault(e importEdge, modules []string) string {
 		return "no store imports another"
 	case e.Test:
 		return ""
-	case from == command && (to == "internal/wording" || to == "internal/redriveplan" || to == "internal/backlog"): // .ci/api keeps them compatible
+	case from == command && (to == "internal/wording" || to == "internal/redriveplan" || to == "internal/backlog"): // its go.mod fixes the root's version
 		return ""
 	case target == internal && !inRoot && moduleOf(to, modules) == "." && !servesProject(e.Dir):
 		return "the root's internal packages are for the root module: another module's version may differ"

@@ -19,7 +19,7 @@ type sandbox struct {
 func newSandbox(t *testing.T) sandbox {
 	t.Helper()
 	s := sandbox{t, t.TempDir()}
-	for _, file := range []string{".ci/api", ".ci/release", ".ci/release-common", ".ci/pins", ".ci/each-module", "internal/tools/go.mod", "internal/tools/go.sum"} {
+	for _, file := range []string{".ci/release", ".ci/release-common", ".ci/pins", ".ci/each-module"} {
 		content, err := os.ReadFile(filepath.Join(repositoryRoot(t), file))
 		if err != nil {
 			t.Fatal(err)
@@ -71,53 +71,6 @@ func (s sandbox) expectFailure(command, message string) {
 	}
 }
 
-func TestNoBreakIsExcused(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	const check, breaks = "bash .ci/api check", "core: Store.Pause: added\nnewstore: New: removed\n"
-	s := newSandbox(t)
-	s.expectSuccess("bash .ci/api record")
-	s.writeFile("more.go", "package core\nfunc Compatible() {}\n")
-	s.expectSuccess(check)
-
-	s.writeFile("core.go", "package core\ntype Store interface{ Append(); Pause() }\n")
-	s.writeFile("store/newstore/store.go", "package newstore\n")
-	s.writeFile("UPGRADING.md", "## [Unreleased]\n"+breaks)
-	s.expectFailure(check, breaks)
-	s.expectFailure("git add . && git commit -m break && bash .ci/release v0.2.0", breaks)
-
-	s.expectFailure("rm -r store go.work && "+check, "newstore: module removed")
-	s.expectFailure("echo 'var X Unknown' >>more.go && "+check, "undefined: Unknown")
-	s.expectFailure("rm -r internal/tools/released-api && "+check, "the released API is missing")
-}
-
-func TestNewNameForStoresNeedsAReason(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	const list = "internal/tools/released-api/additions.txt"
-	s := newSandbox(t)
-	s.writeFile("store/store.go", "package store\ntype Request struct{}\n")
-	s.writeFile("store/ledger/ledger.go", "package ledger\ntype Ledger struct{}\n")
-	s.expectSuccess("bash .ci/api record")
-	s.writeFile("store/store.go", "package store\ntype Request struct{ Max int }\n")
-	s.writeFile("store/ledger/more.go", "package ledger\nfunc (*Ledger) Cut() {}\n")
-	s.writeFile(list, "store.Request.Max\n")
-	s.expectFailure("LC_ALL=C bash .ci/api check", "\nstore.Request.Max\nstore/ledger.(*Ledger).Cut\n")
-	s.writeFile(list, "store.Request.Max only a store can count\nstore/ledger.(*Ledger).Cut it needs the runs\n")
-	s.expectSuccess("bash .ci/api check")
-}
-
-// A user's store may be older than the core, and must still compile.
-func TestSharedPartsOfStoresDoNotBreak(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	s := newSandbox(t)
-	s.writeFile("internal/storeparts/parts.go", "package storeparts\nfunc Measure() {}\n")
-	s.expectSuccess("bash .ci/api record")
-	s.writeFile("internal/storeparts/parts.go", "package storeparts\nfunc Count() {}\n")
-	s.expectFailure("bash .ci/api check", "storeparts: Measure: removed")
-}
-
 func TestReleaseRefusesMistakes(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
@@ -128,6 +81,8 @@ func TestReleaseRefusesMistakes(t *testing.T) {
 	s.expectFailure("bash .ci/release v0.2.0", "commit or remove your changes")
 	s.expectSuccess("git add . && git commit -m first && git tag store/newstore/v0.2.0")
 	s.expectFailure("bash .ci/release v0.2.0", "the tag store/newstore/v0.2.0 exists")
+	s.writeFile("Makefile", "api:\n\t@echo an example no longer compiles; false\n")
+	s.expectFailure("git add . && git commit -m break && bash .ci/release v0.3.0", "an example no longer compiles")
 }
 
 func TestPins(t *testing.T) {

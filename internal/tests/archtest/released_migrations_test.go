@@ -18,7 +18,7 @@ var recordMigrations = flag.Bool("record-migrations", false, "record the present
 func TestReleasedMigrations(t *testing.T) {
 	t.Parallel()
 	root := repositoryRoot(t)
-	record := filepath.Join(root, "internal", "tools", "released-api", "migrations.txt")
+	record := filepath.Join(root, "internal", "tests", "archtest", "testdata", "released_migrations.txt")
 	present := listMigrations(t, root)
 	if *recordMigrations {
 		if err := os.WriteFile(record, []byte(present), 0o600); err != nil {

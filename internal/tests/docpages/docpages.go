@@ -16,6 +16,8 @@ type Page struct {
 	Path   string // slash-separated, relative to the root
 	Prose  string // the text without its code blocks
 	Blocks []Block
+	// Breaks lists the names and commands that the changelog declares broken since the last release.
+	Breaks []string
 }
 
 // Block is a fenced code block.
@@ -54,18 +56,42 @@ func Read(tb testing.TB, root string) []Page {
 var (
 	fencedBlock = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?\n) *```$")
 	codeSpan    = regexp.MustCompile("`([^`]+)`")
+	boldStart   = regexp.MustCompile(`(?ms)^- \*\*.*?\*\*`)
 	comment     = regexp.MustCompile(`(^|\s)# .*`)
 )
 
 // Parse separates a page's code blocks from its prose.
 func Parse(path, text string) Page {
 	page := Page{Path: path, Prose: fencedBlock.ReplaceAllString(text, "")}
+	if path == "CHANGELOG.md" {
+		page.cutBreaks()
+	}
 	for _, at := range fencedBlock.FindAllStringSubmatchIndex(text, -1) {
 		page.Blocks = append(page.Blocks, Block{
 			Language: text[at[2]:at[3]], Line: 1 + strings.Count(text[:at[0]], "\n"), Text: text[at[4]:at[5]],
 		})
 	}
 	return page
+}
+
+// cutBreaks removes the bold start of each entry under "Breaking changes" from the prose, because the names in it may no
+// longer exist. It keeps those of the section "Unreleased" in p.Breaks.
+func (p *Page) cutBreaks() {
+	var prose strings.Builder
+	isUnreleased := false
+	for part := range strings.SplitAfterSeq(p.Prose, "\n##") {
+		if strings.HasPrefix(part, " ") { // the heading of a release
+			isUnreleased = strings.HasPrefix(part, " [Unreleased]")
+		}
+		if strings.HasPrefix(part, "# Breaking changes\n") {
+			if isUnreleased {
+				p.Breaks = Page{Prose: strings.Join(boldStart.FindAllString(part, -1), "")}.Spans()
+			}
+			part = boldStart.ReplaceAllString(part, "")
+		}
+		prose.WriteString(part)
+	}
+	p.Prose = prose.String()
 }
 
 // Spans returns the page's inline code spans.

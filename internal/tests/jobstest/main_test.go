@@ -64,7 +64,6 @@ type table interface {
 	RemoveOld(ctx context.Context, age time.Duration) (int64, error)
 	Erase(ctx context.Context, filter rheo.Filter) (int64, error)
 	EraseKeys(ctx context.Context, keys ...string) (int64, error)
-	Import(ctx context.Context, from string) (int64, error)
 }
 
 // An app is one instance of a service, with its own connections and client.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // warnings is a log handler that passes on the messages of warnings and errors.
@@ -124,5 +125,30 @@ func TestStrictOrder(t *testing.T) {
 				b.t.Error(message)
 			}
 		}
+	})
+}
+
+// Unlike MariaDB, MySQL answers with an error of its own, 4031, when it has closed an idle connection.
+func TestIdleTimeoutIsALostConnection(t *testing.T) {
+	onDatabases(t, []string{"mysql"}, func(b *testbed) {
+		t := b.t
+		ctx := t.Context()
+		txs := rheo.NewTransactor(b.db, b.db.BeginTx, nil)
+		table, err := jobs.New(ctx, b.group, txs, nil)
+		must(t, err)
+		tx, err := b.db.BeginTx(ctx, nil)
+		must(t, err)
+		defer func() { _ = tx.Rollback() }()
+		var id int64
+		must(t, tx.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id))
+		_, err = tx.ExecContext(ctx, "SET SESSION wait_timeout = 1")
+		must(t, err)
+		waitFor(t, "0", func() string {
+			return fmt.Sprint(b.count(fmt.Sprint("information_schema.processlist WHERE id = ", id)))
+		})
+
+		_, _, err = table.InsertTx(ctx, tx, Export.New("alice", ""), 0)
+		expectError(t, err, rheo.ErrUnavailable, "")
+		b.insertNew("alice")
 	})
 }

@@ -30,5 +30,5 @@ INSERT INTO {limits} (group_id, id, version, expires, value) VALUES $1
 ON DUPLICATE KEY UPDATE version = VALUES(version), expires = VALUES(expires), value = VALUES(value);
 
 -- name: confirm
--- A minimal write, for Confirm in streams.go. ID 0 of this group_id is reserved for switch.sql.
+-- A minimal write, for Confirm in streams.go. The migration 0012_one_layout deletes ID 0 of this group_id.
 INSERT INTO {limits} (group_id, id, version, expires, value) VALUES (-2, $1, 1, 0, x'') ON DUPLICATE KEY UPDATE version = version + 1;

@@ -18,7 +18,7 @@ local position, old_order, lapses, old_attempts, old_digest = unpack(
 if not position then
   return missing_key('LOSTGROUP', state)
 end
--- Older releases change the filter without updating its digest. They also omit the "+" before the attempts.
+-- Older releases changed the filter without updating its digest. They also omitted the "+" before the attempts.
 local is_digest_current = old_digest and string.sub(old_attempts, 1, 1) == '+'
 if changes_filter ~= '1' and is_digest_current then
   filter_digest = old_digest

@@ -46,7 +46,7 @@ end
 -- (PUT_OFF) ones count as waiting for a time, and the rest (IN_LINE) as waiting for their key.
 local function add_parked(waiting, count)
   local stored_in_line, stored_put_off = unpack(call('HMGET', parked, IN_LINE, PUT_OFF))
-  -- The counters can be too high, because older releases remove events without updating them.
+  -- The counters can be too high, because older releases removed events without updating them.
   local in_line = min(tonumber(stored_in_line or 0), count)
   local put_off = min(tonumber(stored_put_off or 0), count - in_line)
   local due = count_parked_due(count)

@@ -53,8 +53,8 @@ local function is_delayed(event, now)
   return event.due > AT_ONCE
 end
 
--- has_held_mark reports whether an event's "held" mark belongs to its current wait. Older releases leave the mark
--- behind when they release an event with a handler's own delay, and the mark's due time then differs from the event's.
+-- has_held_mark reports whether an event's "held" mark belongs to its current wait. Older releases left the mark
+-- behind when they released an event with a handler's own delay, and the mark's due time then differs from the event's.
 local function has_held_mark(event, strike_field, now)
   local IMPRECISION = 100 -- ms; due times derived from the pending list aren't exact
   local mark, marked_due = parse_mark(strike_field)

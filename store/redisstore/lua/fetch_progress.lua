@@ -31,7 +31,7 @@ local function read_progress(fetch)
     return nil, other_id(stored.id, fetch.state)
   end
   local next_expiry, had_parked = parse_lapses(stored.lapses)
-  -- Older releases reconfigure a group without updating "filter". They also write "attempts" without the leading +,
+  -- Older releases reconfigured a group without updating "filter". They also wrote "attempts" without the leading +,
   -- which reveals that the digest may be stale.
   local is_digest_current = string.sub(stored.attempts, 1, 1) == '+' and stored.filter ~= false
   local is_same_filter = stored.filter == fetch.filter_digest

@@ -8,7 +8,7 @@
 require_master(KEYS[1]) -- on a demoted master, every group would look quiet forever
 
 local function is_quiet(meta, log, state, group, group_id)
-  local position, id = unpack(call('HMGET', state, 'position', 'id')) -- older releases store no ID
+  local position, id = unpack(call('HMGET', state, 'position', 'id')) -- older releases stored no ID
   local last = call('HGET', meta, 'high')
   if not position or not last or (id and id ~= group_id) then
     return false

@@ -1,6 +1,6 @@
 -- Documents the hash that a group has in each partition, which scripts call "state", and has helpers for the fields
--- that aren't plain numbers. Times are in ms unless noted. Processes of the previous release share this hash, so its
--- names and formats must not change.
+-- that aren't plain numbers. Times are in ms unless noted. The hash outlives an upgrade, so its names and formats must
+-- not change.
 --
 -- Progress. If the group has reached event 9 and only 7 is unfinished, the position is 9 and the frontier is 6:
 --   position      events after this sequence are new to the group; the group exists if this field does
@@ -17,7 +17,7 @@
 --
 -- Configuration, as formatted by group_config.go:
 --   id            the group's ID, which distinguishes it from an earlier group with the same name; may be missing
---   attempts      the maximum attempts, with a leading + if "filter" is current; older releases omit the +
+--   attempts      the maximum attempts, with a leading + if "filter" is current; older releases omitted the +
 --   filter        the filter's digest, or ''; the filter itself is in the stream's hash of groups (groups.go)
 --   fence         a fencing token that changes with the settings, seeks and replays. A fetch must then reapply the
 --                 filter, or it could skip events that a wider filter selects (fetch_selected.lua)
@@ -36,8 +36,6 @@
 --   seen          when a process last reported running the group's consumers; only partition 0's value counts
 --   seeks_until   during a seek that takes several calls, the time in µs until which fetches are paused
 
--- Older releases would deliver parked events too early. This prefix makes their fetches fail instead, because they
--- expect a number in the field lapses.
 local PARKED_PREFIX = 'parked '
 
 -- is_paused takes the value of paused_until or seeks_until, which may be missing.

@@ -21,7 +21,7 @@
 -- fetch_parking.lua fills the lanes, and fetch_turns.lua drains them without going through change_lanes. The three keys
 -- must change together, which TestLanesAgainstModel checks. Their formats are stored and must not change, and other
 -- files depend on them (search for "turns" and "lanes.members"). The pending list remains the source of truth. Older
--- releases remove events from it without updating the index, so a fetch checks each event that it takes from a lane.
+-- releases removed events from it without updating the index, so a fetch checks each event that it takes from a lane.
 -- Includes: pending_rows.lua
 
 local NO_KEY = '----------------'

@@ -21,7 +21,7 @@ if state then
   if not position then
     return missing_key('LOSTGROUP', state)
   end
-  if group_id and group_id ~= ARGV[1] then -- the group was deleted and recreated; older releases store no ID
+  if group_id and group_id ~= ARGV[1] then -- the group was deleted and recreated; older releases stored no ID
     return other_id(group_id, state)
   end
 end

@@ -13,7 +13,7 @@
 -- index (lanes.lua) so that later fetches needn't scan them here.
 --
 -- Redis stores an idle time but no due time. Rheo therefore backdates each row so that its idle time reaches TEN_YEARS
--- when it is due, which lets XPENDING IDLE list the due rows. Processes of the previous release share the list, so
+-- when it is due, which lets XPENDING IDLE list the due rows. The list outlives an upgrade, so
 -- neither the table above nor any constant except MOST_WAITING may change.
 --
 -- Below, "log" is the key of a partition's Redis stream, and "group" is the name of the Redis consumer group.

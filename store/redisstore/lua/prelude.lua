@@ -19,8 +19,7 @@
 --   generation, since  which of the two window hashes receives new IDs, and since when
 --
 -- Three rules apply to every script:
---   - Processes of the previous release run their own scripts on the same keys, so field names and stored formats must
---     not change.
+--   - An upgrade migrates nothing, so field names and stored formats must not change.
 --   - A script blocks all other clients, so its work must not grow with the backlog.
 --   - Redis doesn't roll back a failed script, so check first and write afterwards. An out-of-memory server refuses
 --     commands that allocate (HSET, ZADD, XADD), but only as a script's first write. TestOutOfMemory checks which calls

@@ -12,8 +12,7 @@
 --   "0 woken"                the event was held, but its wait was cut short
 --   "15"                     GIVEN_UP_STRIKES: an operator gave the event up while it was leased (given_up.lua)
 --
--- Older releases read only the leading number, and remove the field along with the event. The formats and constants
--- must therefore not change.
+-- The formats and constants are stored, so they must not change.
 
 local SUSPECT_STRIKES = 2
 local GIVEN_UP_STRIKES = 15         -- more than crashes can cause, so the event is dead-lettered if its lease expires

@@ -102,7 +102,7 @@ func TestInUse(t *testing.T) {
 	contains(t, s.ok("query", "n"), s.stdin)
 
 	dir := strings.TrimPrefix(s.store, "file:")
-	if err := os.Remove(filepath.Join(dir, "rheo.sock")); err != nil { // an older release has no socket
+	if err := os.Remove(filepath.Join(dir, "rheo.sock")); err != nil {
 		t.Fatal(err)
 	}
 	r := s.run("lag")

@@ -156,13 +156,10 @@ func fillDocShop(ctx context.Context, store rheo.Store) error {
 // TestDocsCommandsExist checks the names of commands and flags, also in sentences and tables.
 func TestDocsCommandsExist(t *testing.T) {
 	t.Parallel()
-	call, quoted := regexp.MustCompile(`(?:^|\| |&& |go run \./cmd/)rheo ([^|>&]+)`), regexp.MustCompile(`'[^']*'|"[^"]*"`)
 	for _, page := range docpages.Read(t, docsRoot) {
-		for _, text := range page.CommandsAndSpans() {
-			for _, match := range call.FindAllStringSubmatch(quoted.ReplaceAllString(text, "TEXT"), -1) {
-				if err := checkDocCommand(strings.Fields(match[1])); err != nil {
-					t.Errorf("%s: %s: %v", page.Path, text, err)
-				}
+		for _, words := range listDocCommands(page) {
+			if err := checkDocCommand(words); err != nil {
+				t.Errorf("%s: rheo %s: %v", page.Path, strings.Join(words, " "), err)
 			}
 		}
 	}
@@ -171,6 +168,18 @@ func TestDocsCommandsExist(t *testing.T) {
 			t.Errorf("rheo %s passes the check", wrong)
 		}
 	}
+}
+
+// listDocCommands returns the arguments of each call of rheo on a page.
+func listDocCommands(page docpages.Page) (calls [][]string) {
+	call := regexp.MustCompile(`(?:^|\| |&& |go run \./cmd/)rheo ([^|>&]+)`)
+	quoted := regexp.MustCompile(`'[^']*'|"[^"]*"`)
+	for _, text := range page.CommandsAndSpans() {
+		for _, match := range call.FindAllStringSubmatch(quoted.ReplaceAllString(text, "TEXT"), -1) {
+			calls = append(calls, strings.Fields(match[1]))
+		}
+	}
+	return calls
 }
 
 func checkDocCommand(words []string) error {

@@ -187,11 +187,7 @@ func changeOrdering(ctx context.Context, stream *rheo.Stream, before *rheo.Group
 		return err
 	}
 	// Set the ordering even if it looks unchanged, because an earlier attempt may have been interrupted.
-	err := stream.Group(before.Name).SetOrdering(ctx, config.Ordering)
-	if errors.Is(err, rheo.ErrUnsupported) && config.Ordering == before.Config.Ordering {
-		return nil // the process that owns the file store runs an older release
-	}
-	return err
+	return stream.Group(before.Name).SetOrdering(ctx, config.Ordering)
 }
 
 func (a *app) newGroupListCommand() *cobra.Command {

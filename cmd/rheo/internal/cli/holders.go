@@ -63,14 +63,11 @@ func (a *app) printProcesses(info *rheo.GroupInfo) error {
 		build := formatText(cmp.Or(p.Build, "-"))
 		version := pseudoVersion.ReplaceAllString(p.Version, "$1")
 		age := formatAge(p.StartedAt)
-		switch {
-		case p.IsEarlierRelease:
-			t.add("(one or more)", "-", "earlier", "-", "-", lastSeen)
-		case p.Concurrency == 0:
-			t.add(p.Name, build, version, age, "receiver", lastSeen)
-		default:
-			t.add(p.Name, build, version, age, formatNumber(p.Concurrency), lastSeen)
+		concurrency := formatNumber(p.Concurrency)
+		if p.Concurrency == 0 {
+			concurrency = "receiver"
 		}
+		t.add(p.Name, build, version, age, concurrency, lastSeen)
 	}
 	if err := a.printText("\nconsumers:"); err != nil {
 		return err

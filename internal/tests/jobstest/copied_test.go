@@ -4,11 +4,14 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/docpages"
 	copied "github.com/rheo-go/rheo/internal/tests/jobstest/copied"
 	"github.com/rheo-go/rheo/jobs"
 )
@@ -36,7 +39,22 @@ func (b *testbed) runCopy(table *copied.Table[*sql.Tx], w work) (stop func()) {
 	return stop
 }
 
-func TestCopyKeepsWorkingAndCanBeImported(t *testing.T) {
+// convertCopy runs the changelog's statement for this database on the queue "old".
+func (b *testbed) convertCopy() {
+	b.t.Helper()
+	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	must(b.t, err)
+	title := map[string]string{"postgres": "-- PostgreSQL", "sqlite": "-- SQLite"}[b.kind]
+	for _, block := range docpages.Parse("CHANGELOG.md", string(changelog)).Blocks {
+		if strings.HasPrefix(block.Text, title) {
+			b.exec(strings.ReplaceAll(block.Text, "'exports", "'old"))
+			return
+		}
+	}
+	b.t.Fatalf("the changelog has no block that starts with %s", title)
+}
+
+func TestCopyKeepsWorkingAndCanBeConverted(t *testing.T) {
 	onDatabases(t, []string{"postgres", "sqlite"}, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
@@ -77,7 +95,7 @@ func TestCopyKeepsWorkingAndCanBeImported(t *testing.T) {
 		awaitCopied("appended", "retrying")
 		stop()
 		b.exec("UPDATE jobs SET status = 'running' WHERE key = 'crashed'")
-		for _, key := range []string{"queued", "", "cancelled", "overtaken"} {
+		for _, key := range []string{"queued", "", "cancelled"} {
 			insert(key, 0)
 		}
 		insert("delayed", time.Hour)
@@ -90,29 +108,26 @@ func TestCopyKeepsWorkingAndCanBeImported(t *testing.T) {
 		must(t, err)
 
 		_, err = b.openQueue(ctx, group, &jobs.Options{Table: "jobs"})
-		expectError(t, err, rheo.ErrRefused, "call Import")
+		expectError(t, err, rheo.ErrRefused, "copy of jobs.go")
 		q := b.newQueue("old", "workers", nil, nil, nil)
-		newer := q.insertNew("overtaken")
-		for _, want := range []int{len(ids), 0} {
-			moved, err := q.Import(ctx, "jobs")
-			must(t, err)
-			expect(t, int(moved), want)
-		}
-		expect(t, b.count("jobs"), 1)
-		for _, key := range []string{"queued", "delayed", "retrying", "appended", "crashed"} {
-			q.expectKeyTaken(key, ids[key])
+		b.convertCopy()
+		expect(t, b.count("rheo_jobs"), len(ids))
+		staysUnique := b.kind == "postgres" // SQLite cannot compute the column unique_key
+		if staysUnique {
+			for _, key := range []string{"queued", "delayed", "retrying", "appended", "crashed"} {
+				q.expectKeyTaken(key, ids[key])
+			}
 		}
 		expect(t, q.get(ids["succeeded"]).Result, "old result")
 		expect(t, q.get(ids["retrying"]).Error, errBusy.Error())
-		expect(t, q.get(ids["delayed"]).RunAt.UnixMicro(), delayed.RunAt.UnixMicro())
-		expectText(t, q.get(ids["overtaken"]).Error, newer)
+		expect(t, q.get(ids["delayed"]).RunAt.Unix(), delayed.RunAt.Unix())
 
 		var ran sync.Map
 		q.runWork(func(_ context.Context, d *rheo.Delivery, _ string) error {
 			_, isRepeated := ran.LoadOrStore(d.Key, true)
 			expect(t, isRepeated, false)
 			_, isNew, err := q.Insert(ctx, unique(d.Key), time.Hour)
-			expect(t, isNew, d.Key == "") // only the job without a key wasn't unique
+			expect(t, isNew, d.Key == "" || !staysUnique) // the job without a key wasn't unique
 			return err
 		}, nil)
 		q.redrive()
@@ -120,35 +135,17 @@ func TestCopyKeepsWorkingAndCanBeImported(t *testing.T) {
 		must(t, err)
 		q.awaitGroup("0 unfinished, 0 dead")
 		for key, id := range ids {
-			want := map[string]jobs.Status{"cancelled": jobs.Cancelled, "overtaken": jobs.Cancelled, "delayed": jobs.Queued}[key]
+			want := map[string]jobs.Status{"cancelled": jobs.Cancelled, "delayed": jobs.Queued}[key]
 			if want == "" {
 				want = jobs.Succeeded
 			}
 			expect(t, q.get(id).Status, want)
 		}
-
-		_, err = q.Import(ctx, "rheo_jobs")
-		expectError(t, err, rheo.ErrInvalid, "copy of jobs.go")
 	})
 }
 
-func TestImportReachesEveryPage(t *testing.T) {
-	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
-		t := b.t
-		old, _ := b.openCopy("old")
-		for i := range pageSize + 1 {
-			_, _, err := old.Insert(t.Context(), Export.New(fmt.Sprint(i), ""), 0)
-			must(t, err)
-		}
-		moved, err := b.newQueue("old", "workers", nil, nil, nil).Import(t.Context(), "jobs")
-		must(t, err)
-		expect(t, moved, pageSize+1)
-		expect(t, b.count("rheo_jobs"), pageSize+1)
-	})
-}
-
-// An imported row doesn't know where its event is in the log.
-func TestImportedJobsWaitForTheirEvents(t *testing.T) {
+// A converted row doesn't know where its event is in the log.
+func TestConvertedJobsWaitForTheirEvents(t *testing.T) {
 	onDatabases(t, []string{"postgres", "sqlite"}, func(b *testbed) {
 		t := b.t
 		old, group := b.openCopy("old")
@@ -157,18 +154,14 @@ func TestImportedJobsWaitForTheirEvents(t *testing.T) {
 		stop := b.runCopy(old, retryLater)
 		waitFor(t, "1", func() string { return fmt.Sprint(b.count("jobs WHERE status = 'retrying'")) })
 		stop()
-		for _, key := range []string{"cancelled", "overtaken"} {
-			_, _, err := old.Insert(t.Context(), Export.New(key, ""), 0)
-			must(t, err)
-		}
+		_, _, err = old.Insert(t.Context(), Export.New("cancelled", ""), 0)
+		must(t, err)
 		_, err = old.CancelKey(t.Context(), "cancelled")
 		must(t, err)
 		q := b.newQueue("old", "workers", nil, nil, nil)
-		q.insert(unique("overtaken"), time.Hour)
-		_, err = q.Import(t.Context(), "jobs")
-		must(t, err)
+		b.convertCopy()
 
-		expect(t, q.removeOld(0), 0) // without their rows, the cancelled jobs would run
+		expect(t, q.removeOld(0), 0) // without its row, the cancelled job would run
 		q.drain(q.mustNotRun)
 		expect(t, q.describe("old/"+appended[0].ID), "retrying/1")
 	})
