@@ -63,8 +63,8 @@ package mysqlstore
 //
 // # Changing the source
 //
-// The delivery*.go files only read and write; the rules for fetching and settling are in package delivery. TestConformance
-// checks the guarantees, TestCutOff interrupted calls, and TestPairs concurrent calls.
+// The delivery*.go files only read and write; the rules for fetching and settling are in package delivery.
+// TestConformance checks the guarantees, TestCutOff interrupted calls, and TestPairs concurrent calls.
 //
 // Rare changes, such as a trim, a replay or an erasure, first lock their stream's row (changeStream), which appends,
 // fetches and settlements don't need. Ledgers are locked before their lease rows, and a trim locks the partitions last.

@@ -7,9 +7,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// During a deploy, old processes keep running on a schema that a new process has migrated, which is safe if the
-// migration is purely additive. For example, if the migrations table has the rows 1, 2, 3 and -3, then Latest is 3 and
-// Required is 2. A program that knows two migrations may continue, but a program that knows only the first is refused.
+// A program must refuse a schema that it would misread, but a purely additive migration does no harm. For example, if
+// the migrations table has the rows 1, 2, 3 and -3, then Latest is 3 and Required is 2. A program that knows two
+// migrations may continue, but a program that knows only the first is refused.
 
 // SchemaVersion summarizes a database's migrations table.
 //
