@@ -29,6 +29,7 @@ type Table struct {
 
 var (
 	createLine = regexp.MustCompile(`^CREATE [A-Z ]*?(TABLE|INDEX|VIEW|TRIGGER|TYPE|FUNCTION) (?:IF NOT EXISTS )?\{=?(\w+)\}`)
+	dropTable  = regexp.MustCompile(`^DROP TABLE (?:IF EXISTS )?\{(\w+)\}`)
 	versionRow = regexp.MustCompile(`\(-?\d+\)`)
 	copyLine   = regexp.MustCompile(`(?m)^@COPY .*$`)
 )
@@ -50,6 +51,9 @@ func Parse(versionTable string, migrations []string) *Schema {
 			if match := createLine.FindStringSubmatch(line); match != nil {
 				s.addObject(match[1], match[2], rest, i+1)
 			}
+			if match := dropTable.FindStringSubmatch(line); match != nil {
+				s.tables = slices.DeleteFunc(s.tables, func(t Table) bool { return t.Name == match[1] })
+			}
 			rest = rest[len(line):]
 		}
 	}
@@ -69,7 +73,7 @@ func (s *Schema) addObject(kind, name, sql string, version int) {
 	}
 }
 
-// Tables returns all tables, starting with the version table.
+// Tables returns all tables that no later migration drops, starting with the version table.
 func (s *Schema) Tables() []Table { return slices.Clone(s.tables) }
 
 // BaselineName returns the name under which a store yields its baseline, such as "0009_baseline".

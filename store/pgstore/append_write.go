@@ -147,11 +147,8 @@ func (w *logWrite) explainRefusal() error {
 	return storekit.ErrNoStream
 }
 
-// setSequences numbers the events after a successful write, and records the new end of the log for package delivery.
-func (w *logWrite) setSequences(s *stream) {
-	for i, partition := range w.partitions {
-		s.appended[partition].Store(w.before[partition] + w.counts[i])
-	}
+// setSequences numbers the events after a successful write.
+func (w *logWrite) setSequences() {
 	for i, e := range w.events {
 		e.sequence = w.before[w.columns.partition[i]] + w.numbers[i]
 	}

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -12,11 +11,11 @@ import (
 
 var openEvents = flag.Int("open-events", 100_000, "how many events BenchmarkManyOpen replays")
 
-// BenchmarkManyOpen replays the events of 10,000 keys, and then switches their group to ledgers and back. The group pauses for each switch.
+// BenchmarkManyOpen replays the events of 10,000 keys.
 func BenchmarkManyOpen(b *testing.B) {
 	const batchSize = 1000
 	ctx := b.Context()
-	d := newDatabaseIn(b, pgstore.Rows)
+	d := newDatabase(b, pgstore.Options{})
 	stream := d.createStream(b, "orders", 1)
 	for from := 0; from < *openEvents; from += batchSize {
 		events := make([]rheo.Event, min(batchSize, *openEvents-from))
@@ -27,19 +26,12 @@ func BenchmarkManyOpen(b *testing.B) {
 	}
 	group, err := stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingKey, Start: rheo.End})
 	failOn(b, err)
-	measure := func(unit string, work func()) {
-		began := time.Now()
-		work()
-		b.ReportMetric(time.Since(began).Seconds(), unit)
-		info, err := group.Info(ctx)
-		failOn(b, err)
-		if info.Unfinished != int64(*openEvents) {
-			b.Fatalf("%s: %d events are unfinished", unit, info.Unfinished)
-		}
-	}
 	for b.Loop() {
-		measure("s-replay", func() { failOn(b, errorOf(group.Replay(ctx, rheo.Filter{Types: []string{"order"}}))) })
-		measure("s-to-ledgers", func() { d.switchAll(b, pgstore.Ledgers) })
-		measure("s-to-rows", func() { d.switchAll(b, pgstore.Rows) })
+		failOn(b, errorOf(group.Replay(ctx, rheo.Filter{Types: []string{"order"}})))
+	}
+	info, err := group.Info(ctx)
+	failOn(b, err)
+	if info.Unfinished != int64(*openEvents) {
+		b.Fatalf("%d events are unfinished", info.Unfinished)
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -22,17 +20,13 @@ type tuningCase struct {
 func BenchmarkTuning(b *testing.B) {
 	for _, c := range []struct {
 		name   string
-		layout pgstore.Layout
 		create func(testing.TB, *database) tuningCase
 	}{
-		{"idle_poll", pgstore.Ledgers, pollIdleGroup},
-		{"ack_tx", pgstore.Ledgers, ackInTransaction},
-		{"finish_tx", pgstore.Ledgers, finishTransaction},
-		{"retries", pgstore.Rows, fetchRetries},
-		{"flood", pgstore.Rows, fetchBehindFlood},
+		{"retries", fetchRetries},
+		{"flood", fetchBehindFlood},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			d := newDatabaseIn(b, c.layout)
+			d := newDatabase(b, pgstore.Options{})
 			d.Client = rheo.New(d.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}) // a line of the log would break the line of the result
 			w := c.create(b, d)
 			for b.Loop() {
@@ -45,71 +39,6 @@ func BenchmarkTuning(b *testing.B) {
 			}
 		})
 	}
-}
-
-// createAmongOthers creates the stream orders with the group g beside 960 other ledgers. With tiny tables, the server would choose other plans.
-func createAmongOthers(tb testing.TB, d *database) *rheo.Stream {
-	tb.Helper()
-	for i := range 10 {
-		d.createStream(tb, "other"+strconv.Itoa(i), 32, "a", "b", "c")
-	}
-	orders := d.createStream(tb, "orders", 1, "g")
-	failOn(tb, errorOf(d.pool.Exec(tb.Context(), "ANALYZE rheo_streams, rheo_partitions, rheo_groups, rheo_ledgers, rheo_acked")))
-	return orders
-}
-
-// pollIdleGroup fetches from a group that has no events.
-func pollIdleGroup(tb testing.TB, d *database) tuningCase {
-	tb.Helper()
-	createAmongOthers(tb, d)
-	return tuningCase{run: func() { failOn(tb, errorOf(d.fetch(tb.Context(), "orders", "g", 10, patience))) }}
-}
-
-// ackInTransaction acknowledges one event in a transaction.
-func ackInTransaction(tb testing.TB, d *database) tuningCase {
-	tb.Helper()
-	ctx := tb.Context()
-	orders := createAmongOthers(tb, d)
-	var leases []store.Lease
-	return tuningCase{
-		prepare: func() {
-			if leases != nil {
-				failOn(tb, d.store.FinishTx(ctx, "orders", "g", leases))
-			}
-			failOn(tb, errorOf(orders.Append(ctx, numberedEvents(1)...)))
-			leases = []store.Lease{d.mustFetch(tb, "orders", "g", 1)[0].Lease}
-		},
-		run: func() { commitAck(tb, d, leases[0]) },
-	}
-}
-
-// finishTransaction moves the note of one transaction into the ledger.
-func finishTransaction(tb testing.TB, d *database) tuningCase {
-	tb.Helper()
-	ctx := tb.Context()
-	orders := createAmongOthers(tb, d)
-	var lease store.Lease
-	return tuningCase{
-		prepare: func() {
-			failOn(tb, errorOf(orders.Append(ctx, numberedEvents(1)...)))
-			lease = d.mustFetch(tb, "orders", "g", 1)[0].Lease
-			commitAck(tb, d, lease)
-		},
-		run: func() { failOn(tb, d.store.FinishTx(ctx, "orders", "g", []store.Lease{lease})) },
-	}
-}
-
-// commitAck acknowledges an event in a transaction of its own.
-func commitAck(tb testing.TB, d *database, lease store.Lease) {
-	tb.Helper()
-	request := store.SettleRequest{Stream: "orders", Group: "g", Settlements: []store.Settlement{{Lease: lease, Outcome: store.Acknowledge}}}
-	failOn(tb, pgx.BeginFunc(tb.Context(), d.pool, func(tx pgx.Tx) error {
-		bound, err := pgstore.PgxTx(tx).Bind(d.store)
-		if err != nil {
-			return err
-		}
-		return joinErrors(bound.Settle(tb.Context(), request))
-	}))
 }
 
 // fetchRetries fetches and acknowledges failed events with different keys, in a group without order.

@@ -90,7 +90,7 @@ func (e *emptySchemas) deleteRows(t *testing.T, prefix string) {
 func backUpTables(t *testing.T, pool *pgxpool.Pool, prefix string) (restore func()) {
 	t.Helper()
 	var tables []string
-	for _, name := range []string{"partitions", "events", "ledgers", "waiting", "cursors", "in_flight", "renewals", "queued", "queues"} {
+	for _, name := range []string{"partitions", "events", "cursors", "in_flight", "renewals", "queued", "queues"} {
 		tables = append(tables, prefix+name)
 	}
 	copies := make([]string, len(tables))
@@ -111,7 +111,7 @@ func backUpTables(t *testing.T, pool *pgxpool.Pool, prefix string) (restore func
 
 // testConformance runs the suite on one database, or only these groups of its cases.
 func testConformance(
-	t *testing.T, pool *pgxpool.Pool, options pgstore.Options, layout pgstore.Layout,
+	t *testing.T, pool *pgxpool.Pool, options pgstore.Options,
 	beginTx func(*testing.T, *pgxpool.Pool) storetest.Transaction, groups ...string,
 ) {
 	t.Helper()
@@ -134,11 +134,7 @@ func testConformance(
 		Groups:           groups,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
-			s := open(schemas.borrow(t), clock)
-			if layout == pgstore.Ledgers {
-				useLedgers(t, s.(*pgstore.Store))
-			}
-			return s
+			return open(schemas.borrow(t), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
 			t.Helper()
@@ -164,7 +160,7 @@ func testConformance(
 		Empty: func(t *testing.T, s rheo.Store) {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)
-			statement := "TRUNCATE rheo_streams, rheo_partitions, rheo_events, rheo_pending, rheo_groups, rheo_ledgers, rheo_waiting, " +
+			statement := "TRUNCATE rheo_streams, rheo_partitions, rheo_events, rheo_pending, rheo_groups, rheo_ledgers, " +
 				"rheo_cursors, rheo_in_flight, rheo_renewals, rheo_queued, rheo_queues RESTART IDENTITY CASCADE"
 			if _, err := pool.Exec(t.Context(), strings.ReplaceAll(statement, "rheo_", prefix.(string))); err != nil {
 				t.Fatal(err)
@@ -188,17 +184,7 @@ func testConformance(
 }
 
 func TestConformance(t *testing.T) {
-	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Rows, beginPgxTx, tier.Topics()...)
-}
-
-// The groups of earlier releases keep their ledgers until somebody switches them. The log is the same for both.
-func TestConformanceOnLedgers(t *testing.T) {
-	tier.Ordinary(t)
-	aboutDelivery := []string{
-		"groups", "leases", "sizes", "strikes", "fencing", "settle", "frontier", "ordering", "keys", "reordering", "waiting", "replay", "pause", "seek",
-		"deadletters", "pending", "give-up", "progress", "restore", "retention", "erase", "deletion", "filters", "notify", "due", "transactions",
-	}
-	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Ledgers, beginPgxTx, tier.Size(aboutDelivery, nil)...)
+	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, beginPgxTx, tier.Topics()...)
 }
 
 // With the simple protocol, pgx writes the arguments into the statement. This changes nothing in how Rheo works, so the test runs the cases
@@ -206,7 +192,7 @@ func TestConformanceOnLedgers(t *testing.T) {
 func TestConformanceSimpleProtocol(t *testing.T) {
 	tier.Ordinary(t)
 	pool := newPool(t, testservers.Postgres(t).Database(t), useSimpleProtocol)
-	testConformance(t, pool, pgstore.Options{}, pgstore.Rows, beginSQLTx, "log", "json", "query", "input", "filters", "notify", "transactions")
+	testConformance(t, pool, pgstore.Options{}, beginSQLTx, "log", "json", "query", "input", "filters", "notify", "transactions")
 }
 
 // Through a pooler, each transaction can have another connection. This matters for locks, for calls that end early, and for several
@@ -214,5 +200,5 @@ func TestConformanceSimpleProtocol(t *testing.T) {
 func TestConformanceThroughPooler(t *testing.T) {
 	pool := newPool(t, testservers.PgBouncer(t, testservers.Postgres(t).Database(t)), useNoPreparedStatements)
 	options := pgstore.Options{WithoutNotify: true, PayloadIndex: true}
-	testConformance(t, pool, options, pgstore.Rows, beginPgxTx, "append", "query", "paging", "context", "notify", "durability", "sharing", "transactions")
+	testConformance(t, pool, options, beginPgxTx, "append", "query", "paging", "context", "notify", "durability", "sharing", "transactions")
 }

@@ -197,10 +197,6 @@ func readNumbers(into map[int32]int64) func(pgx.Rows) error {
 	}
 }
 
-func (p *pgStore) sendRead(ctx context.Context, queue func(*pgx.Batch)) error {
-	return p.pool.roundTrip(ctx, reading, queue)
-}
-
 // Confirm implements [store.Confirmer].
 func (p *pgStore) Confirm(ctx context.Context, stream string) error {
 	if err := p.begin(ctx); err != nil {

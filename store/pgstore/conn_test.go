@@ -3,7 +3,6 @@ package pgstore_test
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -49,17 +48,7 @@ func newDatabaseBehindProxy(t *testing.T, mode pgx.QueryExecMode, clock storekit
 
 func TestRoundTrips(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, countRoundTrips)
-}
-
-func countRoundTrips(t *testing.T, layout pgstore.Layout) {
-	t.Helper()
 	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeCacheStatement, storetest.NewClock())
-	d.switchAll(t, layout)
-	var fetch, hardFetch int64 = 1, 1
-	if layout == pgstore.Ledgers {
-		fetch, hardFetch = 2, 3
-	}
 	ctx := t.Context()
 	orders := d.createStream(t, "orders", 4, "g", "filtered")
 	customers := d.createStream(t, "customers", 1)
@@ -88,7 +77,7 @@ func countRoundTrips(t *testing.T, layout pgstore.Layout) {
 			_, _, err := d.store.Append(ctx, r, []rheo.Event{{ID: rand.Text(), Timestamp: time.Now(), Payload: []byte("1")}})
 			return err
 		}},
-		{"fetch", fetch, func() (err error) {
+		{"fetch", 1, func() (err error) {
 			deliveries, err = d.fetch(ctx, "orders", "g", 60, time.Minute)
 			return err
 		}},
@@ -103,7 +92,7 @@ func countRoundTrips(t *testing.T, layout pgstore.Layout) {
 			}
 			return joinErrors(d.store.Settle(ctx, r))
 		}},
-		{"fetch of the rest", fetch, func() error {
+		{"fetch of the rest", 1, func() error {
 			_, err := d.fetch(ctx, "orders", "g", 1000, time.Minute)
 			return err
 		}},
@@ -123,7 +112,7 @@ func countRoundTrips(t *testing.T, layout pgstore.Layout) {
 			return err
 		}},
 		{"dead letters", 1, func() error { _, err := d.store.DeadLetters(ctx, "orders", "g", nil, 100); return err }},
-		{"fetch with a filter that selects nothing", hardFetch, func() error {
+		{"fetch with a filter that selects nothing", 1, func() error {
 			r := store.FetchRequest{Stream: "orders", Group: "filtered", Max: 100, LeaseDuration: time.Minute}
 			r.Where = []store.Predicate{{Field: "type", Op: "=", Values: []any{"rare"}}}
 			deliveries, report, err := d.store.Fetch(ctx, r)
@@ -137,7 +126,7 @@ func countRoundTrips(t *testing.T, layout pgstore.Layout) {
 			_, err := customers.Append(ctx, rheo.Event{Key: key}, rheo.Event{Key: key + "2"})
 			return err
 		}},
-		{"fetch in the order of keys", fetch, func() error {
+		{"fetch in the order of keys", 1, func() error {
 			deliveries, err := d.fetch(ctx, "customers", "g", 1000, time.Minute)
 			if err == nil && len(deliveries) != 2 {
 				return fmt.Errorf("fetched %d events", len(deliveries))
@@ -148,7 +137,7 @@ func countRoundTrips(t *testing.T, layout pgstore.Layout) {
 			_, err := customers.Append(ctx, rheo.Event{Key: key}, rheo.Event{})
 			return err
 		}},
-		{"fetch of an event that must wait for another with its key", hardFetch, func() error {
+		{"fetch of an event that must wait for another with its key", 1, func() error {
 			r := store.FetchRequest{Stream: "customers", Group: "g", Max: 1000, LeaseDuration: time.Minute}
 			deliveries, report, err := d.store.Fetch(ctx, r)
 			if err == nil && (len(deliveries) != 1 || !report.KeyWaits) {
@@ -175,54 +164,5 @@ func countRoundTrips(t *testing.T, layout pgstore.Layout) {
 				t.Errorf("%s took %d round trips, want %d at most", step.name, trips, step.most)
 			}
 		}
-	}
-}
-
-// A fetch of events that this process knows of takes one round trip, for a short time after the last look at the database.
-func TestRoundTripsOfCachedFetch(t *testing.T) {
-	t.Parallel()
-	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeCacheStatement, storetest.NewClock())
-	useLedgers(t, d.store)
-	orders := d.createStream(t, "orders", 1, "g")
-	if _, err := orders.Append(t.Context(), numberedEvents(20)...); err != nil {
-		t.Fatal(err)
-	}
-	d.mustFetch(t, "orders", "g", 10)
-	before := proxy.Trips()
-	d.mustFetch(t, "orders", "g", 10)
-	if trips := proxy.Trips() - before; trips != 1 {
-		t.Errorf("the fetch took %d round trips", trips)
-	}
-}
-
-// A new connection prepares its statements before it locks a ledger, and not while other processes wait.
-func TestNewConnectionPreparesBeforeItLocks(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 1 })
-	useLedgers(t, d.store)
-	orders := d.createStream(t, "orders", 1, "g")
-	if _, err := orders.Append(t.Context(), numberedEvents(1)...); err != nil {
-		t.Fatal(err)
-	}
-	running, stop := context.WithCancel(t.Context())
-	defer stop()
-	var lease store.Lease
-	handler := pgstore.HandlePgxTx(d.pool, func(_ context.Context, _ pgx.Tx, delivery *rheo.Delivery, _ json.RawMessage) error {
-		lease = delivery.Lease
-		stop()
-		return nil
-	})
-	if err := rheo.NewConsumer(orders.Group("g"), handler, nil).Run(running); err != nil {
-		t.Fatal(err)
-	}
-	d.pool.Reset()
-	if err := d.store.FinishTx(t.Context(), "orders", "g", []store.Lease{lease}); err != nil { // locks, and has nothing to write
-		t.Fatal(err)
-	}
-	var updates int
-	const countUpdates = "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE 'UPDATE %ledgers%'"
-	if err := d.pool.QueryRow(t.Context(), countUpdates).Scan(&updates); err != nil || updates != 1 {
-		t.Errorf("the connection has prepared %d writes of a ledger: %v", updates, err)
 	}
 }

@@ -114,7 +114,7 @@ func TestLostConnection(t *testing.T) {
 		if c.writes {
 			want = rheo.ErrAmbiguous
 		}
-		// This opens a connection and caches the ledger.
+		// This opens a connection and caches the group.
 		if err := d.renew(ctx, time.Minute, deliveries[3]); err != nil {
 			t.Fatal(err)
 		}

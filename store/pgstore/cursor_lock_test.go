@@ -19,7 +19,7 @@ func TestFetchInOnePartitionUndoesNoSeek(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
-	d := newDatabaseIn(t, pgstore.Rows)
+	d := newDatabase(t, pgstore.Options{})
 	open := func(name string) *database {
 		return openDatabase(t, d.url, pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
 			c.ConnConfig.RuntimeParams["application_name"] = name

@@ -27,7 +27,7 @@ func TestCutOff(t *testing.T) {
 	}).store
 	config.CountRecords = func(ctx context.Context) (n int, err error) {
 		err = other.pool.QueryRow(ctx, `SELECT count(*) FROM (SELECT FROM rheo_events UNION ALL SELECT FROM rheo_kept UNION ALL SELECT FROM rheo_ledgers
-			UNION ALL SELECT FROM rheo_waiting UNION ALL SELECT FROM rheo_rejected UNION ALL SELECT FROM rheo_scheduled
+			UNION ALL SELECT FROM rheo_queued UNION ALL SELECT FROM rheo_rejected UNION ALL SELECT FROM rheo_scheduled
 			UNION ALL SELECT FROM rheo_limits UNION ALL SELECT FROM rheo_time_marks) records`).Scan(&n)
 		return n, err
 	}

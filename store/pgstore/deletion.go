@@ -36,7 +36,6 @@ func (p *pgStore) DeleteStream(ctx context.Context, name string) error {
 	if !found {
 		// The caller may be retrying an interrupted deletion.
 		_ = p.removeDeleted(ctx, nil, math.MaxInt)
-		_ = p.orphans.RemoveAll(ctx, waitingSets{p})
 		return storekit.ErrNoStream
 	}
 	if err := p.finishDeletion(ctx, id); err != nil {
@@ -51,11 +50,7 @@ const stepsForOthers = 20
 
 // finishDeletion removes the remaining rows of a deleted stream, or of a stream's deleted groups.
 func (p *pgStore) finishDeletion(ctx context.Context, stream int64) error {
-	err := p.removeDeleted(ctx, &stream, math.MaxInt)
-	if err == nil {
-		err = p.orphans.RemoveAll(ctx, waitingSets{p})
-	}
-	if err != nil {
+	if err := p.removeDeleted(ctx, &stream, math.MaxInt); err != nil {
 		return fmt.Errorf("%w: it is deleted, but some of its data is left; the next deletion or Trim removes it: %w", rheo.ErrAmbiguous, err)
 	}
 	return nil
@@ -84,11 +79,11 @@ func (p *pgStore) deleteGroup(ctx context.Context, s *stream, name string) error
 	return p.finishDeletion(ctx, s.id)
 }
 
-// queueDisable removes the ledger and partition rows of deleted groups and streams. After that, their cached IDs stop
-// working, and a user transaction that has acknowledged their events can't commit.
+// queueDisable removes the cursors of deleted groups and the partitions of deleted streams. After that, their cached
+// IDs stop working, and a user transaction that has acknowledged their events can't commit.
 func (p *pgStore) queueDisable(batch *pgx.Batch) {
 	batch.Queue(p.sql("deleted_groups"))
-	batch.Queue(p.sql("deleted_ledgers"), p.names.quoteName("acked"))
+	batch.Queue(p.sql("deleted_ledgers"))
 	batch.Queue(p.sql("deleted_partitions"))
 }
 
@@ -115,8 +110,7 @@ func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) e
 		if err != nil || steps == 0 {
 			return err
 		}
-		steps, err = p.removeRest(ctx, id, steps, p.sql("deleted_group"),
-			p.sql("rows/deleted_queued"), p.sql("ledger/deleted_acked"), p.sql("deleted_dead_letters"))
+		steps, err = p.removeRest(ctx, id, steps, p.sql("deleted_group"), p.sql("rows/deleted_queued"), p.sql("deleted_dead_letters"))
 		if err != nil || steps == 0 {
 			return err
 		}

@@ -54,7 +54,7 @@ func (p *pgStore) editGroup(ctx context.Context, streamName, name string, edit s
 }
 
 func (p *pgStore) queueFindConfig(batch *pgx.Batch, s *stream, name string, config *storedConfig) {
-	batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&config.found, &config.id, &config.encoded, nil, nil, nil))
+	batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&config.found, &config.id, &config.encoded, nil, nil))
 }
 
 // tryEdit makes one attempt to edit a group's document. After a conflicting write, done is false.

@@ -1,7 +1,6 @@
 package pgstore_test
 
 import (
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -9,46 +8,8 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
-
-// If the ledger of a partition has too many runs, the group gets no new events from it. A fetch that begins there must find the
-// events of the next partition.
-func TestBlockedPartitionHidesNoEvent(t *testing.T) {
-	t.Parallel()
-	ctx := t.Context()
-	d := newDatabaseIn(t, pgstore.Ledgers)
-	orders := d.createStream(t, "orders", 2, "g")
-	appendTo := func(partition, n int) {
-		t.Helper()
-		if _, err := orders.AppendTo(ctx, partition, numberedEvents(n)...); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for range 2 { // every second event stays in flight, so each is a run of the ledger
-		appendTo(0, ledger.DefaultMaxRuns)
-		inFlight, err := d.fetch(ctx, "orders", "g", ledger.DefaultMaxRuns, time.Hour)
-		if err != nil {
-			t.Fatal(err)
-		}
-		even := slices.DeleteFunc(inFlight, func(e *rheo.Delivery) bool { return e.Sequence%2 == 1 })
-		if err := d.acknowledge(ctx, even...); err != nil {
-			t.Fatal(err)
-		}
-	}
-	appendTo(0, 1)
-	appendTo(1, 2)
-	info, err := orders.Group("g").Info(ctx)
-	if err != nil || info.Partitions[0].Blocked == "" {
-		t.Fatalf("partition 0 is not blocked: %+v, %v", info, err)
-	}
-	for range 2 { // each fetch begins at another partition
-		if delivery := d.mustFetch(t, "orders", "g", 1)[0]; delivery.Partition != 1 {
-			t.Errorf("fetched event %d of partition %d, want one of partition 1", delivery.Sequence, delivery.Partition)
-		}
-	}
-}
 
 // Two processes take events of the same partitions, and the filter selects one in ten. Each selected event must reach one of them.
 func TestTwoProcessesShareAFilter(t *testing.T) {

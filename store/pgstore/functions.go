@@ -10,13 +10,6 @@ import (
 // where append.sql defines rheo_append, for example. To change a function, edit its file and copy the statements into a
 // new migration. TestMigrationsLeadToFunctions fails until the two agree.
 
-// retiredFunctions are no longer called and have no file. They stay in the database for processes built from 8ec93c85,
-// which would report them as missing and may be running them during a migration.
-var retiredFunctions = []string{
-	"await_other_fetches", "choose_queued", "count_gone", "count_left", "end_expired", "expired_leases", "fetch_partition",
-	"lease_next", "lease_queued", "new_fetch_state", "queue_front", "read_new", "refresh_queues", "take_new",
-}
-
 type function struct {
 	name string // without the prefix
 	// sql replaces the function in a fully migrated schema, keeping its owner and privileges. If the prefix names no

@@ -2,8 +2,6 @@ package pgstore
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -15,8 +13,7 @@ import (
 // readDefinitions returns the text of each function of Rheo, by its name and parameters.
 func readDefinitions(t *testing.T, conn *pgx.Conn) map[string]string {
 	t.Helper()
-	rows, err := conn.Query(t.Context(), `SELECT oid::regprocedure::text, pg_get_functiondef(oid) FROM pg_proc
-		WHERE starts_with(proname, 'rheo_') AND substr(proname, 6) <> ALL ($1)`, retiredFunctions)
+	rows, err := conn.Query(t.Context(), `SELECT oid::regprocedure::text, pg_get_functiondef(oid) FROM pg_proc WHERE starts_with(proname, 'rheo_')`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,17 +62,6 @@ func TestMigrationsLeadToFunctions(t *testing.T) {
 		}
 		if len(replaced) != len(n.allFunctions()) {
 			t.Errorf("the database has %d functions, and sql/functions has %d files", len(replaced), len(n.allFunctions()))
-		}
-	}
-}
-
-// A program refuses a schema with a migration that it does not know, unless that also records its negated version.
-func TestLastReleaseAcceptsNewMigrations(t *testing.T) {
-	t.Parallel()
-	const released = 32
-	for _, m := range allMigrations()[released:] {
-		if !strings.Contains(m.install, fmt.Sprintf("INSERT INTO {migrations} (version) VALUES (%d);", -m.version)) {
-			t.Errorf("the last release cannot start after %s", m.name)
 		}
 	}
 }

@@ -10,24 +10,9 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
-
-// group is the process's cached view of a consumer group.
-type group struct {
-	id       int64
-	identity string
-	stream   *stream
-	name     string
-	// Exactly one of rows and ledgers is set, depending on how the group stores its progress; see [Layout].
-	rows    *rowsGroup
-	ledgers *delivery.Group
-	// listsLeases is true if this process fills the ledgers table's leases column, which speeds up [HandlePgxTx]
-	// commits.
-	listsLeases atomic.Bool
-}
 
 type groupKey struct{ stream, group string }
 
@@ -48,11 +33,10 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 		var isNew bool
 		var existing storedConfig
 		err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			id := storekit.RandomKey()
 			batch.Queue(p.sql("trim_await_new_group"), s.id, name)
 			batch.Queue(p.sql("confirm"), s.name)
-			batch.Queue(p.sql("group_create"), s.id, s.name, name, config.Document(), p.clock.NowParameter(), after, id).Exec(noteInserted(&isNew))
-			batch.Queue(p.sql("rows/start"), id)
+			batch.Queue(p.sql("group_create"), s.id, s.name, name, config.Document(), p.clock.NowParameter(), after, storekit.RandomKey()).
+				Exec(noteInserted(&isNew))
 			p.queueFindConfig(batch, s, name, &existing)
 		})
 		if err != nil || isNew {
@@ -78,13 +62,13 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	if cached, ok := p.groups.Load(key); ok && cached.(*group).stream == s {
 		return cached.(*group), nil
 	}
-	g := &group{stream: s, name: name}
-	var found, inRows bool
+	g := &group{pgStore: p, stream: s, name: name, ends: make([]atomic.Int64, s.partitions)}
+	var found bool
 	var encoded []byte
 	var hash int64
 	var createdAt time.Time
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&found, &g.id, &encoded, &createdAt, &inRows, &hash))
+		batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&found, &g.id, &encoded, &createdAt, &hash))
 	})
 	if err != nil {
 		return nil, err
@@ -93,14 +77,8 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 		return nil, p.explainMissing(ctx, s, storekit.ErrNoGroup)
 	}
 	g.identity = storekit.Identity(createdAt, g.id)
-	if inRows {
-		g.rows = p.newRowsGroup(g, string(encoded), hash)
-	} else {
-		g.ledgers = p.ledgers.NewGroup(&groupStorage{p, g}, delivery.Options{
-			Name: name, ID: g.identity, Partitions: s.partitions, Config: string(encoded), LateKeys: true, Appended: s.appended,
-			Clock: p.options.Clock,
-		})
-	}
+	g.config.Store(new(groupConfig))
+	_ = g.useConfig(string(encoded), hash) // the first fetch will report the error
 	if cached, loaded := p.groups.LoadOrStore(key, g); loaded && cached.(*group).stream == s {
 		return cached.(*group), nil
 	}
@@ -125,17 +103,9 @@ func (p *pgStore) PauseGroup(ctx context.Context, stream, name, reason string, u
 	return p.editGroup(ctx, stream, name, settings.PauseGroup(reason, until))
 }
 
-// SetOrdering implements [rheo.Reorderer].
+// SetOrdering implements [rheo.Reorderer]. The group's next fetch adapts its queues.
 func (p *pgStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	if err := p.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering)); err != nil {
-		return err
-	}
-	p.groups.Delete(groupKey{stream, name}) // the cached layout may be outdated
-	err := p.ledgers.RewriteLedgers(ctx, stream, name)
-	if isSwitched(err) {
-		return nil // the group uses rows, whose next fetch picks up the new ordering
-	}
-	return err
+	return p.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering))
 }
 
 // KeepAlive implements [rheo.Store]. It skips groups that another process has locked, and also runs the periodic

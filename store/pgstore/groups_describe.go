@@ -11,18 +11,12 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
-	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file describes groups for Groups and GroupsOf. sql/groups.sql returns one row per group and partition, and
-// groupCollector merges each group's rows into one GroupInfo. A partition's progress is computed by rows_open.go or
-// ledger_describe.go, depending on the group's [Layout].
-//
-// The statement also looks up OldestUnfinished, the timestamp of the event after the frontier (the committed offset).
-// In the ledger layout, the stored frontier can be out of date, because acknowledgements from transactions are applied
-// only later. For those partitions, correctOldestUnfinished reads the timestamp again in a second round trip.
+// groupCollector merges each group's rows into one GroupInfo.
 
 // Groups implements [rheo.Store].
 func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
@@ -52,9 +46,6 @@ func (p *pgStore) readGroups(
 		batch.Queue(p.sql("lookups_begin"))
 		batch.Queue(p.sql("groups"), ids, names, now, storeparts.LastDeadLetters).Query(c.readRows)
 	})
-	if err == nil && len(c.stale) > 0 {
-		err = p.correctOldestUnfinished(ctx, c.infos, c.stale)
-	}
 	for i := range c.infos {
 		storekit.SumPartitions(&c.infos[i])
 	}
@@ -66,7 +57,6 @@ func (p *pgStore) readGroups(
 type groupCollector struct {
 	streams map[int64]string // names by ID
 	infos   []rheo.GroupInfo
-	stale   []stalePartition
 }
 
 func (c *groupCollector) readRows(rows pgx.Rows) error {
@@ -83,16 +73,12 @@ func (c *groupCollector) addRow(r *groupRow) error {
 		}
 		c.infos = append(c.infos, info)
 	}
-	last := len(c.infos) - 1
-	info := &c.infos[last]
+	info := &c.infos[len(c.infos)-1]
 	info.DeadLetters += r.deadLetters
 	if r.failedAt != nil {
 		storeparts.NoteFailure(info, *r.failedAt)
 	}
-	partition, hasStaleFrontier, err := r.describePartition()
-	if hasStaleFrontier && partition.Lag > 0 {
-		c.stale = append(c.stale, stalePartition{stream: r.stream, group: last, partition: partition.Partition})
-	}
+	partition, err := r.describePartition()
 	info.Partitions = append(info.Partitions, partition)
 	return err
 }
@@ -115,20 +101,18 @@ type groupRow struct {
 	seenAt    time.Time
 	now       int64 // microseconds since 1970
 
-	ledger           delivery.Row // in the row layout, only Partition, First and Last are used
-	oldestUnfinished *time.Time   // based on the stored frontier
+	partition        int
+	first, last      int64 // the bounds of the log
+	oldestUnfinished *time.Time
 	deadLetters      int64
 	failedAt         *time.Time // when the last dead letter was written
-
-	noteSequences, noteClaims []int64 // acknowledgements from transactions that the ledger doesn't reflect yet
-	counts                    []byte  // a [rowsCounts] as JSON, or nil if the group uses ledgers
+	counts           []byte     // an [openCounts] as JSON
 }
 
 func (r *groupRow) scanTargets() []any {
 	return []any{
 		&r.stream, &r.id, &r.name, &r.config, &r.createdAt, &r.seenAt,
-		&r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded, &r.ledger.First, &r.ledger.Last,
-		&r.now, &r.oldestUnfinished, &r.deadLetters, &r.failedAt, &r.noteSequences, &r.noteClaims, &r.counts,
+		&r.partition, &r.first, &r.last, &r.now, &r.oldestUnfinished, &r.deadLetters, &r.failedAt, &r.counts,
 	}
 }
 
@@ -147,18 +131,13 @@ func (r *groupRow) describeGroup(stream string) (rheo.GroupInfo, error) {
 	return info, nil
 }
 
-// describePartition returns the group's progress in the row's partition. If hasStaleFrontier is true, OldestUnfinished
-// is the timestamp of an event that has already been acknowledged, and needs to be corrected.
-func (r *groupRow) describePartition() (info rheo.PartitionInfo, hasStaleFrontier bool, err error) {
-	if r.counts == nil {
-		info, hasStaleFrontier, err = r.describeLedger()
-	} else {
-		var counts rowsCounts
-		err = json.Unmarshal(r.counts, &counts)
-		info = counts.describePartition(r.ledger.Partition, r.ledger.First, r.ledger.Last)
-	}
+// describePartition returns the group's progress in the row's partition.
+func (r *groupRow) describePartition() (rheo.PartitionInfo, error) {
+	var counts openCounts
+	err := json.Unmarshal(r.counts, &counts)
+	info := counts.describePartition(r.partition, r.first, r.last)
 	if info.Lag > 0 && r.oldestUnfinished != nil {
 		info.OldestUnfinished = r.oldestUnfinished.UTC()
 	}
-	return info, hasStaleFrontier, err
+	return info, err
 }

@@ -16,9 +16,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// These handlers run the user's function and acknowledge its event in the same transaction, whose commit fails if
-// another consumer has taken over the event. With pgx they save a round trip by sending the acknowledgement together
-// with COMMIT.
+// The transactor runs a handler and acknowledges its event in the same transaction, whose commit fails if another
+// consumer has taken over the event. It saves a round trip by sending the acknowledgement together with COMMIT.
 
 // NewTransactor returns a [rheo.Transactor] for a pgx pool, which must connect to the store's database.
 //
@@ -107,10 +106,7 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 		return "", err
 	}
 	key := leaseKey{partition, ref.Sequence, int64(ref.Claim)}
-	if g.rows == nil {
-		return p.commitWithNote(g, key, storeparts.CommitsAfter(d)), nil
-	}
-	return g.rows.commitStatements(key, storeparts.CommitsAfter(d)), nil
+	return g.formatCommit(key, storeparts.CommitsAfter(d)), nil
 }
 
 // handlerEnd is the store that runForOne passes to AckTx. Its Settle acknowledges the event and commits, in one round
@@ -135,7 +131,7 @@ func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error
 	case !errors.As(err, &server) || closesConnection(server):
 		h.unanswered = err
 		return []error{nil}, nil
-	case server.ConstraintName == h.names.prefix+"check_acked", isDuplicate(err, h.names.prefix+"acked_pkey"), isChangedSinceSnapshot(server):
+	case server.ConstraintName == h.names.prefix+"lease_held", isChangedSinceSnapshot(server):
 		return []error{storekit.ErrLeaseLost}, nil
 	default:
 		return nil, h.txError(ctx, err)

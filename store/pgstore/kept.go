@@ -5,7 +5,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -44,40 +43,10 @@ func (p *pgStore) removeKept(ctx context.Context, s *stream) error {
 	if next := s.nextKept.Load(); next != nil {
 		after = *next
 	}
-	page, err := p.removeKeptPage(ctx, s, after)
-	if err == nil && !page.found && after != beforeAll {
-		after = beforeAll
-		page, err = p.removeKeptPage(ctx, s, after)
+	last, found, err := p.runPage(ctx, p.sql("kept_remove"), s.id, after, store.KeptPerTrim)
+	if err == nil && !found && after != beforeAll {
+		last, _, err = p.runPage(ctx, p.sql("kept_remove"), s.id, beforeAll, store.KeptPerTrim)
 	}
-	s.nextKept.Store(&page.last)
-	if err != nil || len(page.notedIn) == 0 {
-		return err
-	}
-	ctx, cancel := storeparts.WithNotesTimeout(ctx)
-	defer cancel()
-	for group, partitions := range page.notedIn {
-		_ = p.changeProgress(ctx, s.name, group, // the next Trim tries again
-			func(*rowsGroup) error { return nil },
-			func() error { return p.ledgers.FinishNotes(ctx, s.name, group, partitions) })
-	}
-	_, _ = p.removeKeptPage(ctx, s, after)
-	return nil
-}
-
-// keptPage is the result of kept_remove.sql.
-type keptPage struct {
-	found bool
-	last  position
-	// notedIn lists, by group name, the partitions in which a copy's event has a note; see [storeparts.WithNotesTimeout].
-	notedIn map[string][]int
-}
-
-func (p *pgStore) removeKeptPage(ctx context.Context, s *stream, after position) (page keptPage, err error) {
-	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		page = keptPage{last: beforeAll}
-		p.queueSettings(batch, txSettings{commitsAsync: true})
-		batch.Queue(p.sql("kept_remove"), s.id, after.partition, after.sequence, store.KeptPerTrim).
-			QueryRow(scanRow(&page.found, &page.last.partition, &page.last.sequence, &page.notedIn))
-	})
-	return page, err
+	s.nextKept.Store(&last)
+	return err
 }

@@ -234,7 +234,7 @@ func TestProfileNoSessionState(t *testing.T) {
 	}
 	_, appendErr := orders.Append(ctx, rheo.Event{})
 	txErr := pgx.BeginFunc(ctx, d.pool, func(tx pgx.Tx) error { return orders.AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{}) })
-	handler := pgstore.HandlePgxTx(d.pool, func(context.Context, pgx.Tx, *rheo.Delivery, json.RawMessage) error { return nil })
+	handler := handleInTx(d.pool, func(context.Context, pgx.Tx, *rheo.Delivery, json.RawMessage) error { return nil })
 	group := rheo.New(faultstore.WithLongTimeouts(d.store), nil).Stream("orders").Group("g")
 	got, err := rheo.NewConsumer(group, handler, nil).Drain(ctx)
 	if err := errors.Join(appendErr, txErr, err); err != nil || got != (rheo.DrainResult{Finished: 4}) || check.checked.Load() == 0 {

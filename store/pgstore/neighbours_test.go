@@ -20,7 +20,7 @@ import (
 
 // These tests check that another store, or a stuck transaction, does not hold up its neighbours.
 
-func TestStoreNotifiesOnlyItsOwnChannel(t *testing.T) {
+func TestStoreNotifiesItsOwnChannel(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -29,16 +29,13 @@ func TestStoreNotifiesOnlyItsOwnChannel(t *testing.T) {
 	failOn(t, err)
 	defer func() { _ = listener.Close(ctx) }()
 	own := queryValue[string](t, d.pool, "SELECT 'rheo_' || 'rheo_pending'::regclass::oid")
-	failOn(t, errorOf(listener.Exec(ctx, "LISTEN rheo_wake; LISTEN "+own))) // as earlier releases do
+	failOn(t, errorOf(listener.Exec(ctx, "LISTEN "+own)))
 	orders := d.createStream(t, "orders", 1)
 	d.commitEvents(t, orders, rheo.Event{})
 	failOn(t, errorOf(orders.Append(ctx, rheo.Event{})))
-	for missing := map[string]bool{"p": true, "n": true, "e": true}; len(missing) > 0; {
+	for missing := map[string]bool{"p": true, "n": true}; len(missing) > 0; {
 		n, err := listener.WaitForNotification(ctx)
 		failOn(t, err)
-		if n.Channel != own {
-			t.Fatalf("%s was sent on the channel %s, which other stores share", n.Payload, n.Channel)
-		}
 		kind, _, _ := strings.Cut(n.Payload, ":")
 		delete(missing, kind)
 	}
@@ -51,11 +48,12 @@ func TestListenerFollowsRecreatedTables(t *testing.T) {
 	hints, stop := d.store.Notify("orders")
 	defer stop()
 	waitForHint(t, "the start of listening", hints)
+	oldChannel := queryValue[string](t, d.pool, "SELECT 'rheo_' || 'events.rheo_pending'::regclass::oid")
 	runSQL(t, d.url, "DROP SCHEMA events CASCADE")
 	failOn(t, d.store.EnsureSchema(t.Context()))
 	failOn(t, errorOf(d.createStream(t, "orders", 1).Append(t.Context(), rheo.Event{})))
 	await.Until(t, "it listens on the new channel", func() bool {
-		runSQL(t, d.url, `NOTIFY "events.rheo_wake"`) // ends the listener's wait early
+		runSQL(t, d.url, "NOTIFY "+oldChannel) // ends the listener's wait early
 		return queryValue[bool](t, d.pool, `SELECT count(*) > 0 FROM pg_stat_activity
 			WHERE query LIKE '%LISTEN "rheo_' || 'events.rheo_pending'::regclass::oid || '"'`)
 	})
@@ -76,10 +74,10 @@ func TestMigrationDoesNotWaitForAnotherSchema(t *testing.T) {
 	result := make(chan error, 1)
 	go func() { result <- blocked.EnsureSchema(ctx) }()
 
-	await.Until(t, "the first store keeps earlier releases out with a shared lock", func() bool {
+	await.Until(t, "the first store has the lock of its schema", func() bool {
 		return queryValue[bool](t, pool, `SELECT count(*) > 0 FROM pg_locks l JOIN pg_database d ON d.oid = l.database
-			WHERE d.datname = current_database() AND l.locktype = 'advisory' AND l.mode = 'ShareLock'
-			  AND int8send(l.classid::bigint << 32 | l.objid::bigint) = substr(sha256('rheo schema .rheo_'), 1, 8)`)
+			WHERE d.datname = current_database() AND l.locktype = 'advisory' AND l.mode = 'ExclusiveLock'
+			  AND int8send(l.classid::bigint << 32 | l.objid::bigint) = substr(sha256('rheo schema acme.rheo_'), 1, 8)`)
 	})
 	failOn(t, newStore(t, pool, pgstore.Options{}).EnsureSchema(ctx))
 	commit(t, blocker)

@@ -12,15 +12,12 @@ import (
 //
 //	n:{"stream":"orders","from":81,"ticket":42,"types":{"placed":2}}
 //
-// Earlier releases ignore notices, so the same transaction follows each one with the plain hints that they understand,
-// such as "e:orders". A listener that understood the notice skips those hints. Because different releases read each
-// other's payloads, fields may only be added, both here and in rotation.Report.
+// SQL functions and users' transactions send a simpler payload, such as "p:orders", after they have staged events.
 
-// Payload prefixes. A plain hint consists of its prefix and a stream's name.
+// Payload prefixes.
 const (
 	noticePrefix = "n:"
-	eventsHint   = "e:" // any group may have something to fetch
-	stagedHint   = "p:" // a transaction has added events to the pending table; also hard-coded in SQL
+	stagedHint   = "p:" // followed by a stream's name; also hard-coded in SQL
 )
 
 // maxPayloadBytes is PostgreSQL's limit for a notification.
@@ -72,16 +69,6 @@ func (n *notice) countNew(types []string) int {
 	return count
 }
 
-// dropPromises removes the sender's promises to fetch events itself, for a notice that may come from an unrelated
-// store. The rest of the notice can at worst cause a needless fetch.
-func (n *notice) dropPromises() {
-	n.Taken = nil
-	for group, report := range n.Reports {
-		report.Share = 0
-		n.Reports[group] = report
-	}
-}
-
 func (n *notice) merge(later *notice) {
 	n.Types = addCounts(n.Types, later.Types)
 	n.Due = addCounts(n.Due, later.Due)
@@ -107,25 +94,11 @@ func addCounts(sum, more map[string]int) map[string]int {
 	return sum
 }
 
-// listPlainHints returns the payloads that stand in for the notice in earlier releases.
-func (n *notice) listPlainHints() (payloads []string) {
-	if n.hasWork() {
-		payloads = append(payloads, eventsHint+n.Stream)
-	}
-	if n.IsBusy {
-		payloads = append(payloads, stagedHint+n.Stream)
-	}
-	return payloads
-}
-
 // listPayloads returns the payloads to send. A notice that is too long is split into several less precise ones.
 func (n *notice) listPayloads() []string {
-	if n.Stream == probeStream {
-		return n.listPlainHints() // a store ignores its own notices, but must receive its own test notification
-	}
 	whole := n.encode()
 	if len(whole) <= maxPayloadBytes {
-		return append([]string{whole}, n.listPlainHints()...)
+		return []string{whole}
 	}
 	var payloads []string
 	for group, report := range n.Reports {
@@ -135,8 +108,7 @@ func (n *notice) listPayloads() []string {
 	short := notice{
 		Stream: n.Stream, From: n.From, Ticket: n.Ticket, Untyped: n.countNew(nil), WakesAll: n.WakesAll || len(n.Due) > 0, IsBusy: n.IsBusy,
 	}
-	payloads = append(payloads, short.encode())
-	return append(payloads, n.listPlainHints()...)
+	return append(payloads, short.encode())
 }
 
 func (n *notice) encode() string { return noticePrefix + encodeJSON(n) }

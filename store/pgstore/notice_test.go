@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -20,9 +18,7 @@ import (
 // listener is a store without a database, with a consumer of a group that wants the type "placed".
 type listener struct {
 	*pgStore
-	hints   <-chan struct{}
-	channel string
-	repeats []string
+	hints <-chan struct{}
 }
 
 func newListener(t *testing.T) *listener {
@@ -42,7 +38,7 @@ func (l *listener) beginFetch() (end func(filter ...string)) {
 
 func (l *listener) isWokenBy(payloads ...string) bool {
 	for _, payload := range payloads {
-		l.repeats = l.hear(&pgconn.Notification{Channel: l.channel, Payload: payload}, l.repeats)
+		l.hear(payload)
 	}
 	synctest.Wait()
 	select {
@@ -78,9 +74,6 @@ func TestNoticeWakesOnlyThoseWhomItConcerns(t *testing.T) {
 			l := newListener(t)
 			test.notice.Stream = "orders"
 			payloads := test.notice.listPayloads()
-			if !slices.Contains(payloads, "e:orders") {
-				t.Errorf("%s: an earlier release gets no hint", name)
-			}
 			if slices.ContainsFunc(payloads, func(p string) bool { return len(p) >= 8000 }) {
 				t.Errorf("%s: a payload is too long", name)
 			}
@@ -90,29 +83,11 @@ func TestNoticeWakesOnlyThoseWhomItConcerns(t *testing.T) {
 			if now != test.now || later != test.later {
 				t.Errorf("%s: wakes at once %v, and later %v", name, now, later)
 			}
-			if !l.isWokenBy("e:orders") || !l.isWokenBy("orders") || l.isWokenBy("s:1\torders\tg", "m:1\torders", "n:{") {
-				t.Errorf("%s: the hints of an earlier release are then misread", name)
+			if l.isWokenBy("e:orders", "n:{") {
+				t.Errorf("%s: an unknown payload wakes the consumer", name)
 			}
 		})
 	}
-}
-
-func TestProcessOnTheSharedChannelIsNotReliedOn(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := newListener(t)
-		l.channel = "rheo_wake"
-		for ticket := range uint64(50) {
-			n := notice{
-				Stream: "orders", From: ticket, Ticket: ticket, Types: map[string]int{"placed": 1}, Taken: map[string]int{"g": 1},
-				Reports: map[string]rotation.Report{"g": {Share: 10}, moversName: {Share: 1}},
-			}
-			if !l.isWokenBy(n.listPayloads()...) || !l.watches.find("orders").mover.member.IsFirst(ticket) {
-				t.Fatalf("ticket %d leaves work to a process that may belong to another store", ticket)
-			}
-			l.beginFetch()("placed")
-		}
-	})
 }
 
 func TestNoticeDuringTheFetchThatFindsANewFilter(t *testing.T) {

@@ -27,29 +27,23 @@ const (
 // A stop is a round trip.
 func TestPairs(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		cutter := new(cutoff.Cutter)
-		config := newPairConfig(t, newDatabaseIn(t, layout), layout, cutter)
-		config.Stopper = cutter
-		cutoff.RunPairs(t, config)
-	})
+	cutter := new(cutoff.Cutter)
+	config := newPairConfig(t, newDatabase(t, pgstore.Options{}), cutter)
+	config.Stopper = cutter
+	cutoff.RunPairs(t, config)
 }
 
 // A stop is a place in the server at which a call can wait for a lock.
 func TestPairsAtLocks(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		d := newDatabaseIn(t, layout)
-		config := newPairConfig(t, d, layout, new(cutoff.Cutter))
-		conn, err := d.pool.Acquire(t.Context())
-		failOn(t, err)
-		defer conn.Release()
-		failOn(t, errorOf(conn.Exec(t.Context(), addStops)))
-		config.Stopper = lockStopper{d, conn}
-		cutoff.RunPairs(t, config)
-	})
+	d := newDatabase(t, pgstore.Options{})
+	config := newPairConfig(t, d, new(cutoff.Cutter))
+	conn, err := d.pool.Acquire(t.Context())
+	failOn(t, err)
+	defer conn.Release()
+	failOn(t, errorOf(conn.Exec(t.Context(), addStops)))
+	config.Stopper = lockStopper{d, conn}
+	cutoff.RunPairs(t, config)
 }
 
 // The pairs have two partitions, and a fetch of only one takes its locks in another way. At each of its stops, the
@@ -57,7 +51,7 @@ func TestPairsAtLocks(t *testing.T) {
 func TestPairsInOnePartition(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	d := newDatabaseIn(t, pgstore.Rows)
+	d := newDatabase(t, pgstore.Options{})
 	first := openDatabase(t, d.url, pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
 		c.ConnConfig.RuntimeParams["application_name"] = firstProcess
 	})
@@ -100,7 +94,7 @@ func TestPairsInOnePartition(t *testing.T) {
 	}
 }
 
-func newPairConfig(t *testing.T, d *database, layout pgstore.Layout, cutter *cutoff.Cutter) cutoff.PairConfig {
+func newPairConfig(t *testing.T, d *database, cutter *cutoff.Cutter) cutoff.PairConfig {
 	t.Helper()
 	clock := new(cutoff.Clock)
 	open := func(name string) cutoff.Peer {
@@ -112,7 +106,7 @@ func newPairConfig(t *testing.T, d *database, layout pgstore.Layout, cutter *cut
 				c.ConnConfig.DialFunc = cutter.Dial
 			}
 		})
-		return newPeer(own, layout)
+		return newPeer(own)
 	}
 	return cutoff.PairConfig{
 		Clock: clock, First: open(firstProcess), Second: open(secondProcess),
@@ -120,7 +114,7 @@ func newPairConfig(t *testing.T, d *database, layout pgstore.Layout, cutter *cut
 	}
 }
 
-func newPeer(d *database, layout pgstore.Layout) cutoff.Peer {
+func newPeer(d *database) cutoff.Peer {
 	return cutoff.Peer{
 		Store: d.store,
 		InTx: func(ctx context.Context, run func(rheo.Tx) error) error {

@@ -29,7 +29,6 @@ func TestPartitionedTablesKeepOtherRows(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
-	useLedgers(t, d.store)
 	for _, name := range []string{"orders", "scratch"} {
 		stream := d.createStream(t, name, 1, "g", "idle")
 		if _, err := stream.Append(ctx, eventsWithIDs("a", "b", "c", "d")...); err != nil {
@@ -45,7 +44,7 @@ func TestPartitionedTablesKeepOtherRows(t *testing.T) {
 	runSQL(t, d.url, `INSERT INTO rheo_kept SELECT stream_id, sequence, ts, partition, id, key, type, metadata, payload FROM rheo_events`)
 	columns := map[string]string{
 		"rheo_events": "stream_id", "rheo_kept": "stream_id", "rheo_scheduled": "stream_id",
-		"rheo_rejected": "group_id", "rheo_ledgers": "group_id",
+		"rheo_rejected": "group_id", "rheo_cursors": "group_id",
 	}
 	readOrders := func(table string) string {
 		return queryValue[string](t, d.pool, fmt.Sprintf(`SELECT coalesce(string_agg(r::text, ' ' ORDER BY r::text), '') FROM %s r WHERE %s IN (

@@ -46,13 +46,11 @@ package pgstore
 // # Terms in the source
 //
 //   - An event is open if its group has reached it but not finished it.
-//   - A layout is how a group stores its progress: in [Rows] or in [Ledgers]. A switch changes a group's layout.
-//   - A group in rows has a row for each open event, which is either leased (table in_flight) or queued. It also has a
-//     row in cursors for each partition, which fetches lock and the SQL functions call progress.
-//     docs/design/postgres.md describes the tables and the steps of a fetch.
-//   - A ledger is a group's entire progress in one partition, encoded in one row and changed by package delivery. When
-//     many events are waiting, they overflow into a set of waiting rows (package waiting).
-//   - A stand-in is the summary ledger of a group in rows, which tells earlier releases what they must not trim.
+//   - A group has a row for each open event, which is either leased (table in_flight) or queued. It also has a row in
+//     cursors for each partition, which fetches lock and the SQL functions call progress. docs/design/postgres.md
+//     describes the tables and the steps of a fetch.
+//   - A ledger is a group's row in the ledgers table, which lists its partitions. Unlike the ledgers of other stores, it
+//     contains no progress.
 //   - A run is a range of consecutive events in the same state.
 //   - A claim is a lease's fencing token. A lease is revoked, or taken, when it ends without its handler, for example
 //     by a seek or by a fetch after it expired. A sweep cleans up after ended leases.
@@ -77,18 +75,18 @@ package pgstore
 //
 // # Changing the source
 //
-// Files are named after their subject, such as trim.go and sql/trim_*.sql. rows.go routes a group's calls to rows_*.go
-// or ledger_*.go. The tx*.go files run inside the user's transaction, and the watch*.go files deliver notifications,
-// which only save polls. Processes of the previous release use the same tables. TestConformance checks the guarantees,
-// TestCutOff checks interrupted calls, and TestPairs checks concurrent ones.
+// Files are named after their subject, such as trim.go and sql/trim_*.sql. rows.go passes a group's calls to rows_*.go.
+// The tx*.go files run inside the user's transaction, and the watch*.go files deliver notifications, which only save
+// polls. TestConformance checks the guarantees, TestCutOff checks interrupted calls, and TestPairs checks concurrent
+// ones.
 //
 // The lock order is: the stream's advisory trim lock (trim.go), the group, its ledgers, its cursors, its leases.
 // Partitions and sequences are locked in ascending order, with one exception that lease_events explains. An append
 // locks only its rows in the partitions table, whose columns first and high are the bounds of the log.
 //
-// Each statement is a file in sql, sql/rows or sql/ledger. For example, p.sql("append") is sql/append.sql, with
-// placeholders such as {events} replaced by prefixed names. The file's header lists its callers and isn't sent to the
-// server. Statements can change without a migration:
+// Each statement is a file in sql or sql/rows. For example, p.sql("append") is sql/append.sql, with placeholders such
+// as {events} replaced by prefixed names. The file's header lists its callers and isn't sent to the server.
+// Statements can change without a migration:
 //
 //   - Go passes parameters and scans columns by position. Every list of events has the columns that readEvents expects.
 //   - The statements of a batch share one round trip and one READ COMMITTED transaction, unless the caller commits in
@@ -101,9 +99,8 @@ package pgstore
 //     ctid also compares the key, because ctids aren't unique in a partitioned table.
 //
 // Each SQL function is a file in sql/functions. To find its callers, search for its name in braces, or in quotes in Go.
-// Any change below the file's header needs a new migration (functions.go). Earlier releases call the same functions, so
-// their signatures and meanings must not change. The delivery rules also exist in Go and Lua; docs/design/rules.md
-// lists the files.
+// Any change below the file's header needs a new migration (functions.go). The delivery rules also exist in Go and Lua;
+// docs/design/rules.md lists the files.
 //
 //   - Views also call functions. Views, tables and types are defined only in the migrations.
 //   - A trigger's WHEN clause is in the migrations, and repeated in a repair_*.sql statement.
@@ -127,13 +124,10 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
-	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// A good order for reading the package is conn.go, append.go, rows.go and then tx*.go. You can skip ledger_*.go,
-// sql/ledger and sql/functions/ledger at first, because they serve only groups that haven't been switched to rows yet.
+// A good order for reading the package is conn.go, append.go, rows.go and then tx*.go.
 
 // Connector opens a connection for [Options].ConnectListener.
 type Connector interface {
@@ -191,7 +185,6 @@ type backend interface {
 	store.GroupNotifier
 	store.DueFinder
 	store.DropNotifier
-	store.TxFinisher
 	store.Confirmer
 }
 
@@ -217,7 +210,6 @@ func NewSQL(db *sql.DB, options *Options) *Store {
 }
 
 func newStore(p *pgStore, options *Options) *Store {
-	p.ledgers = delivery.New(p.findDelivery)
 	p.EditDocument = p.editDocument
 	p.id = rand.Uint64()
 	p.notifier.ticket = uint64(rand.Uint32())
@@ -259,7 +251,6 @@ func (s *Store) Close() error {
 // pgStore implements [rheo.Store].
 type pgStore struct {
 	storeparts.Documents
-	ledgers   *delivery.Engine // for groups in the Ledgers layout
 	pool      *poolConn
 	fetchConn stickySource
 	fetchPool poolConn // uses fetchConn
@@ -269,7 +260,6 @@ type pgStore struct {
 	clock     storekit.DatabaseClock
 	life      storekit.Lifetime
 	settings  storekit.SettingsCheck
-	orphans   waiting.Orphans
 
 	statements sync.Map         // name → SQL
 	streams    storeparts.Cache // name → *stream
@@ -280,8 +270,6 @@ type pgStore struct {
 	listen   sync.Once
 	notifier notifier
 	traffic  storeparts.Cache // stream name → *txTraffic
-
-	hasCheckedSwitch atomic.Bool // see logDueSwitch
 
 	reportDropped atomic.Pointer[func(context.Context, store.DroppedEvent)]
 }

@@ -8,20 +8,13 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-//go:embed sql/ledger/read_events.sql
-var readEventsStatement string
-
-//go:embed sql/ledger/keys.sql
-var keysStatement string
-
 //go:embed sql/dead_letters.sql
 var deadLettersStatement string
 
 //go:embed sql/dead_letters_begin.sql
 var deadLettersSettings string
 
-// A group with a filter or with many retries leases events that are not in a row. To read them must not cost the whole partition, also
-// before PostgreSQL has statistics about the stream. The same holds for a page of dead letters.
+// A page of dead letters must not cost the whole partition, even before PostgreSQL has statistics about the stream.
 func TestScatteredEventsAreLookedUp(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, pgstore.Options{})
@@ -42,10 +35,6 @@ func TestScatteredEventsAreLookedUp(t *testing.T) {
 		}
 		return n
 	}
-	var sequences []int64
-	for i := range int64(100) {
-		sequences = append(sequences, 1+50*i)
-	}
 	const countRows = "SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables WHERE relname IN ('rheo_events', 'rheo_rejected')"
 	stream := readNumber("SELECT id FROM rheo_streams")
 	readNumber(`WITH added AS (
@@ -62,8 +51,6 @@ func TestScatteredEventsAreLookedUp(t *testing.T) {
 			t.Errorf("the server has read %d rows, want %d, for\n%s", n, want, statement)
 		}
 	}
-	expectRows(100, readEventsStatement, stream, make([]int, len(sequences)), sequences, sequences, 1<<20)
-	expectRows(100, keysStatement, stream, make([]int, len(sequences)), sequences, sequences)
 	expectRows(0, deadLettersSettings)
 	expectRows(200, deadLettersStatement, stream, "billing", 0, 2000, 100)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -59,9 +60,9 @@ func TestOnePoolOfDatabaseSQL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = pgstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, n int) error {
+	err = rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, n int) error {
 		return orders.AppendTx(ctx, pgstore.SQLTx(tx), rheo.Event{Payload: rheo.JSON(n + 1)})
-	})(ctx, deliveries[0])
+	}))(ctx, deliveries[0])
 	if err == nil {
 		deliveries, err = receiver.Receive(ctx, 1)
 	}
@@ -108,14 +109,15 @@ func (c cancelInTx) TraceBatchEnd(_ context.Context, conn *pgx.Conn, _ pgx.Trace
 
 func TestCancelledCallLeavesNoTransactionInThePool(t *testing.T) {
 	t.Parallel()
-	d := newDatabaseIn(t, pgstore.Ledgers)
+	d := newDatabase(t, pgstore.Options{})
 	d.createStream(t, "orders", 1, "g")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	config := d.pool.Config().ConnConfig
 	config.Tracer = cancelInTx{beforeCommit: func() {}, cancel: cancel}
 	db, s := openSQL(t, stdlib.GetConnector(*config))
-	checkError(t, "a cancelled call", s.Seek(ctx, "orders", "g", []int64{0}), context.Canceled)
+	_, err := s.Trim(ctx, store.TrimRequest{Stream: "orders", Through: []int64{1}, Limit: 1}) // takes two round trips
+	checkError(t, "a cancelled call", err, context.Canceled)
 	if n := db.Stats().OpenConnections; n != 0 {
 		t.Errorf("the pool has kept %d connections with an open transaction", n)
 	}

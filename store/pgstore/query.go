@@ -82,11 +82,9 @@ type query struct {
 	db     *pgStore
 	stream *stream
 	where  where
-	byKey  bool           // use the key index
-	ids    []string       // if not nil, every result has one of these IDs
-	page   *storekit.Page // nil when evaluating a group's filter
-
-	omitsPayloads bool
+	byKey  bool     // use the key index
+	ids    []string // if not nil, every result has one of these IDs
+	page   *storekit.Page
 }
 
 // span is the part of a partition that remains to be read.
@@ -149,8 +147,7 @@ func (q *query) addMatches(found []rheo.Event, size *storekit.PageSize) {
 	}
 }
 
-// readSpans returns up to limit events from each span, in one round trip. When filling a page, it stops at the page's
-// byte limit.
+// readSpans returns up to limit events from each span, in one round trip. It stops at the page's byte limit.
 func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rheo.Event, error) {
 	order := "e.sequence"
 	if q.Request.Descending {
@@ -158,10 +155,7 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 	}
 	found := make([][]rheo.Event, len(spans))
 	err := q.db.readStream(ctx, q.stream, func(batch *pgx.Batch) {
-		var size *storekit.PageSize
-		if q.page != nil {
-			size = new(storekit.PageSize)
-		}
+		size := new(storekit.PageSize)
 		if q.ids != nil {
 			q.db.queueSettings(batch, txSettings{})
 		}
@@ -176,9 +170,6 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 }
 
 func (q *query) chooseSpanSource(w *where, s span) string {
-	if q.ids == nil && q.omitsPayloads {
-		return q.db.sql("query_without_payload")
-	}
 	if q.ids == nil {
 		return q.db.sql("query")
 	}

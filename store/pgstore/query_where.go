@@ -18,8 +18,7 @@ import (
 //	jsonb_typeof(e.payload #> '{total}') = 'number' AND (e.payload #> '{total}') > '100'
 //
 // with parameters in place of the constants. Go checks each event again, so the SQL may select too many events, and a
-// condition that SQL would interpret differently is omitted. It must never select too few, because groups in the
-// [Ledgers] layout use it for their filters and would skip the missing events permanently. The [Rows] layout uses
+// condition that SQL would interpret differently is omitted. It must never select too few. Groups' filters use
 // rows_filter.go instead.
 
 // where is an SQL condition. User-supplied values and payload paths are always arguments, never part of the text.

@@ -15,8 +15,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Fetch for the [Rows] layout. It only builds the request and turns the reply into deliveries. The
-// server chooses the events, starting in sql/functions/rows/lease_events.sql.
+// This file implements Fetch. It only builds the request and turns the reply into deliveries. The server chooses the
+// events, starting in sql/functions/rows/lease_events.sql.
 //
 // A fetch is one round trip with two transactions. In the first, lease_events locks the group's cursor and leases
 // events. In the second, fetched_events finds those events by the claim (fencing token) that all leases of a fetch
@@ -24,7 +24,7 @@ import (
 
 // fetchRequest is the JSON form of the SQL type fetch_request. An omitted limit becomes null, which means unlimited.
 type fetchRequest struct {
-	rowsFilter
+	fetchFilter
 	StreamID    int64         `json:"stream_id"`
 	Claim       int64         `json:"claim"`
 	Consumer    string        `json:"consumer"`
@@ -43,14 +43,14 @@ type fetchRequest struct {
 	Closed     map[string]int64 `json:"closed,omitempty"`
 }
 
-// rowsFetch holds one attempt of a fetch, and the server's reply. Each attempt resets everything but the request.
-type rowsFetch struct {
+// fetchAttempt holds one attempt of a fetch, and the server's reply. Each attempt resets everything but the request.
+type fetchAttempt struct {
 	request store.FetchRequest
-	config  *rowsConfig
+	config  *groupConfig
 	plan    *storekit.Fetch
 
 	report    store.FetchReport
-	isInRows  bool    // false if the group is gone or has been switched to ledgers
+	hasGroup  bool
 	newConfig *string // set if the settings have changed, in which case nothing was leased
 	newHash   *int64
 	hasStaged bool  // users' transactions have committed events that aren't in the log yet
@@ -60,8 +60,8 @@ type rowsFetch struct {
 }
 
 // fetch implements [rheo.Store.Fetch], and fills in outcome. The report is valid even after an error.
-func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fetchOutcome) ([]*rheo.Delivery, store.FetchReport, error) {
-	if err := errors.Join(storekit.CheckGroupID(r.GroupID, g.group.identity), g.group.stream.checkPartitions(r.Partitions)); err != nil {
+func (g *group) fetch(ctx context.Context, r store.FetchRequest, outcome *fetchOutcome) ([]*rheo.Delivery, store.FetchReport, error) {
+	if err := errors.Join(storekit.CheckGroupID(r.GroupID, g.identity), g.stream.checkPartitions(r.Partitions)); err != nil {
 		return nil, store.FetchReport{}, err
 	}
 	if err := g.unreturned.Release(ctx, g.settle); err != nil {
@@ -69,7 +69,7 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fe
 	}
 	r.Max = g.sizes.LimitCount(r)
 	r.Partitions = slices.Compact(slices.Sorted(slices.Values(r.Partitions)))
-	f := &rowsFetch{request: r}
+	f := &fetchAttempt{request: r}
 	err := g.leaseEvents(ctx, f)
 	if err == nil && f.hasStaged {
 		err = g.moveStaged(ctx, f)
@@ -93,8 +93,8 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fe
 
 // moveStaged starts moving the events of committed user transactions into the log. If the fetch found nothing, it may
 // also wait for them and fetch again.
-func (g *rowsGroup) moveStaged(ctx context.Context, f *rowsFetch) error {
-	s := g.group.stream
+func (g *group) moveStaged(ctx context.Context, f *fetchAttempt) error {
+	s := g.stream
 	if f.hasFound() {
 		g.wakeMover(s.name)
 		return nil
@@ -108,25 +108,25 @@ const backlogEvents = 200
 
 // hasFound reports whether the attempt has a result that the caller must see, and that another attempt would overwrite:
 // leases, skipped events, a possible poison message, new dead letters, or a log that has shrunk after a failover.
-func (f *rowsFetch) hasFound() bool {
+func (f *fetchAttempt) hasFound() bool {
 	return len(f.leased.events) > 0 || f.report.Skipped > 0 || f.report.SuspectDue || len(f.report.Dead) > 0 || len(f.report.Shortened) > 0
 }
 
 // leavesNothing reports whether fetching again now would find nothing. That is unknown with rate limits (Turns),
 // because the next request will differ.
-func (f *rowsFetch) leavesNothing() bool {
+func (f *fetchAttempt) leavesNothing() bool {
 	return f.leftOver == 0 && !f.leased.hasSurplus() && !f.hasStaged && f.request.Turns == nil
 }
 
 // leaseEvents fills f in one round trip, and repeats it if the group's settings have changed.
-func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
+func (g *group) leaseEvents(ctx context.Context, f *fetchAttempt) error {
 	for {
 		err := g.fetchPool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			if f.leases > 0 { // the previous attempt failed after leasing events
 				g.noteUnreturned(f.plan, nil)
 			}
-			*f = rowsFetch{request: f.request, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
-			f.plan = storekit.NewFetch(f.request, storekit.Group{Partitions: g.group.stream.partitions}, time.Time{})
+			*f = fetchAttempt{request: f.request, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
+			f.plan = storekit.NewFetch(f.request, storekit.Group{Partitions: g.stream.partitions}, time.Time{})
 			g.queueLease(batch, f)
 			batch.Queue("COMMIT AND CHAIN") // unlocks the cursor
 			g.queueReadLeased(batch, f)
@@ -140,8 +140,8 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 		case len(f.leased.events) < f.leases:
 			g.leaveHidden(f)
 			return nil
-		case !f.isInRows:
-			return errSwitched
+		case !f.hasGroup:
+			return storekit.ErrNoGroup
 		case f.newConfig == nil:
 			return nil
 		}
@@ -151,27 +151,27 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 	}
 }
 
-func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
+func (g *group) queueLease(batch *pgx.Batch, f *fetchAttempt) {
 	partitions := f.plan.Order(g.fetches.Add(1))
 	// Read the last known sequences before the call, so that a concurrent fetch can't make the log appear to shrink.
 	knownEnds := make([]int64, len(g.ends))
 	for _, partition := range partitions {
 		knownEnds[partition] = g.ends[partition].Load()
 	}
-	s := g.group.stream
+	s := g.stream
 	request := encodeJSON(f.newRequest(s.id, g.clock.NowParameter()))
 	stagedIn := &s.id
 	if g.isMoverPolling(s.name) { // another poller will announce events from transactions, so don't check for them
 		stagedIn = nil
 	}
-	batch.Queue(g.sql("rows/fetch"), g.group.id, partitions, f.config.hash, request,
+	batch.Queue(g.sql("rows/fetch"), g.id, partitions, f.config.hash, request,
 		f.request.LeaseDuration.Microseconds(), stagedIn,
 	).QueryRow(func(row pgx.Row) error {
 		var dead *string // JSON
 		var visited []int
 		var ends []int64
 		report := &f.report
-		err := row.Scan(&f.isInRows, &f.newConfig, &f.newHash, &f.hasStaged, &report.Skipped, &report.Missed, &report.Deleted, &report.KeyWaits,
+		err := row.Scan(&f.hasGroup, &f.newConfig, &f.newHash, &f.hasStaged, &report.Skipped, &report.Missed, &report.Deleted, &report.KeyWaits,
 			&report.SuspectDue, &dead, &f.leftOver, &visited, &ends, &f.leases)
 		for i, partition := range visited {
 			hasShrunk := g.noteEnd(partition, knownEnds[partition], ends[i])
@@ -186,8 +186,8 @@ func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	})
 }
 
-func (g *rowsGroup) queueReadLeased(batch *pgx.Batch, f *rowsFetch) {
-	s := g.group.stream
+func (g *group) queueReadLeased(batch *pgx.Batch, f *fetchAttempt) {
+	s := g.stream
 	var state leaseState
 	limit := storeparts.ChooseReplyLimit(f.request.MaxBytes)
 	batch.Queue(g.sql("rows/fetched"), s.id, int64(f.plan.Claim()), limit).Query(scanEvents(s.name, func(e *rheo.Event) bool {
@@ -196,15 +196,15 @@ func (g *rowsGroup) queueReadLeased(batch *pgx.Batch, f *rowsFetch) {
 	}, &state.attempts, &state.reason, &state.expires, &state.isHeld, &state.isWoken))
 }
 
-func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
+func (f *fetchAttempt) newRequest(streamID int64, now *int64) fetchRequest {
 	r := &f.request
 	c := f.config
 	request := fetchRequest{
-		rowsFilter: c.filter, StreamID: streamID, Claim: int64(f.plan.Claim()), Consumer: r.Consumer, Now: now, MaxEvents: min(r.Max, store.MaxBatch),
+		fetchFilter: c.filter, StreamID: streamID, Claim: int64(f.plan.Claim()), Consumer: r.Consumer, Now: now, MaxEvents: min(r.Max, store.MaxBatch),
 		ForSuspect: r.Alone, IsOpenFirst: r.OpenFirst, Ordering: c.Ordering, MaxPerKey: c.MaxPerKey, MaxAttempts: max(c.MaxAttempts, 0),
 	}
 	if len(c.where) == 0 { // the request's filter may apply only if the group has none
-		request.rowsFilter = translateFilter(storekit.FilterOf(*r, nil))
+		request.fetchFilter = translateFilter(storekit.FilterOf(*r, nil))
 	}
 	if r.Turns == nil {
 		return request
@@ -224,7 +224,7 @@ func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
 // fetch's two transactions, which can make fetched_events miss the neighbouring leases too. An erasure or replay can end
 // it, and so can another fetch if this one has stalled for the whole lease duration. The consumer is told to fetch
 // again immediately, and that fetch releases the unread events.
-func (g *rowsGroup) leaveHidden(f *rowsFetch) {
+func (g *group) leaveHidden(f *fetchAttempt) {
 	if f.config.Ordering == rheo.OrderingKey || f.config.Ordering == rheo.OrderingPartition {
 		f.leased = leasedEvents{} // the events that were read could overtake the unread ones
 	}

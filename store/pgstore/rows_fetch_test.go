@@ -14,7 +14,7 @@ import (
 // A deferred trigger erases the first event at the commit of the leases, so before the fetch reads their events.
 func TestFirstEventIsErasedDuringFetch(t *testing.T) {
 	t.Parallel()
-	e := newEffects(t, pgstore.Rows, 10)
+	e := newEffects(t, 10)
 	_, err := e.pool.Exec(t.Context(), `
 		CREATE FUNCTION erase_first() RETURNS trigger LANGUAGE plpgsql AS $$
 		BEGIN UPDATE rheo_events SET payload = NULL WHERE sequence = 1; RETURN NULL; END $$;
@@ -41,19 +41,17 @@ func TestFirstEventIsErasedDuringFetch(t *testing.T) {
 // than 120. The filter selects each 50th event.
 func TestSlowFilterGetsPastTimeout(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		ctx := t.Context()
-		d := newDatabaseIn(t, layout)
-		orders := d.createStream(t, "orders", 1)
-		filter := rheo.Filter{Where: []rheo.Condition{{Field: "payload.n", Op: "=", Value: 0}}}
-		failOn(t, errorOf(orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Filter: filter})))
-		events := make([]rheo.Event, 125)
-		for i := range events {
-			events[i].Payload = rheo.JSON(map[string]int{"n": i % 50})
-		}
-		failOn(t, errorOf(orders.Append(ctx, events...)))
-		runSQL(t, d.url, `CREATE FUNCTION read_slowly(sequence bigint, payload jsonb) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
+	ctx := t.Context()
+	d := newDatabase(t, pgstore.Options{})
+	orders := d.createStream(t, "orders", 1)
+	filter := rheo.Filter{Where: []rheo.Condition{{Field: "payload.n", Op: "=", Value: 0}}}
+	failOn(t, errorOf(orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Filter: filter})))
+	events := make([]rheo.Event, 125)
+	for i := range events {
+		events[i].Payload = rheo.JSON(map[string]int{"n": i % 50})
+	}
+	failOn(t, errorOf(orders.Append(ctx, events...)))
+	runSQL(t, d.url, `CREATE FUNCTION read_slowly(sequence bigint, payload jsonb) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 			DECLARE first text := coalesce(nullif(current_setting('test.first', true), ''), sequence::text);
 			BEGIN
 				PERFORM set_config('test.first', first, true), pg_sleep(0.005);
@@ -63,18 +61,17 @@ func TestSlowFilterGetsPastTimeout(t *testing.T) {
 			ALTER TABLE rheo_events RENAME TO stored;
 			CREATE VIEW rheo_events AS
 			SELECT stream_id, sequence, ts, partition, id, key, type, metadata, read_slowly(sequence, payload) AS payload FROM stored`)
-		var got []int64
-		for fetches := 0; len(got) < 3 && fetches < len(events); fetches++ {
-			deliveries, err := d.fetch(ctx, "orders", "g", 4, time.Hour)
-			failOn(t, err)
-			for _, delivery := range deliveries {
-				got = append(got, delivery.Sequence)
-			}
+	var got []int64
+	for fetches := 0; len(got) < 3 && fetches < len(events); fetches++ {
+		deliveries, err := d.fetch(ctx, "orders", "g", 4, time.Hour)
+		failOn(t, err)
+		for _, delivery := range deliveries {
+			got = append(got, delivery.Sequence)
 		}
-		if !slices.Equal(got, []int64{1, 51, 101}) {
-			t.Errorf("the group has got %v", got)
-		}
-	})
+	}
+	if !slices.Equal(got, []int64{1, 51, 101}) {
+		t.Errorf("the group has got %v", got)
+	}
 }
 
 // The mark at which searches of leases begin passes a renewed lease. The lease must still count everywhere.

@@ -16,8 +16,8 @@ import (
 // and payload.total > 10", the first part therefore goes into Types and the second into Conditions. Types also decides
 // which notifications wake the group (watch_groups.go).
 
-// rowsFilter holds the filter fields of the SQL type fetch_request.
-type rowsFilter struct {
+// fetchFilter holds the filter fields of the SQL type fetch_request.
+type fetchFilter struct {
 	Types      []string    `json:"types,omitempty"`
 	Conditions []condition `json:"conditions,omitempty"`
 }
@@ -30,8 +30,8 @@ type condition struct {
 	Values []json.RawMessage `json:"values,omitempty"`
 }
 
-func translateFilter(where []store.Predicate) rowsFilter {
-	var filter rowsFilter
+func translateFilter(where []store.Predicate) fetchFilter {
+	var filter fetchFilter
 	for i := range where {
 		p := &where[i]
 		types := listTypes(p)

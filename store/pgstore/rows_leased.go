@@ -100,7 +100,7 @@ func (e *leasedEvent) newSpan(isAlone bool) ledger.Span {
 }
 
 // releaseSurplus releases the events beyond the byte limit. If that fails, the next fetch tries again.
-func (g *rowsGroup) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery) {
+func (g *group) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery) {
 	releases := make([]store.Settlement, len(surplus))
 	for i, d := range surplus {
 		releases[i] = store.Settlement{Lease: d.Lease, Outcome: store.Release}
@@ -114,7 +114,7 @@ func (g *rowsGroup) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery
 }
 
 // noteUnreturned arranges for the next fetch to release this fetch's leases, except those on the returned events.
-func (g *rowsGroup) noteUnreturned(plan *storekit.Fetch, returned []leasedEvent) {
+func (g *group) noteUnreturned(plan *storekit.Fetch, returned []leasedEvent) {
 	isReturned := make(map[leaseKey]bool, len(returned))
 	for i := range returned {
 		e := &returned[i].event
@@ -133,7 +133,7 @@ func (g *rowsGroup) noteUnreturned(plan *storekit.Fetch, returned []leasedEvent)
 		}
 		err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 			g.queueSettings(batch, txSettings{})
-			batch.Queue(g.sql("rows/leases_of_fetch"), g.group.id, int64(plan.Claim())).Query(func(rows pgx.Rows) error {
+			batch.Queue(g.sql("rows/leases_of_fetch"), g.id, int64(plan.Claim())).Query(func(rows pgx.Rows) error {
 				_, err := pgx.ForEachRow(rows, []any{&partition, &sequence}, addLease)
 				return err
 			})

@@ -27,7 +27,7 @@ func TestFetchLosesALeaseBeforeItReads(t *testing.T) {
 		t.Run(string(ordering), func(t *testing.T) {
 			t.Parallel()
 			ctx := t.Context()
-			d := newDatabaseIn(t, pgstore.Rows)
+			d := newDatabase(t, pgstore.Options{})
 			orders := d.createStream(t, "orders", 1)
 			failOn(t, errorOf(orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: ordering})))
 			failOn(t, errorOf(orders.Append(ctx, eventsWithIDs("expired", "ended", "hidden")...)))

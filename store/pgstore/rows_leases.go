@@ -16,7 +16,7 @@ import (
 // partition and sequence, because all calls lock in that order to avoid deadlocks. The server returns only the leases
 // that it refuses. leaseList does the sorting, and maps the refusals back to the order of the request.
 
-// leaseKey identifies a lease within its group. Claim is the fencing token. Both tx_ack.sql files use the JSON names.
+// leaseKey identifies a lease within its group. Claim is the fencing token. rows/tx_ack.sql uses the JSON names.
 type leaseKey struct {
 	Partition int   `json:"partition"`
 	Sequence  int64 `json:"sequence"`
@@ -37,7 +37,7 @@ type leaseList struct {
 	repeats map[int]int // maps the index of a duplicate lease to that of its first occurrence
 
 	results     []error // in the order of the request
-	hasNoCursor bool    // the group is gone or has been switched to ledgers, so results is meaningless
+	hasNoCursor bool    // the group is gone, so results is meaningless
 }
 
 // sortLeases sorts a request's leases and removes duplicates. A malformed lease gets its error immediately and isn't

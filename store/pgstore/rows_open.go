@@ -8,10 +8,11 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file lists and counts a group's open events, which it has reached but not finished, in the [Rows] layout. Its
-// types must match the results of open_events.sql and count_open.sql in sql/functions/rows.
+// This file lists and counts a group's open events, which it has reached but not finished. Its types must match the
+// results of open_events.sql and count_open.sql in sql/functions/rows.
 
 // openEvent is a row from the SQL function open_events.
 type openEvent struct {
@@ -19,37 +20,27 @@ type openEvent struct {
 	Sequence         int64
 	Attempts         int
 	Reason, Consumer string
-	Claim            *int64 // the lease's fencing token, or nil if the event is queued
-	Until            int64  // the lease's expiry or the event's due time; 0 means due now
-	IsGivenUp        bool   // an operator has asked to dead-letter the event once its lease ends
-	Strikes          int    // grows when leases expire, to detect poison messages
-	IsHeld           bool   // deferred by the circuit breaker
-	Now              int64  // the database's time; like Until, in microseconds since 1970
+	Until            int64 // the lease's expiry or the event's due time; 0 means due now
+	IsGivenUp        bool  // an operator has asked to dead-letter the event once its lease ends
+	Now              int64 // the database's time; like Until, in microseconds since 1970
 }
 
-// queueOpenEvents reads a page of open events after the given position, up to and including lastPartition.
-func (p *pgStore) queueOpenEvents(batch *pgx.Batch, group int64, after position, lastPartition, limit int, into *[]openEvent) {
-	batch.Queue(p.sql("rows/open_events"), group, after.partition, after.sequence, lastPartition, limit, p.clock.NowParameter()).
-		Query(func(rows pgx.Rows) (err error) {
-			*into, err = pgx.CollectRows(rows, pgx.RowToStructByPos[openEvent])
-			return err
-		})
-}
-
-func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
+func (g *group) listPending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
 	var open []openEvent
-	var hadNoCursor, hasNoCursor bool // the group is gone or has been switched to ledgers
+	var isGone bool
 	err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		// Check the layout before and after the read, because a switch in between would make the page look empty.
-		g.queueCheck(batch, &hadNoCursor)
-		g.queueOpenEvents(batch, g.group.id, position{r.AfterPartition, r.AfterSequence}, g.group.stream.partitions-1, r.Limit, &open)
-		g.queueCheck(batch, &hasNoCursor)
+		batch.Queue(g.sql("rows/open_events"), g.id, r.AfterPartition, r.AfterSequence, g.stream.partitions-1, r.Limit, g.clock.NowParameter()).
+			Query(func(rows pgx.Rows) (err error) {
+				open, err = pgx.CollectRows(rows, pgx.RowToStructByPos[openEvent])
+				return err
+			})
+		g.queueCheck(batch, &isGone) // after the read, because a deletion in between would make the page look empty
 	})
 	if err != nil {
 		return nil, err
 	}
-	if hadNoCursor || hasNoCursor {
-		return nil, errSwitched
+	if isGone {
+		return nil, storekit.ErrNoGroup
 	}
 	var page []store.PendingEvent
 	for i := range open {
@@ -64,8 +55,8 @@ func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]
 	return page, nil
 }
 
-// rowsCounts holds the result of the SQL function count_open, whose header explains the columns.
-type rowsCounts struct {
+// openCounts holds the result of the SQL function count_open, whose header explains the columns.
+type openCounts struct {
 	Cursor         int64  `json:"cursor"`
 	Missed         int64  `json:"missed"`
 	Lowest         *int64 `json:"lowest"`
@@ -81,7 +72,7 @@ type rowsCounts struct {
 
 // describePartition returns the group's progress in a partition whose log runs from first to last. Keep it consistent
 // with the lag view, which computes the same counts, and with sql/groups.sql, which finds the oldest unfinished event.
-func (c *rowsCounts) describePartition(partition int, first, last int64) rheo.PartitionInfo {
+func (c *openCounts) describePartition(partition int, first, last int64) rheo.PartitionInfo {
 	reached := max(c.Cursor, first-1) // the next fetch will skip any events that were trimmed
 	frontier := reached               // every event up to the frontier is finished
 	if c.Lowest != nil {

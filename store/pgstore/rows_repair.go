@@ -15,8 +15,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Seek and repairs, such as replays and redrives, for the [Rows] layout. The rules are in
-// repair_events.sql, reopen_queues.sql and seek_cursor.sql in sql/functions/rows.
+// This file implements Seek and repairs, such as replays and redrives. The rules are in repair_events.sql,
+// reopen_queues.sql and seek_cursor.sql in sql/functions/rows.
 //
 // A repair works in steps of 1,000 events per partition, so that fetches can continue in between. A large repair is
 // therefore not atomic, and an error after the first step must wrap ErrAmbiguous. Each step must visit the partitions
@@ -30,15 +30,15 @@ var repairActions = []store.RepairAction{
 }
 
 type repairStep struct {
-	changed *int64 // number of events, or of keys for OpenKeys; nil if the group is gone or uses ledgers
+	changed *int64 // number of events, or of keys for OpenKeys; nil if the group is gone
 	next    *int64 // where the next step starts, or nil if nothing is left
 }
 
-func (g *rowsGroup) repair(ctx context.Context, r store.RepairRequest) (total int64, err error) {
+func (g *group) repair(ctx context.Context, r store.RepairRequest) (total int64, err error) {
 	if !slices.Contains(repairActions, r.Action) {
 		return 0, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, r.Action)
 	}
-	s := g.group.stream
+	s := g.stream
 	remaining := make(map[int][]store.Range)
 	for _, partition := range storekit.RepairPartitions(r, s.partitions) {
 		remaining[partition] = storekit.RepairRanges(r, partition)
@@ -62,7 +62,7 @@ func (g *rowsGroup) repair(ctx context.Context, r store.RepairRequest) (total in
 
 // takeRepairStep repairs the first page of each partition's remaining ranges, and removes that page from the map.
 // Partitions that are done are deleted from it.
-func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, remaining map[int][]store.Range) (changed int64, err error) {
+func (g *group) takeRepairStep(ctx context.Context, r *store.RepairRequest, remaining map[int][]store.Range) (changed int64, err error) {
 	var keys []string
 	if len(r.Keys) > 0 && (r.Action == store.Wake || r.Action == store.OpenKeys) {
 		keys = r.Keys
@@ -72,7 +72,7 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 	var hasNoCursor bool
 	err = g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		if r.Action == store.Replay { // only a replay can need events that a trim would delete
-			g.queueAwaitTrim(batch, g.group.stream)
+			g.queueAwaitTrim(batch, g.stream)
 		}
 		g.queueCheck(batch, &hasNoCursor)
 		for i, partition := range partitions {
@@ -84,7 +84,7 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 		return 0, err
 	}
 	if hasNoCursor || slices.ContainsFunc(steps, func(s repairStep) bool { return s.changed == nil }) {
-		return 0, errSwitched
+		return 0, storekit.ErrNoGroup
 	}
 	for i, partition := range partitions {
 		changed += *steps[i].changed
@@ -98,12 +98,12 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 
 // queueRepair queues one step. The ranges normally contain sequences, but [store.OpenKeys] pages through keys by the
 // time at which they resume. From then holds that time, which starts at 1 by default.
-func (g *rowsGroup) queueRepair(batch *pgx.Batch, action store.RepairAction, partition int, ranges []store.Range, keys []string) *pgx.QueuedQuery {
+func (g *group) queueRepair(batch *pgx.Batch, action store.RepairAction, partition int, ranges []store.Range, keys []string) *pgx.QueuedQuery {
 	now := g.clock.NowParameter()
 	if action == store.OpenKeys && len(ranges) > 0 {
-		return batch.Queue(g.sql("rows/open_keys"), g.group.id, partition, now, keys, ranges[0].From)
+		return batch.Queue(g.sql("rows/open_keys"), g.id, partition, now, keys, ranges[0].From)
 	}
-	return batch.Queue(g.sql("rows/repair"), g.group.stream.id, g.group.id, partition, now, string(action), formatRanges(ranges), keys)
+	return batch.Queue(g.sql("rows/repair"), g.stream.id, g.id, partition, now, string(action), formatRanges(ranges), keys)
 }
 
 // cutRanges returns the part of the ranges that the step didn't reach.
@@ -134,8 +134,8 @@ func formatRanges(ranges []store.Range) string {
 
 // seek moves the cursors of all partitions in one transaction. A group has either all its cursors or none, so checking
 // the last result is enough.
-func (g *rowsGroup) seek(ctx context.Context, after []int64) error {
-	s := g.group.stream
+func (g *group) seek(ctx context.Context, after []int64) error {
+	s := g.stream
 	if err := storekit.CheckPartitions(len(after), s.partitions); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (g *rowsGroup) seek(ctx context.Context, after []int64) error {
 	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		g.queueAwaitTrim(batch, s)
 		for partition, sequence := range after {
-			batch.Queue(g.sql("rows/seek"), s.id, g.group.id, partition, g.clock.NowParameter(), sequence).
+			batch.Queue(g.sql("rows/seek"), s.id, g.id, partition, g.clock.NowParameter(), sequence).
 				QueryRow(func(row pgx.Row) error { return row.Scan(&hasCursor) })
 		}
 	})
@@ -151,7 +151,7 @@ func (g *rowsGroup) seek(ctx context.Context, after []int64) error {
 		return err
 	}
 	if !hasCursor {
-		return errSwitched
+		return storekit.ErrNoGroup
 	}
 	g.notifyWatchers(s.name)
 	return nil

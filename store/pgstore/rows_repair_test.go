@@ -15,7 +15,7 @@ func TestRepairsReachTheEventAfterAFullStep(t *testing.T) {
 	t.Parallel()
 	const events = 1001
 	ctx := t.Context()
-	d := newDatabaseIn(t, pgstore.Rows)
+	d := newDatabase(t, pgstore.Options{})
 	failOn(t, errorOf(d.createStream(t, "orders", 1, "g").Append(ctx, numberedEvents(events+2)...)))
 	repair := func(action store.RepairAction, last int64) {
 		t.Helper()

@@ -10,16 +10,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Settle and Renew for the [Rows] layout. The rules are in settle_events.sql and renew_leases.sql
-// in sql/functions/rows. Each call is one round trip with one statement per partition, whose array arguments have one
-// element per lease, in the lock order that sortLeases establishes.
+// This file implements Settle and Renew. The rules are in settle_events.sql and renew_leases.sql in sql/functions/rows.
+// Each call is one round trip with one statement per partition, whose array arguments have one element per lease, in
+// the lock order that sortLeases establishes.
 //
 // Settle must not return until its outcomes are durable. However, every outcome except an acknowledgement locks the
 // cursor, and fetches shouldn't have to wait for the disk. In that case settle_events commits asynchronously, and a
 // second, synchronous commit flushes both transactions.
 
-func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) ([]error, error) {
-	s := g.group.stream
+func (g *group) settle(ctx context.Context, settlements []store.Settlement) ([]error, error) {
+	s := g.stream
 	list := sortLeases(len(settlements), s.partitions, func(i int) *store.Lease { return &settlements[i].Lease })
 	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		locksCursor := false
@@ -27,7 +27,7 @@ func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) 
 			sequences, claims := splitKeys(items)
 			columns := listOutcomes(settlements, items)
 			locksCursor = locksCursor || !columns.areAllAcks()
-			batch.Queue(g.sql("rows/settle"), g.group.id, partition, g.clock.NowParameter(), sequences, claims, listAfters(settlements, items),
+			batch.Queue(g.sql("rows/settle"), g.id, partition, g.clock.NowParameter(), sequences, claims, listAfters(settlements, items),
 				columns.outcomes, columns.delays, columns.reasons, columns.heldFlags).Query(list.readRefused(partition))
 		}
 		if len(list.items) == 0 { // still report a missing group
@@ -42,10 +42,10 @@ func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) 
 		return nil, err
 	}
 	if list.hasNoCursor {
-		return nil, errSwitched
+		return nil, storekit.ErrNoGroup
 	}
 	if storekit.MakesAvailable(settlements) {
-		g.notifyGroup(s.name, g.group.name, len(settlements))
+		g.notifyGroup(s.name, g.name, len(settlements))
 	}
 	return list.settleResults(), nil
 }
@@ -94,8 +94,8 @@ func listOutcomes(settlements []store.Settlement, items []leaseItem) (c outcomeC
 	return c
 }
 
-func (g *rowsGroup) renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
-	list := sortLeases(len(r.Leases), g.group.stream.partitions, func(i int) *store.Lease { return &r.Leases[i] })
+func (g *group) renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
+	list := sortLeases(len(r.Leases), g.stream.partitions, func(i int) *store.Lease { return &r.Leases[i] })
 	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		for partition, items := range list.byPartition() {
 			sequences, claims := splitKeys(items)
@@ -104,7 +104,7 @@ func (g *rowsGroup) renew(ctx context.Context, r store.RenewRequest) ([]error, e
 				// Alone means that the process is handling nothing else, so a crash can be blamed on this event.
 				aloneFlags[i] = r.Leases[item.index].Alone
 			}
-			batch.Queue(g.sql("rows/renew"), g.group.id, partition, g.clock.NowParameter(), sequences, claims, aloneFlags,
+			batch.Queue(g.sql("rows/renew"), g.id, partition, g.clock.NowParameter(), sequences, claims, aloneFlags,
 				r.LeaseDuration.Microseconds()).Query(list.readRefused(partition))
 		}
 		if len(list.items) == 0 { // still report a missing group
@@ -115,7 +115,7 @@ func (g *rowsGroup) renew(ctx context.Context, r store.RenewRequest) ([]error, e
 		return nil, err
 	}
 	if list.hasNoCursor {
-		return nil, errSwitched
+		return nil, storekit.ErrNoGroup
 	}
 	return list.renewResults(), nil
 }

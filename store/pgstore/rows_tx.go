@@ -8,18 +8,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events inside the user's transaction, for groups in rows. An acknowledgement deletes the
-// lease's row, so it commits or rolls back with the user's writes.
+// This file acknowledges events inside the user's transaction. An acknowledgement deletes the lease's row, so it
+// commits or rolls back with the user's writes.
 //
 // The deletion has to wait until the commit, because its row lock would block takeovers, replays and erasures for as
 // long as the transaction is open. There are two ways to delay it:
 //
 //   - With AckTx, the user commits. AckTx only inserts a row into the noted table, and a deferred trigger deletes the
 //     lease (note_acks.sql).
-//   - With HandlePgxTx, Rheo commits, so it can send the deletion together with COMMIT (commit_event.sql).
+//   - With pgxTransactor, Rheo commits, so it can send the deletion together with COMMIT (commit_event.sql).
 
-// rowsAck is the parameter of rows/tx_ack.sql.
-type rowsAck struct {
+// txAck is the parameter of rows/tx_ack.sql.
+type txAck struct {
 	Stream string       `json:"stream"`
 	Group  string       `json:"group"`
 	Items  []noteAckRow `json:"items"`
@@ -31,33 +31,35 @@ type noteAckRow struct {
 	After int64 `json:"after"`
 }
 
-// noteInRows records the acknowledgements in the user's transaction, and returns a result per settlement. If the group
-// uses ledgers, it records nothing and inRows is false.
-func (t *txStore) noteInRows(ctx context.Context, r store.SettleRequest) (results []error, inRows bool, err error) {
+// noteAcks records the acknowledgements in the user's transaction, and returns a result per settlement.
+func (t *txStore) noteAcks(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	// The stream isn't looked up here, so allow any partition below MaxPartitions.
 	list := sortLeases(len(r.Settlements), store.MaxPartitions, func(i int) *store.Lease { return &r.Settlements[i].Lease })
-	request := rowsAck{Stream: r.Stream, Group: r.Group, Items: make([]noteAckRow, len(list.items))}
+	request := txAck{Stream: r.Stream, Group: r.Group, Items: make([]noteAckRow, len(list.items))}
 	for i, item := range list.items {
 		request.Items[i] = noteAckRow{item.leaseKey, r.Settlements[item.index].After}
 	}
 	exists := false
-	err = t.runStatement(ctx, "rows/tx_ack", request, func(row row) error {
+	err := t.runStatement(ctx, "rows/tx_ack", request, func(row row) error {
 		var key leaseKey
 		var problem string
 		exists = true
-		err := row.Scan(&inRows, &key.Partition, &key.Sequence, &key.Claim, &problem)
+		err := row.Scan(&key.Partition, &key.Sequence, &key.Claim, &problem)
 		// The statement returns one row per refused lease, or else one row with a zero key, which list.refuse ignores.
 		list.refuse(key, problem)
 		return err
 	})
-	if err == nil && !exists {
-		err = storekit.ErrNoGroup
+	if err != nil {
+		return nil, err
 	}
-	return list.settleResults(), inRows, err
+	if !exists {
+		return nil, storekit.ErrNoGroup
+	}
+	return list.settleResults(), nil
 }
 
-// commitStatements returns the SQL with which HandlePgxTx acknowledges an event and commits. That SQL fails if the
+// formatCommit returns the SQL with which pgxTransactor acknowledges an event and commits. That SQL fails if the
 // lease has been lost.
-func (g *rowsGroup) commitStatements(key leaseKey, after int64) string {
-	return fmt.Sprintf("SELECT %s(%d, %d, %d, %d, %d); COMMIT", g.names.quoteName("commit_event"), g.group.id, key.Partition, key.Sequence, key.Claim, after)
+func (g *group) formatCommit(key leaseKey, after int64) string {
+	return fmt.Sprintf("SELECT %s(%d, %d, %d, %d, %d); COMMIT", g.names.quoteName("commit_event"), g.id, key.Partition, key.Sequence, key.Claim, after)
 }

@@ -39,20 +39,16 @@ var parsedSchema = sync.OnceValue(func() *sqlschema.Schema {
 
 var baselineSQL = sync.OnceValue(func() string {
 	schema := parsedSchema()
-	var tables, retired []string
+	var tables []string
 	for _, table := range schema.Tables()[1:] {
 		tables = append(tables, "$n${"+table.Name+"}$n$")
 	}
-	for _, name := range retiredFunctions {
-		retired = append(retired, schema.Statement("FUNCTION "+name))
-	}
-	objects := wrapLiteral(slices.Concat(tableNames(), viewNames(), functionNames(), retiredFunctions))
+	objects := wrapLiteral(slices.Concat(tableNames(), viewNames(), functionNames()))
 	return strings.NewReplacer(
 		"@TABLE_NAMES", sqlschema.JoinInLines(tables, 4),
 		"@TABLES", schema.Expand(readSQL("baseline/tables")),
 		"@TYPES", schema.Expand(readSQL("baseline/types")),
 		"@FUNCTIONS", joinFunctions(),
-		"@RETIRED_FUNCTIONS", strings.Join(retired, "\n\n"),
 		"@REVOKE_FROM_WEB_ROLES", strings.TrimSpace(revokeFromWebRoles(objects)),
 		"@GRANT_FUNCTIONS", strings.TrimSpace(grantFunctions(objects, nil)),
 		// Rheo's views disappear with their tables, so an existing view of the same name must be the user's.

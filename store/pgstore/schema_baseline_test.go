@@ -76,7 +76,7 @@ func TestBaselineMatchesMigrations(t *testing.T) {
 func TestEnsureSchemaAfterAReset(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	for _, version := range []int{9, 24, 30} {
+	for _, version := range []int{9, 24, 30, 33} {
 		t.Run(fmt.Sprint("of version ", version), func(t *testing.T) {
 			t.Parallel()
 			url := testservers.Postgres(t).Database(t)

@@ -122,7 +122,7 @@ func (p *pgStore) tryLockSchema(ctx context.Context, tx pgx.Tx) error {
 		}
 	}
 	var isLocked bool
-	err := tx.QueryRow(ctx, p.sql("schema_try_lock"), qualified.lockKey(), p.names.lockKey()).Scan(&isLocked)
+	err := tx.QueryRow(ctx, p.sql("schema_try_lock"), qualified.lockKey()).Scan(&isLocked)
 	if err == nil && !isLocked {
 		return errSchemaBusy
 	}

@@ -20,8 +20,8 @@ import (
 // objects, and reports the rest.
 
 // Inspect compares the database with the schema that Rheo created, and returns each difference along with its
-// remedy. It also reports whether you should run [Store.Switch]. Inspect is read-only; [Store.EnsureSchema] repairs
-// what it safely can and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
+// remedy. Inspect is read-only; [Store.EnsureSchema] repairs what it safely can and logs the rest. If migrations are
+// missing, Inspect returns [rheo.ErrRefused].
 func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	if err := s.store.checkMigrations(ctx); err != nil {
 		return nil, err
@@ -31,15 +31,7 @@ func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	for _, d := range found {
 		defects = append(defects, d.Defect)
 	}
-	if err != nil {
-		return defects, err
-	}
-	due, err := s.store.findDueSwitch(ctx)
-	// Either the role can't read the groups, or the missing table is already among the defects.
-	if hasCode(err, codeDenied, codeNoTable) {
-		return defects, nil
-	}
-	return append(defects, due...), err
+	return defects, err
 }
 
 type defect struct {
@@ -222,10 +214,7 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 		return unrepairable(warning, "Row-level security applies to the role "+r.Detail+" in "+r.Object+". If it hides rows, events can be skipped.",
 			"Turn it off for these tables, or give the role BYPASSRLS.", "")
 	case "trigger":
-		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has received the event.",
-			p.readTriggerRepair("repair_trigger"))
-	case "trigger of rows":
-		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so groups in rows can miss a commit, an erasure or a deletion.",
+		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so groups can miss a commit, an erasure or a deletion.",
 			p.readTriggerRepair("rows/repair_triggers"))
 	case "counts":
 		return repairable(warning, "A trigger on "+r.Object+" is missing or disabled, so the numbers of dead letters can be wrong.", p.readTriggerRepair("repair_counts"))
@@ -272,9 +261,6 @@ func (p *pgStore) listFunctionRepairs(list string) (steps []string) {
 		if strings.Contains(", "+list+", ", ", "+p.names.prefix+f.name+", ") {
 			steps = append(steps, f.sql)
 		}
-	}
-	for _, name := range retiredFunctions { // these can't be redefined, and must not keep using the other schema
-		steps = append(steps, "DROP FUNCTION IF EXISTS "+p.names.quoteName(name))
 	}
 	return steps
 }

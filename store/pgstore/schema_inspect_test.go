@@ -10,7 +10,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
-	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -85,43 +84,33 @@ func checkContains(t *testing.T, what, text, want string) {
 func TestEnsureSchemaRepairs(t *testing.T) {
 	t.Parallel()
 	d := newClosedDatabase(t)
-	d.createStream(t, "orders", 1, "g", "old")
-	_, err := d.store.Switch(t.Context(), pgstore.Ledgers, store.GroupName{Stream: "orders", Group: "old"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	d.createStream(t, "orders", 1, "g")
 	d.addPending(t, "orders", 20)
 	role, roleURL := newRole(t, d.url, "public")
 	runSQL(t, d.url, "GRANT EXECUTE ON FUNCTION rheo_append TO "+role+"; GRANT SELECT ON SEQUENCE rheo_pending_serial_seq TO "+role)
 	for _, url := range []string{d.url, roleURL} {
-		if log, err := startProgram(t, url, ""); err != nil || strings.Count(log, "\n") != strings.Count(log, "rheo switch rows") {
+		if log, err := startProgram(t, url, ""); err != nil || log != "" {
 			t.Fatalf("with an intact schema: %v\n%s", err, log)
 		}
 	}
 	const describe = `SELECT concat_ws(E'\n',
 		(SELECT string_agg(pg_get_triggerdef(oid) || tgenabled::text, ' ' ORDER BY tgname, tgrelid::regclass::text) FROM pg_trigger WHERE NOT tgisinternal),
-		(SELECT count(*) FROM rheo_ledgers l JOIN rheo_survivors s ON s.group_id = l.group_id AND s.claim = l.taken WHERE l.stand_in IS NULL),
 		(SELECT string_agg(md5(definition), ' ' ORDER BY viewname) FROM pg_views WHERE schemaname = 'public'),
 		(SELECT proacl::text || proconfig::text FROM pg_proc WHERE proname = 'rheo_append'),
 		(SELECT cache_size || ' ' || (last_value >= 20) FROM pg_sequences WHERE sequencename = 'rheo_pending_serial_seq'))`
 	intact := queryValue[string](t, d.pool, describe)
 	for damage, text := range map[string]string{
-		"ALTER TABLE rheo_acked DISABLE TRIGGER ALL":                     "trigger on rheo_acked",
-		"ALTER TABLE rheo_acked ENABLE REPLICA TRIGGER rheo_check_acked": "trigger on rheo_acked",
-		"DROP TRIGGER rheo_check_acked ON rheo_acked":                    "trigger on rheo_acked",
-		"DROP TRIGGER rheo_take_with_note ON rheo_acked":                 "trigger on rheo_acked",
 		"DROP TRIGGER rheo_count_removed ON rheo_rejected":               "trigger on rheo_rejected",
 		"ALTER SEQUENCE rheo_pending_serial_seq CACHE 50":                "CACHE 50",
 		"ALTER SEQUENCE rheo_pending_serial_seq RESTART":                 "behind the serial 20",
 		"UPDATE pg_proc SET proacl = NULL WHERE proname = 'rheo_append'": "Every role may call rheo_append",
 		"DROP VIEW rheo_lag": "view rheo_lag",
-		"DROP TRIGGER rheo_reset_survivors ON rheo_ledgers; UPDATE rheo_ledgers SET taken = 7 WHERE stand_in IS NULL":                  "trigger on rheo_ledgers",
 		"ALTER TABLE rheo_kept RENAME TO old; CREATE TABLE rheo_kept (LIKE old INCLUDING ALL); DROP TRIGGER rheo_finish_erased ON old": "view rheo_dead_letters",
-		"DROP TRIGGER rheo_commit_noted ON rheo_noted":     "trigger on rheo_noted",
-		"ALTER TABLE rheo_noted DISABLE TRIGGER ALL":       "trigger on rheo_noted",
-		"ALTER TABLE rheo_events DISABLE TRIGGER USER":     "trigger on rheo_events",
-		"DROP TRIGGER rheo_guard_stand_in ON rheo_ledgers": "trigger on rheo_ledgers",
-		"DROP TRIGGER rheo_drop_queued ON rheo_groups":     "trigger on rheo_groups",
+		"DROP TRIGGER rheo_commit_noted ON rheo_noted":                    "trigger on rheo_noted",
+		"ALTER TABLE rheo_noted ENABLE REPLICA TRIGGER rheo_commit_noted": "trigger on rheo_noted",
+		"ALTER TABLE rheo_noted DISABLE TRIGGER ALL":                      "trigger on rheo_noted",
+		"ALTER TABLE rheo_events DISABLE TRIGGER USER":                    "trigger on rheo_events",
+		"DROP TRIGGER rheo_drop_cursor ON rheo_ledgers":                   "trigger on rheo_ledgers",
 	} {
 		runSQL(t, d.url, damage)
 		checkContains(t, "Inspect after "+damage, d.inspect(t), text)
@@ -150,7 +139,7 @@ func TestEnsureSchemaNamesWhatItCannotRepair(t *testing.T) {
 			CREATE FUNCTION publish() RETURNS text LANGUAGE sql AS $$ SELECT rheo_append('orders') $$`, "through a trigger", "",
 		},
 		{"GRANT CREATE ON SCHEMA public TO PUBLIC", "PUBLIC may create functions in the schema public", ""},
-		{"CREATE SCHEMA other; ALTER FUNCTION rheo_next_due SET SCHEMA other; ALTER TABLE rheo_moved SET SCHEMA other", "lacks rheo_moved, rheo_next_due", ""},
+		{"CREATE SCHEMA other; ALTER FUNCTION rheo_next_due_by SET SCHEMA other; ALTER TABLE rheo_moved SET SCHEMA other", "lacks rheo_moved, rheo_next_due_by", ""},
 		{"CREATE TABLE child () INHERITS (rheo_events)", "rheo_events is inherited", "DROP TABLE child"},
 		{"ALTER TABLE rheo_events ENABLE ROW LEVEL SECURITY", "Row-level security", "ALTER TABLE rheo_events DISABLE ROW LEVEL SECURITY"},
 		{"ALTER TABLE rheo_moved RENAME TO old; CREATE TABLE rheo_moved (LIKE old) PARTITION BY LIST (stream_id)", "rheo_moved is partitioned", "DROP TABLE rheo_moved"},

@@ -12,15 +12,16 @@ import (
 //
 //   - Adding a column needs a lock that blocks even readers, so each new column gets its own transaction with no second
 //     lock of that kind. A new primary key needs the same lock, so put it in a separate migration.
-//   - The groups are paused meanwhile, or even that one lock would never be granted: a settlement locks a ledger's row
-//     and queues behind the migration for rheo_groups, while a fetch that has read rheo_groups waits for that row.
+//     A migration that needs such locks on several tables at once lists them in LOCK TABLE statements, one per line.
+//   - The groups are paused meanwhile, or even one such lock would never be granted: a settlement locks a row and
+//     queues behind the migration for rheo_groups, while a fetch that has read rheo_groups waits for that row.
 //   - Each transaction takes all its locks up front, with sql/schema_lock.sql.
 //
 // TestUpgradeTakesItsLocksFirst fails if a migration needs a lock that the patterns below don't detect.
 
 var (
 	addColumn     = regexp.MustCompile(`(?m)^(?:--.*\n)*ALTER TABLE \{(\w+)\} ADD COLUMN (\w+) .*;$`)
-	replaceKey    = regexp.MustCompile(`(?m)^ALTER TABLE \{(\w+)\} DROP CONSTRAINT `)
+	blockReaders  = regexp.MustCompile(`(?m)^(?:ALTER|LOCK) TABLE \{(\w+)\}(?: DROP CONSTRAINT |;)`)
 	attachToTable = regexp.MustCompile(`(?m)^ *CREATE [A-Z ]*(?:TRIGGER|INDEX) .*? ON \{(\w+)\}`)
 )
 
@@ -28,10 +29,10 @@ var (
 // older argument lists the objects that exist before the migration.
 func splitIntoTransactions(text string, older []string) (transactions []string) {
 	columns := addColumn.FindAllStringSubmatch(text, -1)
-	if len(columns) == 0 && !replaceKey.MatchString(text) {
+	if len(columns) == 0 && !blockReaders.MatchString(text) {
 		return []string{prependLocks(text, older)}
 	}
-	altered := slices.Concat(findObjects(addColumn, text, older), findObjects(replaceKey, text, older))
+	altered := slices.Concat(findObjects(addColumn, text, older), findObjects(blockReaders, text, older))
 	tables := slices.Concat(altered, findObjects(attachToTable, text, older))
 	fill := strings.NewReplacer("ALTERED", joinLiterals(altered), "TABLES", joinLiterals(tables))
 	transactions = append(transactions, formatLocks(tables, nil)+fill.Replace(readSQL("schema_pause")))
@@ -52,7 +53,7 @@ func prependLocks(text string, older []string) string {
 		// This no-op locks only the view, whereas LOCK would also lock its tables.
 		commands = append(commands, "ALTER VIEW "+view+" RESET (check_option)")
 	}
-	tables := findObjects(replaceKey, text, older)
+	tables := findObjects(blockReaders, text, older)
 	for _, table := range tables {
 		commands = append(commands, "LOCK TABLE "+table)
 	}

@@ -98,15 +98,15 @@ const (
 )
 
 // runMigrations applies the migrations from first to last, each in one transaction.
-func runMigrations(t *testing.T, url string, first, last int) {
-	t.Helper()
-	pool := newPool(t, url, nil)
+func runMigrations(tb testing.TB, url string, first, last int) {
+	tb.Helper()
+	pool := newPool(tb, url, nil)
 	defer pool.Close()
 	version := 0
 	for _, sql := range pgstore.Migrations(nil) {
 		version++
 		if first <= version && version <= last {
-			failOn(t, errorOf(pool.Exec(t.Context(), sql)))
+			failOn(tb, errorOf(pool.Exec(tb.Context(), sql)))
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (d *database) appendAndConsume(t *testing.T) {
 	failOn(t, d.store.Ping(t.Context()))
 	orders := d.createStream(t, "orders", 1, "g")
 	failOn(t, errorOf(orders.Append(t.Context(), rheo.Event{Key: "a"})))
-	handler := pgstore.HandlePgxTx(d.pool, func(context.Context, pgx.Tx, *rheo.Delivery, json.RawMessage) error { return nil })
+	handler := handleInTx(d.pool, func(context.Context, pgx.Tx, *rheo.Delivery, json.RawMessage) error { return nil })
 	failOn(t, errorOf(rheo.NewConsumer(orders.Group("g"), handler, nil).Drain(t.Context())))
 	failOn(t, errorOf(orders.EraseKeys(t.Context(), "a")))
 }

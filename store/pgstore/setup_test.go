@@ -98,44 +98,6 @@ func openDatabase(tb testing.TB, url string, o pgstore.Options, adjust func(*pgx
 	return d
 }
 
-// useLedgers creates the schema, and gives all groups ledgers, as a database of an earlier release has them.
-func useLedgers(tb testing.TB, s *pgstore.Store) {
-	tb.Helper()
-	if err := s.EnsureSchema(tb.Context()); err != nil {
-		tb.Fatal(err)
-	}
-	if _, err := s.Switch(tb.Context(), pgstore.Ledgers); err != nil {
-		tb.Fatal(err)
-	}
-}
-
-// inEachLayout runs a test for groups in rows, and for groups with ledgers.
-func inEachLayout(t *testing.T, run func(t *testing.T, layout pgstore.Layout)) {
-	t.Helper()
-	for _, layout := range []pgstore.Layout{pgstore.Rows, pgstore.Ledgers} {
-		t.Run(string(layout), func(t *testing.T) {
-			t.Parallel()
-			run(t, layout)
-		})
-	}
-}
-
-// newDatabaseIn creates a database whose groups will have a layout.
-func newDatabaseIn(tb testing.TB, layout pgstore.Layout) *database {
-	tb.Helper()
-	d := newDatabase(tb, pgstore.Options{})
-	d.switchAll(tb, layout)
-	return d
-}
-
-func (d *database) switchAll(tb testing.TB, to pgstore.Layout) {
-	tb.Helper()
-	_, err := d.store.Switch(tb.Context(), to)
-	if err != nil {
-		tb.Fatal(err)
-	}
-}
-
 // newStore returns a store that is closed after the test.
 func newStore(tb testing.TB, pool *pgxpool.Pool, o pgstore.Options) *pgstore.Store {
 	tb.Helper()
@@ -223,6 +185,16 @@ func (d *database) ids(tb testing.TB, stream string, partition int) []string {
 		}
 	}
 	return ids
+}
+
+func (d *database) queryNumber(t *testing.T, statement string) int64 {
+	t.Helper()
+	return queryValue[int64](t, d.pool, statement)
+}
+
+// handleInTx returns a handler that runs in a transaction of the pool.
+func handleInTx[T any](pool *pgxpool.Pool, handle func(context.Context, pgx.Tx, *rheo.Delivery, T) error) rheo.Handler {
+	return rheo.HandleJSON(rheo.InTx(pgstore.NewTransactor(pool), handle))
 }
 
 // numberedEvents returns n events with a number in their payload.

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"embed"
 	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -94,19 +93,7 @@ func (n names) quoteName(name string) string {
 	return pgx.Identifier{n.schema, n.prefix + name}.Sanitize()
 }
 
-// sharedChannel returns the channel that earlier releases notify. Stores that differ only in their search_path all
-// share it, so this release only listens on it, and sends on the channel from sql/channel.sql.
-func (n names) sharedChannel() string {
-	const maxBytes = 63
-	name := n.schema + "." + n.prefix + "wake"
-	if len(name) > maxBytes {
-		sum := sha256.Sum256([]byte(name))
-		return "rheo_wake_" + hex.EncodeToString(sum[:8])
-	}
-	return strings.TrimPrefix(name, ".")
-}
-
-// lockKey returns the key of the advisory lock that EnsureSchema takes. All releases must agree on it.
+// lockKey returns the key of the advisory lock that EnsureSchema takes.
 func (n names) lockKey() int64 {
 	sum := sha256.Sum256([]byte("rheo schema " + n.schema + "." + n.prefix))
 	return int64(binary.BigEndian.Uint64(sum[:8]))

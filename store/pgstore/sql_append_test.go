@@ -210,7 +210,7 @@ func TestSettingTurnsNotificationsOff(t *testing.T) {
 	defer func() { _ = listener.Close(ctx) }()
 	streams := map[string]*rheo.Stream{"off": d.createStream(t, "off", 1), "on": d.createStream(t, "on", 1)}
 	channel := queryValue[string](t, d.pool, "SELECT 'rheo_' || 'rheo_pending'::regclass::oid")
-	if _, err := listener.Exec(ctx, "LISTEN rheo_wake; LISTEN "+channel); err != nil {
+	if _, err := listener.Exec(ctx, "LISTEN "+channel); err != nil {
 		t.Fatal(err)
 	}
 	for _, setting := range []string{"off", "on"} {

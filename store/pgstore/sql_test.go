@@ -12,7 +12,7 @@ import (
 func TestHeadsOfStatements(t *testing.T) {
 	t.Parallel()
 	goFile := regexp.MustCompile(`\w+\.go`)
-	for _, folder := range []string{"sql", "sql/ledger", "sql/rows"} {
+	for _, folder := range []string{"sql", "sql/rows"} {
 		files, err := fs.Glob(sqlFiles, folder+"/*.sql")
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s has no statements: %v", folder, err)

@@ -74,31 +74,28 @@ func TestChangesWaitForTheStandby(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
 	local, replicated := openWithAbsentStandby(t)
-	for name, layout := range map[string]pgstore.Layout{"rows": pgstore.Rows, "ledgers": pgstore.Ledgers} {
-		failOn(t, errorOf(local.createStream(t, name, 1, "g").Append(t.Context(), eventsWithIDs("a", "b")...)))
-		local.switchAll(t, layout)
-		deliveries := local.mustFetch(t, name, "g", 2)
-		stream := replicated.Stream(name)
-		group := stream.Group("g")
-		expectWait := func(what string, call func(context.Context) error) {
-			t.Helper()
-			if err := local.interruptCommit(t, call); !errors.Is(err, rheo.ErrAmbiguous) {
-				t.Errorf("with %s, %s returns %v, want ErrAmbiguous", name, what, err)
-			}
+	failOn(t, errorOf(local.createStream(t, "orders", 1, "g").Append(t.Context(), eventsWithIDs("a", "b")...)))
+	deliveries := local.mustFetch(t, "orders", "g", 2)
+	stream := replicated.Stream("orders")
+	group := stream.Group("g")
+	expectWait := func(what string, call func(context.Context) error) {
+		t.Helper()
+		if err := local.interruptCommit(t, call); !errors.Is(err, rheo.ErrAmbiguous) {
+			t.Errorf("%s returns %v, want ErrAmbiguous", what, err)
 		}
-		expectWait("an acknowledgement", func(ctx context.Context) error { return replicated.acknowledge(ctx, deliveries[0]) })
-		expectWait("a rejection", func(ctx context.Context) error {
-			return replicated.settle(ctx, store.Settlement{Outcome: store.Reject, Reason: "invalid"}, deliveries[1])
-		})
-		expectWait("a redrive", func(ctx context.Context) error { return errorOf(group.RedriveAll(ctx, rheo.Filter{})) })
-		expectWait("a replay", func(ctx context.Context) error { return errorOf(group.Replay(ctx, rheo.Filter{IDs: []string{"a"}})) })
-		expectWait("a seek", func(ctx context.Context) error { return group.Seek(ctx, rheo.Beginning) })
-		expectWait("an append", func(ctx context.Context) error { return errorOf(stream.Append(ctx, rheo.Event{})) })
-		expectWait("a batch append", func(ctx context.Context) error { return errorOf(stream.Append(ctx, numberedEvents(3)...)) })
-		expectWait("scheduling", func(ctx context.Context) error {
-			return errorOf(stream.Schedule(ctx, rheo.ScheduledEvent{Name: "reminder", At: time.Now().Add(time.Hour)}))
-		})
 	}
+	expectWait("an acknowledgement", func(ctx context.Context) error { return replicated.acknowledge(ctx, deliveries[0]) })
+	expectWait("a rejection", func(ctx context.Context) error {
+		return replicated.settle(ctx, store.Settlement{Outcome: store.Reject, Reason: "invalid"}, deliveries[1])
+	})
+	expectWait("a redrive", func(ctx context.Context) error { return errorOf(group.RedriveAll(ctx, rheo.Filter{})) })
+	expectWait("a replay", func(ctx context.Context) error { return errorOf(group.Replay(ctx, rheo.Filter{IDs: []string{"a"}})) })
+	expectWait("a seek", func(ctx context.Context) error { return group.Seek(ctx, rheo.Beginning) })
+	expectWait("an append", func(ctx context.Context) error { return errorOf(stream.Append(ctx, rheo.Event{})) })
+	expectWait("a batch append", func(ctx context.Context) error { return errorOf(stream.Append(ctx, numberedEvents(3)...)) })
+	expectWait("scheduling", func(ctx context.Context) error {
+		return errorOf(stream.Schedule(ctx, rheo.ScheduledEvent{Name: "reminder", At: time.Now().Add(time.Hour)}))
+	})
 }
 
 func errorOf[T any](_ T, err error) error { return err }

@@ -27,7 +27,6 @@ type stream struct {
 	mover        *storekit.Mover // moves events from users' transactions into the log
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
-	appended     []atomic.Int64                    // the last sequence that this process appended, by partition
 	// checkDuplicatesFirst counts down the upcoming appends that should check for duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
 	nextKept             atomic.Pointer[position] // where removeKept continues
@@ -111,7 +110,6 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	s.indexKeys = config.IndexKeys
 	s.mover = p.newCallMover(s)
 	s.appends = p.newCombiner(s)
-	s.appended = make([]atomic.Int64, s.partitions)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, p.newCombiner(s))
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
-	"github.com/rheo-go/rheo/internal/tests/rowstest"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -26,10 +25,9 @@ type effects struct {
 	t *testing.T
 }
 
-func newEffects(t *testing.T, layout pgstore.Layout, events int) effects {
+func newEffects(t *testing.T, events int) effects {
 	t.Helper()
 	d := openDatabase(t, migrated.Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 40 })
-	d.switchAll(t, layout)
 	orders := d.createStream(t, "orders", 1, "g")
 	if _, err := orders.Append(t.Context(), numberedEvents(events)...); err != nil {
 		t.Fatal(err)
@@ -81,11 +79,8 @@ func (e effects) check(t *testing.T, events int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := e.Stream("orders").Group("g").RetryNow(t.Context()); err != nil { // a repair moves the notes into the ledger
-		t.Fatal(err)
-	}
 	var total, different, notes int
-	row := e.pool.QueryRow(t.Context(), "SELECT count(*), count(DISTINCT sequence), (SELECT count(*) FROM rheo_acked) FROM effects")
+	row := e.pool.QueryRow(t.Context(), "SELECT count(*), count(DISTINCT sequence), (SELECT count(*) FROM rheo_noted) FROM effects")
 	if err := row.Scan(&total, &different, &notes); err != nil {
 		t.Fatal(err)
 	}
@@ -119,224 +114,200 @@ func checkLost(t *testing.T, err error) {
 // fetched and finished an event.
 func TestAcknowledgingTransactionsDoNotWaitForEachOther(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		const transactions = 16
-		e := newEffects(t, layout, transactions+1)
-		ctx, cancel := context.WithTimeout(t.Context(), patience) // if they wait for each other, that is forever
-		defer cancel()
-		deliveries := e.mustFetch(t, "orders", "g", transactions)
-		open := make([]pgx.Tx, transactions)
-		for i := range open {
-			var err error
-			if open[i], err = e.handle(ctx, pgx.ReadCommitted, deliveries[i]); err != nil {
-				t.Fatal(err)
-			}
-		}
-		last := e.mustFetch(t, "orders", "g", 1)[0]
-		if err := errors.Join(e.renew(ctx, time.Minute, append(deliveries, last)...), e.acknowledge(ctx, last)); err != nil {
+	const transactions = 16
+	e := newEffects(t, transactions+1)
+	ctx, cancel := context.WithTimeout(t.Context(), patience) // if they wait for each other, that is forever
+	defer cancel()
+	deliveries := e.mustFetch(t, "orders", "g", transactions)
+	open := make([]pgx.Tx, transactions)
+	for i := range open {
+		var err error
+		if open[i], err = e.handle(ctx, pgx.ReadCommitted, deliveries[i]); err != nil {
 			t.Fatal(err)
 		}
-		for _, tx := range open {
-			commit(t, tx)
-		}
-		e.check(t, transactions)
-	})
+	}
+	last := e.mustFetch(t, "orders", "g", 1)[0]
+	if err := errors.Join(e.renew(ctx, time.Minute, append(deliveries, last)...), e.acknowledge(ctx, last)); err != nil {
+		t.Fatal(err)
+	}
+	for _, tx := range open {
+		commit(t, tx)
+	}
+	e.check(t, transactions)
 }
 
 // The second transaction waits for the first one. It acknowledges the event only if the first one has rolled back.
 func TestTwoTransactionsAcknowledgeOneEvent(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		for _, level := range []pgx.TxIsoLevel{pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable} {
-			for _, isCommitted := range []bool{true, false} {
-				t.Run(fmt.Sprint(level, " ", isCommitted), func(t *testing.T) {
-					t.Parallel()
-					e := newEffects(t, layout, 1)
-					delivery := e.mustFetch(t, "orders", "g", 1)[0]
-					first, err := e.handle(t.Context(), level, delivery)
-					if err != nil {
-						t.Fatal(err)
+	for _, level := range []pgx.TxIsoLevel{pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable} {
+		for _, isCommitted := range []bool{true, false} {
+			t.Run(fmt.Sprint(level, " ", isCommitted), func(t *testing.T) {
+				t.Parallel()
+				e := newEffects(t, 1)
+				delivery := e.mustFetch(t, "orders", "g", 1)[0]
+				first, err := e.handle(t.Context(), level, delivery)
+				if err != nil {
+					t.Fatal(err)
+				}
+				result := make(chan error, 1)
+				go func() {
+					second, err := e.handle(t.Context(), level, delivery)
+					if err == nil {
+						err = second.Commit(t.Context())
 					}
-					result := make(chan error, 1)
-					go func() {
-						second, err := e.handle(t.Context(), level, delivery)
-						if err == nil {
-							err = second.Commit(t.Context())
-						}
-						result <- err
-					}()
-					e.waitForLock(t)
-					if isCommitted {
-						commit(t, first)
-					} else if err := first.Rollback(t.Context()); err != nil {
-						t.Fatal(err)
-					}
-					if err := <-result; (err != nil) != isCommitted {
-						t.Errorf("the second transaction returned %v", err)
-					}
-					if third, err := e.handle(t.Context(), level, delivery); err == nil {
-						t.Errorf("a third transaction could acknowledge the event: %v", third.Commit(t.Context()))
-					}
-					e.check(t, 1)
-				})
-			}
+					result <- err
+				}()
+				e.waitForLock(t)
+				if isCommitted {
+					commit(t, first)
+				} else if err := first.Rollback(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				if err := <-result; (err != nil) != isCommitted {
+					t.Errorf("the second transaction returned %v", err)
+				}
+				if third, err := e.handle(t.Context(), level, delivery); err == nil {
+					t.Errorf("a third transaction could acknowledge the event: %v", third.Commit(t.Context()))
+				}
+				e.check(t, 1)
+			})
 		}
-	})
+	}
 }
 
 // Somebody takes the lease away while the transaction is open. So its commit fails, and the event has its effect the next time.
 func TestLeaseIsLostBeforeTheCommit(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		for name, take := range map[string]func(e effects, delivery *rheo.Delivery) error{
-			"expired": func(effects, *rheo.Delivery) error { return nil }, // the next fetch takes it
-			"replay": func(e effects, delivery *rheo.Delivery) error {
-				_, err := e.Stream("orders").Group("g").Replay(e.t.Context(), rheo.Filter{IDs: []string{delivery.ID}})
-				return err
-			},
-			"seek": func(e effects, _ *rheo.Delivery) error {
-				return e.store.Seek(e.t.Context(), "orders", "g", []int64{0})
-			},
-			"handler failed": func(e effects, delivery *rheo.Delivery) error {
-				return e.settle(e.t.Context(), store.Settlement{Outcome: store.Retry, InTx: true}, delivery)
-			},
-		} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				e := newEffects(t, layout, 1)
-				lease := time.Minute
-				if name == "expired" {
-					lease = time.Microsecond
-				}
-				deliveries, err := e.fetch(t.Context(), "orders", "g", 1, lease)
-				if err != nil || len(deliveries) != 1 {
-					t.Fatalf("fetched %d events, %v", len(deliveries), err)
-				}
-				first := e.mustHandle(t, deliveries[0])
-				if err := take(e, deliveries[0]); err != nil {
-					t.Fatal(err)
-				}
-				again := e.mustFetch(t, "orders", "g", 1)[0]
-				second := e.mustHandle(t, again)
-				checkLost(t, first.Commit(t.Context()))
-				commit(t, second)
-				e.check(t, 1)
-			})
-		}
-	})
+	for name, take := range map[string]func(e effects, delivery *rheo.Delivery) error{
+		"expired": func(effects, *rheo.Delivery) error { return nil }, // the next fetch takes it
+		"replay": func(e effects, delivery *rheo.Delivery) error {
+			_, err := e.Stream("orders").Group("g").Replay(e.t.Context(), rheo.Filter{IDs: []string{delivery.ID}})
+			return err
+		},
+		"seek": func(e effects, _ *rheo.Delivery) error {
+			return e.store.Seek(e.t.Context(), "orders", "g", []int64{0})
+		},
+		"handler failed": func(e effects, delivery *rheo.Delivery) error {
+			return e.settle(e.t.Context(), store.Settlement{Outcome: store.Retry, InTx: true}, delivery)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e := newEffects(t, 1)
+			lease := time.Minute
+			if name == "expired" {
+				lease = time.Microsecond
+			}
+			deliveries, err := e.fetch(t.Context(), "orders", "g", 1, lease)
+			if err != nil || len(deliveries) != 1 {
+				t.Fatalf("fetched %d events, %v", len(deliveries), err)
+			}
+			first := e.mustHandle(t, deliveries[0])
+			if err := take(e, deliveries[0]); err != nil {
+				t.Fatal(err)
+			}
+			again := e.mustFetch(t, "orders", "g", 1)[0]
+			second := e.mustHandle(t, again)
+			checkLost(t, first.Commit(t.Context()))
+			commit(t, second)
+			e.check(t, 1)
+		})
+	}
 }
 
 // The process is killed after the commit, so nobody tells the store that the handler has returned. Whoever takes the lease away
 // finishes the event.
 func TestProcessEndsAfterTheCommit(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		e := newEffects(t, layout, 2)
-		deliveries, err := e.fetch(t.Context(), "orders", "g", 2, time.Microsecond)
-		if err != nil || len(deliveries) != 2 {
-			t.Fatalf("fetched %d events, %v", len(deliveries), err)
-		}
-		commit(t, e.mustHandle(t, deliveries[0]))
-		again := e.mustFetch(t, "orders", "g", 1)
-		if again[0].Sequence != 2 {
-			t.Errorf("event %d came again, want 2", again[0].Sequence)
-		}
-		commit(t, e.mustHandle(t, again[0]))
-		if err := e.settle(t.Context(), store.Settlement{Outcome: store.Retry, InTx: true}, again[0]); !errors.Is(err, rheo.ErrStaleLease) {
-			t.Errorf("a retry after the commit: %v, want a stale lease", err)
-		}
-		e.check(t, 2)
-	})
+	e := newEffects(t, 2)
+	deliveries, err := e.fetch(t.Context(), "orders", "g", 2, time.Microsecond)
+	if err != nil || len(deliveries) != 2 {
+		t.Fatalf("fetched %d events, %v", len(deliveries), err)
+	}
+	commit(t, e.mustHandle(t, deliveries[0]))
+	again := e.mustFetch(t, "orders", "g", 1)
+	if again[0].Sequence != 2 {
+		t.Errorf("event %d came again, want 2", again[0].Sequence)
+	}
+	commit(t, e.mustHandle(t, again[0]))
+	if err := e.settle(t.Context(), store.Settlement{Outcome: store.Retry, InTx: true}, again[0]); !errors.Is(err, rheo.ErrStaleLease) {
+		t.Errorf("a retry after the commit: %v, want a stale lease", err)
+	}
+	e.check(t, 2)
 }
 
 // After a rollback, the store does not finish the event, even if the handler has ignored the rollback.
 func TestRollbackAfterAckTx(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		e := newEffects(t, layout, 1)
-		delivery := e.mustFetch(t, "orders", "g", 1)[0]
-		if err := e.mustHandle(t, delivery).Rollback(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if err := e.store.FinishTx(t.Context(), "orders", "g", []store.Lease{delivery.Lease}); err != nil {
-			t.Fatal(err)
-		}
-		if lag, err := e.lag(t.Context(), "orders", "g"); lag != 1 || err != nil {
-			t.Errorf("lag %d, %v; want 1", lag, err)
-		}
-		commit(t, e.mustHandle(t, delivery))
-		if err := e.store.FinishTx(t.Context(), "orders", "g", []store.Lease{delivery.Lease}); err != nil {
-			t.Fatal(err)
-		}
-		e.check(t, 1)
-	})
+	e := newEffects(t, 1)
+	delivery := e.mustFetch(t, "orders", "g", 1)[0]
+	if err := e.mustHandle(t, delivery).Rollback(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if lag, err := e.lag(t.Context(), "orders", "g"); lag != 1 || err != nil {
+		t.Errorf("lag %d, %v; want 1", lag, err)
+	}
+	commit(t, e.mustHandle(t, delivery))
+	e.check(t, 1)
 }
 
 // Commits race with a handler that fails and with fetches of expired leases. Either the commit succeeds, or the event comes again.
 func TestCommitsRaceWithLostLeases(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		const events = 100
-		e := newEffects(t, layout, events)
-		ctx := t.Context()
-		again := make(chan *rheo.Delivery, events)
-		fetchAgain := func() error {
-			deliveries, err := e.fetch(ctx, "orders", "g", 1, time.Hour)
-			for _, d := range deliveries {
-				again <- d
-			}
-			return err
+	const events = 100
+	e := newEffects(t, events)
+	ctx := t.Context()
+	again := make(chan *rheo.Delivery, events)
+	fetchAgain := func() error {
+		deliveries, err := e.fetch(ctx, "orders", "g", 1, time.Hour)
+		for _, d := range deliveries {
+			again <- d
 		}
-		var commits, lost int
-		for ; ; commits++ {
-			lease, take := time.Microsecond, fetchAgain
-			isReleased := commits%2 == 0
-			if isReleased {
-				lease = time.Hour
-			}
-			deliveries, err := e.fetch(ctx, "orders", "g", 1, lease)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if len(deliveries) == 0 {
-				break
-			}
-			if isReleased {
-				take = func() error {
-					err := e.settle(ctx, store.Settlement{Outcome: store.Release, InTx: true}, deliveries[0])
-					if errors.Is(err, rheo.ErrStaleLease) {
-						return nil // the commit was faster
-					}
-					return errors.Join(err, fetchAgain())
+		return err
+	}
+	var commits, lost int
+	for ; ; commits++ {
+		lease, take := time.Microsecond, fetchAgain
+		isReleased := commits%2 == 0
+		if isReleased {
+			lease = time.Hour
+		}
+		deliveries, err := e.fetch(ctx, "orders", "g", 1, lease)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(deliveries) == 0 {
+			break
+		}
+		if isReleased {
+			take = func() error {
+				err := e.settle(ctx, store.Settlement{Outcome: store.Release, InTx: true}, deliveries[0])
+				if errors.Is(err, rheo.ErrStaleLease) {
+					return nil // the commit was faster
 				}
-			}
-			tx := e.mustHandle(t, deliveries[0])
-			var all sync.WaitGroup
-			all.Go(func() {
-				if err := take(); err != nil {
-					t.Error(err)
-				}
-			})
-			if err := tx.Commit(ctx); err != nil {
-				checkLost(t, err)
-				lost++
-			}
-			all.Wait()
-			for len(again) > 0 {
-				commit(t, e.mustHandle(t, <-again))
+				return errors.Join(err, fetchAgain())
 			}
 		}
-		t.Logf("%d of %d commits have lost the race", lost, commits)
-		e.check(t, events)
-	})
+		tx := e.mustHandle(t, deliveries[0])
+		var all sync.WaitGroup
+		all.Go(func() {
+			if err := take(); err != nil {
+				t.Error(err)
+			}
+		})
+		if err := tx.Commit(ctx); err != nil {
+			checkLost(t, err)
+			lost++
+		}
+		all.Wait()
+		for len(again) > 0 {
+			commit(t, e.mustHandle(t, <-again))
+		}
+	}
+	t.Logf("%d of %d commits have lost the race", lost, commits)
+	e.check(t, events)
 }
 
 // Somebody removes the event, the group or the stream. A transaction that has acknowledged an event before can no longer commit. The note of
@@ -344,81 +315,44 @@ func TestCommitsRaceWithLostLeases(t *testing.T) {
 func TestAcknowledgedEventIsRemoved(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		for name, remove := range map[string]func(ctx context.Context, orders *rheo.Stream, ids []string) error{
-			"event": func(ctx context.Context, orders *rheo.Stream, ids []string) error {
-				_, err := orders.Erase(ctx, rheo.Filter{IDs: ids})
-				return err
-			},
-			"group":  func(ctx context.Context, orders *rheo.Stream, _ []string) error { return orders.Group("g").Delete(ctx) },
-			"stream": func(ctx context.Context, orders *rheo.Stream, _ []string) error { return orders.Delete(ctx) },
-		} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				e := newEffects(t, layout, 2)
-				deliveries := e.mustFetch(t, "orders", "g", 2)
-				commit(t, e.mustHandle(t, deliveries[0]))
-				open := e.mustHandle(t, deliveries[1])
-				if err := remove(t.Context(), e.Stream("orders"), []string{deliveries[0].ID, deliveries[1].ID}); err != nil {
-					t.Fatal(err)
-				}
-				checkLost(t, open.Commit(t.Context()))
-				var notes int
-				if err := e.pool.QueryRow(t.Context(), "SELECT count(*) FROM rheo_acked").Scan(&notes); err != nil || notes != 0 {
-					t.Errorf("%d notes are left, %v", notes, err)
-				}
-			})
-		}
-	})
+	for name, remove := range map[string]func(ctx context.Context, orders *rheo.Stream, ids []string) error{
+		"event": func(ctx context.Context, orders *rheo.Stream, ids []string) error {
+			_, err := orders.Erase(ctx, rheo.Filter{IDs: ids})
+			return err
+		},
+		"group":  func(ctx context.Context, orders *rheo.Stream, _ []string) error { return orders.Group("g").Delete(ctx) },
+		"stream": func(ctx context.Context, orders *rheo.Stream, _ []string) error { return orders.Delete(ctx) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e := newEffects(t, 2)
+			deliveries := e.mustFetch(t, "orders", "g", 2)
+			commit(t, e.mustHandle(t, deliveries[0]))
+			open := e.mustHandle(t, deliveries[1])
+			if err := remove(t.Context(), e.Stream("orders"), []string{deliveries[0].ID, deliveries[1].ID}); err != nil {
+				t.Fatal(err)
+			}
+			checkLost(t, open.Commit(t.Context()))
+			var notes int
+			if err := e.pool.QueryRow(t.Context(), "SELECT count(*) FROM rheo_acked").Scan(&notes); err != nil || notes != 0 {
+				t.Errorf("%d notes are left, %v", notes, err)
+			}
+		})
+	}
 }
 
-// The commit must decode a ledger that has waiting rows, because somebody has taken another lease away after AckTx.
-func TestCommitWhileManyWait(t *testing.T) {
-	t.Parallel()
-	e := newEffects(t, pgstore.Ledgers, rowstest.Events+2)
-	for _, d := range e.mustFetch(t, "orders", "g", rowstest.Events) {
-		if err := e.settle(t.Context(), store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: d.ID}, d); err != nil {
-			t.Fatal(err)
-		}
-	}
-	deliveries := e.mustFetch(t, "orders", "g", 2)
-	if e.queryNumber(t, "SELECT count(*) FROM rheo_waiting") == 0 {
-		t.Fatal("no event waits in a row")
-	}
-	kept := e.mustHandle(t, deliveries[0])
-	lost := e.mustHandle(t, deliveries[1])
-	if err := e.settle(t.Context(), store.Settlement{Outcome: store.Retry, InTx: true}, deliveries[1]); err != nil {
-		t.Fatal(err)
-	}
-	commit(t, kept)
-	checkLost(t, lost.Commit(t.Context()))
-}
-
-// Two streams have the same data, so each pending event, note and waiting row of one has the ctid of a row of the other.
+// Two streams have the same data, so the pending event of one has the ctid of the other's.
 func TestPartitionedTablesKeepOtherPendingRows(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
-	e := newEffects(t, pgstore.Ledgers, 1)
+	e := newEffects(t, 1)
 	e.createStream(t, "other", 1, "g")
 	commit(t, e.mustHandle(t, e.mustFetch(t, "orders", "g", 1)[0]))
-	runSQL(t, e.url, `SELECT rheo_append(name) FROM rheo_streams;
-		INSERT INTO rheo_waiting SELECT id, id, 1, 1, 0, 0, 0, 0, 0, 1, '' FROM rheo_groups;
-		ALTER TABLE rheo_pending ALTER serial SET GENERATED BY DEFAULT;
-		ALTER TABLE rheo_acked DISABLE TRIGGER ALL;
-		INSERT INTO rheo_acked SELECT g.id, sequence, claim, taken, partition FROM rheo_acked, rheo_groups g WHERE g.id <> group_id`)
+	runSQL(t, e.url, "SELECT rheo_append(name) FROM rheo_streams; ALTER TABLE rheo_pending ALTER serial SET GENERATED BY DEFAULT")
 	e.partitionTable(t, "rheo_pending", "stream_id")
-	e.partitionTable(t, "rheo_acked", "group_id")
-	e.partitionTable(t, "rheo_waiting", "set_id")
-	if lag, err := e.lag(ctx, "orders", "g"); lag != 1 || err != nil { // it moves the pending event
+	if lag, err := e.lag(t.Context(), "orders", "g"); lag != 1 || err != nil { // it moves the pending event
 		t.Errorf("lag %d, %v; want 1", lag, err)
 	}
-	e.must(errorOf(e.Stream("orders").Group("g").RetryNow(ctx))) // it finishes the note
-	runSQL(t, e.url, `SELECT rheo_change_waiting(group_id, 0, version, group_id, '{1}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)
-		FROM rheo_ledgers LIMIT 1`)
-	for _, table := range []string{"rheo_pending", "rheo_acked", "rheo_waiting"} {
-		if n := e.queryNumber(t, "SELECT count(*) FROM "+table); n != 1 {
-			t.Errorf("%s has %d rows, want the one of the other stream", table, n)
-		}
+	if n := e.queryNumber(t, "SELECT count(*) FROM rheo_pending"); n != 1 {
+		t.Errorf("rheo_pending has %d rows, want the one of the other stream", n)
 	}
 }

@@ -79,29 +79,26 @@ type leaseModel struct {
 func TestCommitsFollowTheirLeases(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		for _, isCrowded := range []bool{false, true} {
-			t.Run(fmt.Sprint("crowded ", isCrowded), func(t *testing.T) {
-				t.Parallel()
-				m := &leaseModel{effects: newEffects(t, layout, 1000), random: rand.New(rand.NewPCG(1, 2))}
-				if isCrowded {
-					m.parkEvents()
-				}
-				steps := []func(){m.fetchTwo, m.beginHandler, m.beginHandler, m.advanceHandler, m.advanceHandler, m.advanceHandler, m.renewAll, m.takeLease, m.describe}
-				for range 500 {
-					steps[m.random.IntN(len(steps))]()
-				}
-				rows := m.queryNumber(t, "SELECT (SELECT count(*) FROM rheo_waiting) + (SELECT count(*) FROM rheo_queued WHERE due > 0)")
-				if isCrowded != (rows > 0) {
-					t.Errorf("%d events wait in rows", rows)
-				}
-				if m.commits < 10 || m.refused < 10 {
-					t.Errorf("only %d transactions have committed, and %d were refused", m.commits, m.refused)
-				}
-			})
-		}
-	})
+	for _, isCrowded := range []bool{false, true} {
+		t.Run(fmt.Sprint("crowded ", isCrowded), func(t *testing.T) {
+			t.Parallel()
+			m := &leaseModel{effects: newEffects(t, 1000), random: rand.New(rand.NewPCG(1, 2))}
+			if isCrowded {
+				m.parkEvents()
+			}
+			steps := []func(){m.fetchTwo, m.beginHandler, m.beginHandler, m.advanceHandler, m.advanceHandler, m.advanceHandler, m.renewAll, m.takeLease, m.describe}
+			for range 500 {
+				steps[m.random.IntN(len(steps))]()
+			}
+			rows := m.queryNumber(t, "SELECT (SELECT count(*) FROM rheo_waiting) + (SELECT count(*) FROM rheo_queued WHERE due > 0)")
+			if isCrowded != (rows > 0) {
+				t.Errorf("%d events wait in rows", rows)
+			}
+			if m.commits < 10 || m.refused < 10 {
+				t.Errorf("only %d transactions have committed, and %d were refused", m.commits, m.refused)
+			}
+		})
+	}
 }
 
 func (m *leaseModel) fetchTwo() {
@@ -137,7 +134,7 @@ func (m *leaseModel) advanceHandler() {
 		err = m.ackTx(ctx, h.tx, h.delivery)
 	}
 	var server *pgconn.PgError
-	isLost := errors.As(err, &server) && (server.ConstraintName == "rheo_check_acked" || server.Routine == "ExecDelete")
+	isLost := errors.As(err, &server) && (server.ConstraintName == "rheo_lease_held" || server.Routine == "ExecDelete")
 	isRefused := errors.Is(err, rheo.ErrStaleLease) || h.hasAcked && isLost
 	if isValid && err != nil || !isValid && !isRefused {
 		m.t.Fatalf("event %d, valid lease %v, commit %v: got %v", h.delivery.Sequence, isValid, h.hasAcked, err)
@@ -203,84 +200,64 @@ func (m *leaseModel) takeLease() {
 func TestBatchesCommitAtEachLevel(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
+	atEachLevel(t, func(t *testing.T, level pgx.TxIsoLevel) {
 		t.Helper()
-		atEachLevel(t, func(t *testing.T, level pgx.TxIsoLevel) {
-			t.Helper()
-			const batches, each = 8, 3
-			ctx := t.Context()
-			e := newEffects(t, layout, batches*each+1)
-			receiver := rheo.NewReceiver(e.Stream("orders").Group("g"), nil)
-			defer func() { _ = receiver.Close() }()
-			var open []pgx.Tx
-			var held []*rheo.Delivery
-			for range batches {
-				batch, err := receiver.Receive(ctx, each)
-				e.must(err)
-				held = append(held, batch...)
-				open = append(open, e.beginEffect(level, batch[0].Sequence))
-			}
-			e.must(e.renew(ctx, time.Hour, held...))
-			for i, tx := range open {
-				e.must(rheo.AckTx(ctx, pgstore.PgxTx(tx), held[i*each:(i+1)*each]...))
-				e.must(e.Stream("orders").AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{}))
-			}
-			e.must(e.settle(ctx, store.Settlement{Outcome: store.Reject, InTx: true}, e.mustFetch(t, "orders", "g", 1)...))
-			for _, tx := range open {
-				commit(t, tx)
-			}
-			if lag, err := e.lag(ctx, "orders", "g"); lag != batches || err != nil {
-				t.Errorf("lag %d, %v; want only the %d new events", lag, err, batches)
-			}
-		})
+		const batches, each = 8, 3
+		ctx := t.Context()
+		e := newEffects(t, batches*each+1)
+		receiver := rheo.NewReceiver(e.Stream("orders").Group("g"), nil)
+		defer func() { _ = receiver.Close() }()
+		var open []pgx.Tx
+		var held []*rheo.Delivery
+		for range batches {
+			batch, err := receiver.Receive(ctx, each)
+			e.must(err)
+			held = append(held, batch...)
+			open = append(open, e.beginEffect(level, batch[0].Sequence))
+		}
+		e.must(e.renew(ctx, time.Hour, held...))
+		for i, tx := range open {
+			e.must(rheo.AckTx(ctx, pgstore.PgxTx(tx), held[i*each:(i+1)*each]...))
+			e.must(e.Stream("orders").AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{}))
+		}
+		e.must(e.settle(ctx, store.Settlement{Outcome: store.Reject, InTx: true}, e.mustFetch(t, "orders", "g", 1)...))
+		for _, tx := range open {
+			commit(t, tx)
+		}
+		if lag, err := e.lag(ctx, "orders", "g"); lag != batches || err != nil {
+			t.Errorf("lag %d, %v; want only the %d new events", lag, err, batches)
+		}
 	})
 }
 
 // Each step happens while the handler runs, after its first statement.
-func TestHandlePgxTxAtEachLevel(t *testing.T) {
+func TestTransactorAtEachLevel(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
+	atEachLevel(t, func(t *testing.T, level pgx.TxIsoLevel) {
 		t.Helper()
-		atEachLevel(t, func(t *testing.T, level pgx.TxIsoLevel) {
-			t.Helper()
-			ctx := t.Context()
-			e := newEffects(t, layout, rowstest.Events+10)
-			e.parkEvents()
-			orders := e.Stream("orders")
-			pool := newPool(t, e.url, func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["default_transaction_isolation"] = string(level) })
-			handleDuring := func(step func(d *rheo.Delivery) error) error {
-				return pgstore.HandlePgxTx(pool, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, _ any) error {
-					_, err := tx.Exec(ctx, "INSERT INTO effects VALUES ($1)", d.Sequence)
-					e.must(errors.Join(err, step(d)))
-					return nil
-				})(ctx, e.receiveOne())
-			}
-			replay := func(d *rheo.Delivery) error {
-				return errorOf(orders.Group("g").Replay(ctx, rheo.Filter{IDs: []string{d.ID}}))
-			}
-			e.must(handleDuring(func(d *rheo.Delivery) error { return e.renew(ctx, time.Hour, d) }))
-			e.must(handleDuring(func(*rheo.Delivery) error { return replay(e.mustFetch(t, "orders", "g", 1)[0]) }))
-			checkError(t, "replay", handleDuring(replay), rheo.ErrStaleLease)
-			checkError(t, "seek", handleDuring(func(*rheo.Delivery) error { return e.store.Seek(ctx, "orders", "g", []int64{0}) }), rheo.ErrStaleLease)
-			checkError(t, "deletion", handleDuring(func(*rheo.Delivery) error { return orders.Group("g").Delete(ctx) }), rheo.ErrStaleLease)
-			if got := queryValue[string](t, e.pool, "SELECT concat_ws(' ', count(*), (SELECT count(*) FROM rheo_survivors)) FROM effects"); got != "2 0" {
-				t.Errorf("the numbers of effects and survivors are %s, want 2 0", got)
-			}
-		})
+		ctx := t.Context()
+		e := newEffects(t, rowstest.Events+10)
+		e.parkEvents()
+		orders := e.Stream("orders")
+		pool := newPool(t, e.url, func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["default_transaction_isolation"] = string(level) })
+		handleDuring := func(step func(d *rheo.Delivery) error) error {
+			return handleInTx(pool, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, _ any) error {
+				_, err := tx.Exec(ctx, "INSERT INTO effects VALUES ($1)", d.Sequence)
+				e.must(errors.Join(err, step(d)))
+				return nil
+			})(ctx, e.receiveOne())
+		}
+		replay := func(d *rheo.Delivery) error {
+			return errorOf(orders.Group("g").Replay(ctx, rheo.Filter{IDs: []string{d.ID}}))
+		}
+		e.must(handleDuring(func(d *rheo.Delivery) error { return e.renew(ctx, time.Hour, d) }))
+		e.must(handleDuring(func(*rheo.Delivery) error { return replay(e.mustFetch(t, "orders", "g", 1)[0]) }))
+		checkError(t, "replay", handleDuring(replay), rheo.ErrStaleLease)
+		checkError(t, "seek", handleDuring(func(*rheo.Delivery) error { return e.store.Seek(ctx, "orders", "g", []int64{0}) }), rheo.ErrStaleLease)
+		checkError(t, "deletion", handleDuring(func(*rheo.Delivery) error { return orders.Group("g").Delete(ctx) }), rheo.ErrStaleLease)
+		if got := queryValue[string](t, e.pool, "SELECT concat_ws(' ', count(*), (SELECT count(*) FROM rheo_in_flight)) FROM effects"); got != "2 0" {
+			t.Errorf("the numbers of effects and leases are %s, want 2 0", got)
+		}
 	})
-}
-
-// The usual work of a consumer must not count as taking leases away.
-func TestFinishTxTakesNoLeases(t *testing.T) {
-	t.Parallel()
-	e := newEffects(t, pgstore.Ledgers, 1)
-	d := e.mustFetch(t, "orders", "g", 1)[0]
-	tx, err := e.handle(t.Context(), pgx.RepeatableRead, d)
-	e.must(err)
-	commit(t, tx)
-	e.must(e.store.FinishTx(t.Context(), "orders", "g", []store.Lease{d.Lease}))
-	if n := e.queryNumber(t, "SELECT taken + (SELECT count(*) FROM rheo_acked) FROM rheo_ledgers"); n != 0 {
-		t.Errorf("the counter and the number of notes add up to %d, want 0", n)
-	}
 }

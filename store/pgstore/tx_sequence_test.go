@@ -303,25 +303,3 @@ func TestTransactionWithItsOwnSearchPath(t *testing.T) {
 func useSearchPath(path string) func(*pgxpool.Config) {
 	return func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["search_path"] = path }
 }
-
-// An old snapshot keeps each version of a ledger. AckTx must not read them all.
-func TestAckTxReadsPastNoOldVersions(t *testing.T) {
-	t.Parallel()
-	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
-	d.commitEvents(t, d.createStream(t, "orders", 1, "g"), rheo.Event{})
-	tx := begin(t, d.pool)
-	defer func() { _ = tx.Rollback(t.Context()) }()
-	if _, err := tx.Exec(t.Context(), "DO $$ BEGIN FOR i IN 1 .. 1500 LOOP UPDATE rheo_ledgers SET version = i; END LOOP; END $$"); err != nil {
-		t.Fatal(err)
-	}
-	const countEntries = "SELECT pg_stat_get_xact_tuples_returned('rheo_ledgers_pkey'::regclass) + pg_stat_get_xact_tuples_returned('rheo_ledgers'::regclass)"
-	group := queryValue[int64](t, tx, "SELECT id FROM rheo_groups")
-	before := queryValue[int](t, tx, countEntries)
-	queryValue[[]byte](t, tx, "SELECT rheo_ack_event($1, 0, 1, 1)", group)
-	if _, err := tx.Exec(t.Context(), "SET CONSTRAINTS ALL IMMEDIATE"); err != nil {
-		t.Fatal(err)
-	}
-	if n := queryValue[int](t, tx, countEntries) - before; n > 6 {
-		t.Errorf("it has read %d entries of the index", n)
-	}
-}

@@ -103,15 +103,5 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
 		return nil, fmt.Errorf("%w: a transaction can only acknowledge events", rheo.ErrUnsupported)
 	}
-	known, isKnown := t.groups.Load(groupKey{r.Stream, r.Group})
-	if !isKnown || known.(*group).rows != nil {
-		results, inRows, err := t.noteInRows(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		if inRows {
-			return results, nil
-		}
-	}
-	return t.noteForLedgers(ctx, r)
+	return t.noteAcks(ctx, r)
 }

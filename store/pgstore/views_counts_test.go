@@ -9,16 +9,12 @@ import (
 
 func TestLagViewHasTheCountsOfInfo(t *testing.T) {
 	t.Parallel()
-	inEachLayout(t, func(t *testing.T, layout pgstore.Layout) {
-		t.Helper()
-		d := newDatabaseIn(t, layout)
-		incidents.CheckView(t, d.store, func(stream string) string {
-			return queryValue[string](t, d.pool, "SELECT "+incidents.ViewColumns+" FROM rheo_lag WHERE stream = '"+stream+"'")
-		})
-		if layout == pgstore.Rows { // it knows that each of these events has a key of its own
-			if ready := queryValue[int64](t, d.pool, "SELECT ready FROM rheo_lag WHERE stream = 'many-keys'"); ready != 399 {
-				t.Errorf("%d events are ready, want 399", ready)
-			}
-		}
+	d := newDatabase(t, pgstore.Options{})
+	incidents.CheckView(t, d.store, func(stream string) string {
+		return queryValue[string](t, d.pool, "SELECT "+incidents.ViewColumns+" FROM rheo_lag WHERE stream = '"+stream+"'")
 	})
+	// Each of these events has a key of its own.
+	if ready := queryValue[int64](t, d.pool, "SELECT ready FROM rheo_lag WHERE stream = 'many-keys'"); ready != 399 {
+		t.Errorf("%d events are ready, want 399", ready)
+	}
 }

@@ -44,7 +44,7 @@ func benchmarkWait(b *testing.B, isSameProcess, isInTx bool) {
 	acknowledged := make(chan time.Time, 1)
 	handler := func(context.Context, *rheo.Delivery) error { return nil }
 	if isInTx {
-		commit := pgstore.HandlePgxTx(d.pool, func(context.Context, pgx.Tx, *rheo.Delivery, struct{}) error { return nil })
+		commit := handleInTx(d.pool, func(context.Context, pgx.Tx, *rheo.Delivery, struct{}) error { return nil })
 		handler = func(ctx context.Context, delivery *rheo.Delivery) error {
 			err := commit(ctx, delivery)
 			acknowledged <- time.Now()

@@ -50,7 +50,6 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 	}
 	failures.NoteSuccess(ctx)
 	p.watches.wakeAll() // notifications may have been missed while disconnected
-	var repeats []string
 	for *p.notifier.channel.Load() == channel {
 		n, err := waitForNotification(ctx, conn)
 		if err != nil {
@@ -63,7 +62,7 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 			}
 			continue
 		}
-		repeats = p.hear(n, repeats)
+		p.hear(n.Payload)
 	}
 	return nil
 }
@@ -88,42 +87,25 @@ func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeCon
 	return conn, func() { closeInBackground(&p.life, conn) }, nil
 }
 
-// hear delivers a notification to the watchers that it concerns. Each JSON notice is followed by plain-text copies for
-// earlier releases. hear returns those payloads, so that the next call can skip them as repeats. This relies on
-// PostgreSQL delivering a transaction's notifications in order, with no others in between.
-func (p *pgStore) hear(notification *pgconn.Notification, repeats []string) []string {
-	payload := notification.Payload
-	if len(repeats) > 0 && repeats[0] == payload {
-		return repeats[1:]
+// hear delivers a notification to the watchers that it concerns.
+func (p *pgStore) hear(payload string) {
+	if stream, ok := strings.CutPrefix(payload, stagedHint); ok {
+		w := p.watches.find(stream)
+		if w != nil {
+			w.mover.hearStaged()
+		}
+		return
 	}
 	var n notice
 	encoded, isNotice := strings.CutPrefix(payload, noticePrefix)
 	if !isNotice || json.Unmarshal([]byte(encoded), &n) != nil {
-		p.hearPlainHint(payload)
-		return nil
+		return
 	}
-	if notification.Channel == p.names.sharedChannel() {
-		n.dropPromises()
-	}
+	// A store has already heard its own notices, but its test notification must come back from the server.
+	isHeard := n.From == p.id && n.Stream != probeStream
 	w := p.watches.find(n.Stream)
-	if w != nil && n.From != p.id {
+	if w != nil && !isHeard {
 		w.hear(&n)
-	}
-	return n.listPlainHints()
-}
-
-func (p *pgStore) hearPlainHint(payload string) {
-	stream, isStaged := strings.CutPrefix(payload, stagedHint)
-	if !isStaged {
-		stream = strings.TrimPrefix(payload, eventsHint) // a payload without a prefix also announces events
-	}
-	w := p.watches.find(stream)
-	switch {
-	case w == nil:
-	case isStaged:
-		w.mover.hearStaged()
-	default:
-		w.hear(&notice{WakesAll: true})
 	}
 }
 
@@ -136,11 +118,9 @@ func (p *pgStore) findChannel(ctx context.Context) (channel string, err error) {
 	return channel, err
 }
 
-// listenStatement listens on the store's own channel, and on the one that earlier releases notify.
+// listenStatement fails on a former primary, where no notification would ever arrive.
 func (p *pgStore) listenStatement(channel string) string {
-	listen := "LISTEN " + pgx.Identifier{p.names.sharedChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize()
-	// Fail on a former primary, where no notification would ever arrive.
-	return p.sql("check_primary") + "; " + listen
+	return p.sql("check_primary") + "; LISTEN " + pgx.Identifier{channel}.Sanitize()
 }
 
 func startListening(ctx context.Context, conn *pgx.Conn, listen string) error {

@@ -1,5 +1,4 @@
--- Returns a group's last $3 dead letters in each partition, without their events. Run dead_letters_begin.sql first. The
--- ledgers table is used only to list the partitions, which works in both layouts.
+-- Returns a group's last $3 dead letters in each partition, without their events. Run dead_letters_begin.sql first.
 -- Callers: LastDeadLetters in deadletters.go.
 
 SELECT l.partition, d.sequence, d.attempts, d.reason, d.rejected_at

@@ -14,7 +14,5 @@ WHERE g.id IS NULL
    OR EXISTS (SELECT FROM {ledgers} WHERE false FOR UPDATE) -- fails on a former primary, where nothing would ever be due
    OR NOT n.is_served AND {has_pending}(s.id)
    OR coalesce((g.config ->> 'paused_until')::bigint, 0) <= t.now
-  AND CASE WHEN g.in_rows AND n.is_served THEN {has_due_open}(s.id, g.id, g.config ->> 'ordering', s.partitions, t.now)
-           WHEN g.in_rows THEN {is_due}(s.id, g.id, g.config ->> 'ordering', s.partitions, t.now)
-           ELSE EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = s.id AND p.partition = l.partition
-                        WHERE l.group_id = g.id AND l.held <= t.now AND (l.due <= t.now OR l.cursor < p.high)) END
+  AND CASE WHEN n.is_served THEN {has_due_open}(s.id, g.id, g.config ->> 'ordering', s.partitions, t.now)
+           ELSE {is_due}(s.id, g.id, g.config ->> 'ordering', s.partitions, t.now) END

@@ -1,6 +1,6 @@
--- Creates a group with the random ID $7, and a ledger for each partition. The group starts after the sequences in $6.
--- If no rows are inserted, the group already exists or the stream is gone. It runs between trim_await_new_group.sql and
--- rows/start.sql, in the same transaction.
+-- Creates a group with the random ID $7, and its rows in ledgers and cursors. The group starts after the sequences in
+-- $6. If no rows are inserted, the group already exists or the stream is gone. It follows trim_await_new_group.sql in
+-- the same transaction.
 -- Callers: ensureGroup in groups.go.
 
 WITH created AS (
@@ -13,9 +13,12 @@ WITH created AS (
     WHERE s.id = $1::bigint AND s.name = $2::text
       AND NOT EXISTS (SELECT FROM {groups} g WHERE g.stream_id = s.id AND g.name = $3::text) -- ON CONFLICT would wait for an open update
     ON CONFLICT DO NOTHING
-    RETURNING id
+    RETURNING id, (config ->> 'ordering' = 'key') IS TRUE AS has_key_order
+), started AS (
+    INSERT INTO {cursors} (group_id, partition, cursor, has_key_order)
+    SELECT created.id, p.partition, greatest(a.sequence, p.first - 1), created.has_key_order
+    FROM created, unnest($6::bigint[]) WITH ORDINALITY AS a(sequence, number)
+    JOIN {partitions} p ON p.stream_id = $1::bigint AND p.partition = a.number - 1
+    RETURNING group_id, partition
 )
-INSERT INTO {ledgers} (group_id, partition, cursor, frontier)
-SELECT created.id, p.partition, greatest(a.sequence, p.first - 1), greatest(a.sequence, p.first - 1)
-FROM created, unnest($6::bigint[]) WITH ORDINALITY AS a(sequence, number)
-JOIN {partitions} p ON p.stream_id = $1::bigint AND p.partition = a.number - 1
+INSERT INTO {ledgers} (group_id, partition) SELECT group_id, partition FROM started

@@ -6,14 +6,14 @@
 -- forces each join to be an index lookup.
 -- Callers: readGroups in groups_describe.go.
 
-SELECT g.stream_id, g.id, g.name, g.config, g.created_at, g.seen_at, l.partition, l.cursor, l.ledger, p.first, p.high,
+SELECT g.stream_id, g.id, g.name, g.config, g.created_at, g.seen_at, l.partition, p.first, p.high,
        t.now,
        e.ts,
        coalesce(c.letters, 0),
        (SELECT max(d.rejected_at) FROM (
             SELECT d.rejected_at FROM {rejected} d WHERE c.letters > 0 AND d.group_id = l.group_id AND d.partition = l.partition
             ORDER BY d.sequence DESC LIMIT $4::integer) d),
-       notes.sequences, notes.claims, to_json(counts)::text
+       to_json(counts)::text
 FROM (SELECT {store_time}($3::bigint) AS now) t
 CROSS JOIN unnest($1::bigint[]) AS s(id)
 CROSS JOIN LATERAL (
@@ -26,15 +26,8 @@ CROSS JOIN LATERAL (
 CROSS JOIN LATERAL (SELECT * FROM {ledgers} l WHERE l.group_id = g.id OFFSET 0) l
 CROSS JOIN LATERAL {find_partition}(g.stream_id, l.partition) AS p(first, high)
 LEFT JOIN LATERAL (SELECT * FROM {rejected_counts} c WHERE c.group_id = l.group_id AND c.partition = l.partition OFFSET 0) c ON true
-CROSS JOIN LATERAL (
-    SELECT array_agg(a.sequence) AS sequences, array_agg(a.claim) AS claims FROM {acked} a
-    WHERE a.group_id = l.group_id AND a.partition = l.partition AND a.sequence > l.frontier AND a.sequence <= l.cursor
-) notes
-LEFT JOIN LATERAL (SELECT * FROM {count_open}(g.id, l.partition, g.config, t.now) WHERE g.in_rows OFFSET 0) counts ON true
-CROSS JOIN LATERAL (
-    SELECT CASE WHEN g.in_rows THEN coalesce(counts.lowest, greatest(counts.cursor + 1, p.first))
-                ELSE greatest(l.frontier + 1, CASE WHEN l.frontier = l.cursor THEN p.first END) END AS sequence
-) oldest
+CROSS JOIN LATERAL (SELECT * FROM {count_open}(g.id, l.partition, g.config, t.now) OFFSET 0) counts
+CROSS JOIN LATERAL (SELECT coalesce(counts.lowest, greatest(counts.cursor + 1, p.first)) AS sequence) oldest
 LEFT JOIN LATERAL (
     (SELECT e.ts FROM {events} e
      WHERE e.stream_id = g.stream_id AND e.partition = l.partition AND e.sequence BETWEEN oldest.sequence AND oldest.sequence

@@ -41,17 +41,8 @@ SELECT 'row security', string_agg(r.relname, ', ' ORDER BY r.relname), current_u
 FROM relations r WHERE row_security_active(r.oid) HAVING count(*) > 0
 
 UNION ALL
-SELECT DISTINCT 'trigger', r.relname, ''
-FROM (VALUES ('acked', 'check_acked'), ('acked', 'take_with_note'), ('ledgers', 'reset_survivors')) AS needed(relation, name)
-JOIN relations r ON r.relname = $2::text || needed.relation
-WHERE NOT EXISTS (SELECT FROM pg_trigger t WHERE t.tgrelid = r.oid AND t.tgname = $2::text || needed.name AND t.tgenabled IN ('O', 'A'))
-
-UNION ALL
-SELECT DISTINCT 'trigger of rows', r.relname, ''
-FROM (
-    VALUES ('noted', 'commit_noted'), ('events', 'finish_erased'), ('kept', 'finish_erased'), ('ledgers', 'guard_stand_in'),
-           ('ledgers', 'drop_cursor'), ('groups', 'drop_queued')
-) AS needed(relation, name)
+SELECT 'trigger', r.relname, ''
+FROM (VALUES ('noted', 'commit_noted'), ('events', 'finish_erased'), ('kept', 'finish_erased'), ('ledgers', 'drop_cursor')) AS needed(relation, name)
 JOIN relations r ON r.relname = $2::text || needed.relation
 WHERE NOT EXISTS (SELECT FROM pg_trigger t WHERE t.tgrelid = r.oid AND t.tgname = $2::text || needed.name AND t.tgenabled IN ('O', 'A'))
 

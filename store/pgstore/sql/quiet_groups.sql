@@ -5,14 +5,12 @@
 SELECT n.stream, n.name
 FROM unnest($1::text[], $2::text[]) AS n(stream, name)
 CROSS JOIN LATERAL (
-    SELECT s.id AS stream_id, g.id, g.in_rows
+    SELECT s.id AS stream_id, g.id
     FROM {streams} s JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name WHERE s.name = n.stream OFFSET 0
 ) g
 WHERE NOT EXISTS (SELECT FROM {ledgers} WHERE false FOR UPDATE) -- fails on a former primary, where all groups would stay quiet
   AND NOT {has_pending}(g.stream_id)
-  AND NOT CASE WHEN g.in_rows
-               THEN EXISTS (SELECT FROM {cursors} c CROSS JOIN LATERAL {find_partition}(g.stream_id, c.partition) p
-                            WHERE c.group_id = g.id AND (c.cursor < p.last_sequence OR c.queued_count > 0 OR c.sweep_at IS NOT NULL AND {has_leases}(c))
-                            OFFSET 0)
-               ELSE EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = g.stream_id AND p.partition = l.partition
-                            WHERE l.group_id = g.id AND (l.frontier < l.cursor OR l.cursor < p.high) OFFSET 0) END
+  AND NOT EXISTS (
+    SELECT FROM {cursors} c CROSS JOIN LATERAL {find_partition}(g.stream_id, c.partition) p
+    WHERE c.group_id = g.id AND (c.cursor < p.last_sequence OR c.queued_count > 0 OR c.sweep_at IS NOT NULL AND {has_leases}(c))
+    OFFSET 0)

@@ -9,4 +9,5 @@ CROSS JOIN LATERAL (
     FROM generate_series(0, s.partitions - 1) AS n CROSS JOIN LATERAL {find_partition}(s.id, n) p
 ) bounds
 WHERE ($1::text[] IS NULL OR s.name = ANY ($1::text[])) AND bounds.lasts IS NOT NULL
+  AND (NULL::{ledgers}).token IS NULL -- see stream_find.sql
 ORDER BY s.name

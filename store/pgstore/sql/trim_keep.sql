@@ -1,6 +1,6 @@
 -- Copies the events that groups still need to the kept table, before trim_events.sql removes them from the log. Those
--- are the dead letters, and the open events of both layouts. It runs under the trim lock, and must remain a single
--- statement, or it could miss an event that is changing state. kept_remove.sql must look in the same places.
+-- are the dead letters and the open events. It runs under the trim lock, and must remain a single statement, or it
+-- could miss an event that is changing state. kept_remove.sql must look in the same places.
 -- Callers: queueTrim in trim.go.
 
 WITH ranges AS MATERIALIZED (
@@ -21,23 +21,7 @@ WITH ranges AS MATERIALIZED (
     CROSS JOIN ranges r
     CROSS JOIN LATERAL {find_cursor}(g.id, r.partition) c
     CROSS JOIN LATERAL (SELECT * FROM {open_between}(c, r.first, r.last) OFFSET 0) o
-    WHERE g.stream_id = $1::bigint AND g.in_rows
-    UNION
-    SELECT l.partition, s.sequence
-    FROM (
-        SELECT r.*, l.ledger FROM {groups} g
-        CROSS JOIN ranges r
-        JOIN {ledgers} l ON l.group_id = g.id AND l.partition = r.partition AND l.frontier < r.last AND l.frontier < l.cursor
-        WHERE g.stream_id = $1::bigint AND NOT g.in_rows
-        OFFSET 0
-    ) l
-    CROSS JOIN LATERAL {split_ledger}(l.ledger) x
-    CROSS JOIN LATERAL (
-        SELECT d.from_sequence, d.to_sequence FROM {ledger_runs}(x.runs) d
-        UNION ALL
-        SELECT w.first, w.last FROM {waiting_rows}(x.set_id, l.first, l.last - l.first + 1) w
-    ) o
-    CROSS JOIN LATERAL generate_series(greatest(o.from_sequence, l.first), least(o.to_sequence, l.last)) AS s(sequence)
+    WHERE g.stream_id = $1::bigint
 )
 INSERT INTO {kept} (stream_id, sequence, ts, partition, id, key, type, metadata, payload)
 SELECT e.stream_id, e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload

@@ -9,7 +9,7 @@ WITH request AS MATERIALIZED (
     SELECT s.id AS stream_id, s.ctid::text AS location, r.*
     FROM jsonb_to_record($1::text::jsonb) AS r(stream text, partitions integer, new_ids boolean, notify regclass, events jsonb)
     JOIN {streams} s ON s.name = r.stream AND r.partitions IN (0, s.partitions)
-    WHERE pg_current_xact_id() IS NOT NULL
+    WHERE pg_current_xact_id() IS NOT NULL AND (NULL::{ledgers}).token IS NULL -- see stream_find.sql
 ), input AS MATERIALIZED (
     SELECT r.stream_id, r.new_ids, i.number, i.ts, i.partition, i.id, i.key, i.type, i.metadata, i.payload::jsonb
     FROM request r

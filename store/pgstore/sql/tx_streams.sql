@@ -4,5 +4,5 @@
 
 SELECT s.name, s.partitions
 FROM {streams} s
-WHERE s.name IN (SELECT jsonb_array_elements_text($1::text::jsonb))
+WHERE s.name IN (SELECT jsonb_array_elements_text($1::text::jsonb)) AND (NULL::{ledgers}).token IS NULL -- see stream_find.sql
 ORDER BY s.name

@@ -23,7 +23,7 @@ func (m *Member) sortMembers(ticket uint64) []uint64 {
 	return ids
 }
 
-// measureDistance must be the same in all releases, or processes would disagree on the order and each wait for another.
+// measureDistance must be the same in all processes, or they would disagree on the order and each wait for another.
 func measureDistance(ticket, id uint64) uint64 {
 	position := id ^ ticket/ticketsPerRing
 	for range 2 {

@@ -32,7 +32,7 @@ const (
 	MaxDelay = time.Second
 )
 
-// Report describes a member to the others. Processes of other releases read its JSON.
+// Report describes a member to the others.
 type Report struct {
 	Share  int    `json:"share,omitempty"`  // events to assign to the member per call; 0 if it is leaving
 	Left   int    `json:"left,omitempty"`   // how many events it is forwarding

@@ -46,21 +46,17 @@ END IF;
 -- Their bodies are checked on first use, because they call functions that are defined further down.
 SET LOCAL check_function_bodies = off;
 
+-- These two had other results before version 34, so a surviving copy can't be replaced.
+DROP FUNCTION IF EXISTS {lease_events}, {open_events};
+
 @FUNCTIONS
-
--- The remaining functions are no longer called, but older versions of Rheo check that they exist.
-
-@RETIRED_FUNCTIONS
 
 PERFORM set_config('check_function_bodies', checks_bodies, true);
 
 -- ==== Triggers ====
 
--- These make a handler's commit fail if its lease has passed to another consumer.
+-- This makes a handler's commit fail if its lease has passed to another consumer.
 @COPY TRIGGER commit_noted
-@COPY TRIGGER check_acked
-@COPY TRIGGER reset_survivors
-@COPY TRIGGER take_with_note
 
 -- These keep the dead-letter counts up to date.
 @COPY TRIGGER count_added
@@ -71,10 +67,8 @@ PERFORM set_config('check_function_bodies', checks_bodies, true);
 CREATE TRIGGER {=finish_erased} AFTER UPDATE ON {events} REFERENCING NEW TABLE AS changed EXECUTE FUNCTION {finish_erased}();
 @COPY TRIGGER finish_erased
 
--- These keep a group's rows consistent when its ledger is changed or the group is deleted.
-@COPY TRIGGER guard_stand_in
+-- A deleted group loses its cursors and leases.
 @COPY TRIGGER drop_cursor
-@COPY TRIGGER drop_queued
 
 -- ==== Views ====
 
@@ -114,7 +108,7 @@ LOOP
     END IF;
     IF given.privilege_type = 'UPDATE' THEN
         EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO %I',
-            $n${use_ledgers}, {cursors}, {in_flight}, {renewals}, {queued}, {queues}, {noted}$n$, given.role);
+            $n${cursors}, {in_flight}, {renewals}, {queued}, {queues}, {noted}$n$, given.role);
     END IF;
 END LOOP;
 

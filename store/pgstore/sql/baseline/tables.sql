@@ -86,7 +86,6 @@ CREATE TABLE {groups} (
     created_at timestamptz NOT NULL,
     config     jsonb NOT NULL,
     seen_at    timestamptz NOT NULL DEFAULT now(), -- when a consumer was last active
-    in_rows    boolean NOT NULL DEFAULT false,     -- false if the group keeps its progress in ledgers
     UNIQUE (stream_id, name)
 );
 @COPY INDEX groups_deleted
@@ -150,35 +149,10 @@ CREATE TABLE {queues} (
 @COPY TABLE limits
 @COPY INDEX limits_expires
 
--- A ledger is a group's progress in one partition, encoded as a single value. New groups use the tables above instead
--- and have only a placeholder here, unless you run "rheo switch ledgers".
+-- Lists each group's partitions. Repairs, erasures and deletions lock these rows before the cursors.
 CREATE TABLE {ledgers} (
     group_id  bigint  NOT NULL REFERENCES {groups},
-    version   bigint  NOT NULL DEFAULT 0, -- random, and changed by every write
-    cursor    bigint  NOT NULL,           -- the last event that the group has reached
-    frontier  bigint  NOT NULL,           -- all events up to here are finished
-    due       bigint  NOT NULL DEFAULT 9223372036854775807,
-    held      bigint  NOT NULL DEFAULT '-9223372036854775808',
     partition integer NOT NULL,
-    ledger    bytea   NOT NULL DEFAULT '',
-    taken     bigint  NOT NULL DEFAULT 0, -- how often leases have been revoked
-    leases    int8multirange,
-    tail      jsonb,
-    stand_in  bigint,                     -- null unless the row is a placeholder
+    token     bigint  NOT NULL DEFAULT uuid_hash_extended(gen_random_uuid(), 0), -- a secret; see count_for_view
     PRIMARY KEY (group_id, partition)
-) WITH (fillfactor = 30, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 500, autovacuum_vacuum_cost_delay = 0);
-ALTER TABLE {ledgers} ALTER COLUMN ledger SET STORAGE EXTERNAL;
-
--- While this table has a row, new groups use ledgers.
-@COPY TABLE use_ledgers
-
--- The acknowledgements of your transactions that have not been applied to a ledger yet.
-@COPY TABLE acked
-
--- The leases that stayed valid when others in their ledger were revoked.
-@COPY TABLE survivors
-
--- Waiting events that were moved out of a ledger to keep it small.
-@COPY TABLE waiting
-@COPY INDEX waiting_lanes
-@COPY INDEX waiting_heads
+);

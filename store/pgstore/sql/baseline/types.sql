@@ -17,10 +17,3 @@ BEGIN
 @COPY TYPE due_lane
 EXCEPTION WHEN duplicate_object THEN NULL;
 END;
-
-BEGIN
-@COPY TYPE fetch_state
-EXCEPTION WHEN duplicate_object THEN
-    -- The reset has removed the attributes whose types were tables.
-    ALTER TYPE {fetch_state} ADD ATTRIBUTE progress {cursors}, ADD ATTRIBUTE expired {queued}[], ADD ATTRIBUTE dead {queued}[];
-END;

@@ -5,7 +5,7 @@
 -- The caller commits immediately to unlock the cursors, and then runs fetched.sql in the same round trip.
 -- Callers: queueLease in rows_fetch.go.
 
-SELECT is_in_rows, new_config, new_hash, $6::bigint IS NOT NULL AND {has_pending}($6::bigint),
+SELECT has_group, new_config, new_hash, $6::bigint IS NOT NULL AND {has_pending}($6::bigint),
        skipped + must_repeat::integer, -- a nonzero count makes the consumer fetch again immediately
        missed, deleted, key_waits, suspect_due, dead, left_over, visited, last_sequences, leased
 FROM {lease_events}($1::bigint, $2::integer[], $3::bigint, $4::text::jsonb, $5::bigint)

@@ -1,5 +1,5 @@
 -- Runs one step of a repair, such as a replay. The parameters are the stream, group, partition, test clock,
--- store.RepairAction, sequences and keys. It locks the group's ledger row and cursor, and returns a repairStep.
+-- store.RepairAction, sequences and keys. It locks the group's cursor, and returns a repairStep.
 -- Callers: queueRepair in rows_repair.go.
 
 SELECT changed, through + 1

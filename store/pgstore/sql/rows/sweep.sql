@@ -5,5 +5,5 @@
 SELECT {sweep_group}(g.id, {store_time}($3::bigint))
 FROM unnest($1::text[], $2::text[]) AS n(stream, name)
 CROSS JOIN LATERAL (
-    SELECT g.id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name WHERE s.name = n.stream AND g.in_rows OFFSET 0
+    SELECT g.id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name WHERE s.name = n.stream OFFSET 0
 ) g

@@ -1,5 +1,4 @@
--- add_dead_letters writes or replaces a dead letter for each event. Groups in ledgers write to the same table with
--- sql/ledger/dead_letters_add.sql.
+-- add_dead_letters writes or replaces a dead letter for each event.
 -- Locks: the caller has locked the cursor; a trigger then locks the count of dead letters.
 CREATE OR REPLACE FUNCTION {add_dead_letters}(now bigint, dead {queued}[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

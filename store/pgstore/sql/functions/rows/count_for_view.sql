@@ -2,7 +2,7 @@
 -- with the reader's, and the reader may have no access to any table. This function therefore runs as its owner.
 --
 -- Any role may call it, so the caller must prove that it can read the ledgers table, as the view can. The proof is
--- token, the ledger's current random version (see write_stand_in), which no view, lock or notification may ever reveal.
+-- token, a random number in the group's row there, which no view, lock or notification may ever reveal.
 -- Checking the session's role instead would lock out the readers of users' own views and functions on top of lag.
 --
 -- Locks: none.
@@ -11,8 +11,10 @@ RETURNS TABLE (
     cursor bigint, lowest bigint, in_flight bigint, retrying bigint, behind bigint, waiting_for_time bigint,
     waiting_for_key bigint, estimated boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1 SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    given_token ALIAS FOR token;
 BEGIN
-    IF EXISTS (SELECT FROM {ledgers} l WHERE l.group_id = of_group AND l.partition = in_partition AND l.version = token) THEN
+    IF EXISTS (SELECT FROM {ledgers} l WHERE l.group_id = of_group AND l.partition = in_partition AND l.token = given_token) THEN
         RETURN QUERY
         SELECT c.cursor, c.lowest, c.in_flight, c.retrying, c.behind, c.waiting_for_time, c.waiting_for_key, c.estimated
         FROM {count_open}(of_group, in_partition, config, now) c;

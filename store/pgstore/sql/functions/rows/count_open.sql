@@ -10,7 +10,7 @@
 --     behind     the retrying events queued with no failure or due time, such as behind an event with the same key
 --     put_off    the retrying events queued with a due time but no failure, such as after a release with a delay
 --
--- rowsCounts in Go and the lag view (through count_for_view) read the columns by name.
+-- openCounts in Go and the lag view (through count_for_view) read the columns by name.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {count_open}(of_group bigint, in_partition integer, config jsonb, now bigint)

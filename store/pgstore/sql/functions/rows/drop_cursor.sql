@@ -1,7 +1,6 @@
--- drop_cursor is a trigger that deletes a group's cursor and leases along with its ledger, so that no handler's
--- transaction can commit with those leases afterwards. It is a trigger because every release starts a group's deletion
--- by deleting its ledgers, but earlier releases know nothing about the row layout. There may be millions of queued
--- events, so they are left for later; see drop_queued.
+-- drop_cursor is a trigger that deletes a group's cursor and leases along with its row in ledgers, so that no handler's
+-- transaction can commit with those leases afterwards. There may be millions of queued events, so they are left for
+-- rows/deleted_queued.sql.
 -- Locks: the deletion has locked the ledger; this function locks the cursor, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {drop_cursor}() RETURNS trigger LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -1,14 +1,12 @@
--- finish_erased is a trigger function that finishes erased events for groups in rows, by deleting their leases and
--- their rows in queued. The erasing code itself handles groups in ledgers. It is a trigger so that it also runs for
--- erasures by earlier releases, which know only ledgers.
+-- finish_erased is a trigger function that finishes erased events for every group, by deleting their leases and their
+-- rows in queued.
 --
 -- An erasure fires it twice, with the affected rows in the transition table "changed":
 --
 --   - First for the UPDATE of events, when the function sets rheo.is_erasing for the transaction.
 --   - Then for the DELETE from kept. That trigger requires the setting, so other deletions from kept finish nothing.
 --
--- The setting also disables guard_stand_in, which would refuse the erasure's changes to stand-in ledgers. A statement
--- can't pass arguments to its triggers, so a store with a test clock puts the time in rheo.test_time.
+-- A statement can't pass arguments to its triggers, so a store with a test clock puts the time in rheo.test_time.
 --
 -- The loop's fixed order stops two erasures from locking cursors in opposite orders. OFFSET 0 makes PostgreSQL look the
 -- groups up by stream, even with stale statistics. The DELETE gets its lock order only from following the primary key
@@ -29,7 +27,7 @@ BEGIN
             SELECT event.stream_id, event.partition, array_agg(event.sequence) AS sequences FROM changed event
             WHERE TG_OP = 'DELETE' OR event.payload IS NULL GROUP BY event.stream_id, event.partition
         ) erased
-        CROSS JOIN LATERAL (SELECT g.id FROM {groups} g WHERE g.stream_id = erased.stream_id AND g.in_rows OFFSET 0) g
+        CROSS JOIN LATERAL (SELECT g.id FROM {groups} g WHERE g.stream_id = erased.stream_id OFFSET 0) g
         ORDER BY erased.partition, g.id
     LOOP
         progress := {lock_cursor}(part.group_id, part.partition, may_wait => true);

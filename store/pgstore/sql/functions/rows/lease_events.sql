@@ -2,20 +2,19 @@
 -- the given order, locks the cursor of each that has work, and adds up the results of lease_live or lease_in_partition.
 -- Leases last for duration microseconds. After the commit, fetched_events returns the events.
 --
---     is_in_rows   the group exists and uses the row layout
+--     has_group    the group exists
 --     new_config   the group's settings, if their hash (new_hash) differs from config_hash; nothing is leased then
 --     leased       the number of new leases
 --     must_repeat  the fetch stopped before seeing everything that is due, so the consumer must fetch again at once
 --     left_over    roughly how many events are left; 0 only if another fetch would find nothing
 --     visited      the partitions that had work; last_sequences has the ends of their logs
 --
--- The other results are fields of store.FetchReport. Processes built from commit 8ec93c85 also call it, through
--- fetch_events, so request_json may lack newer fields. The SET clauses apply to every function that it calls.
+-- The other results are fields of store.FetchReport. The SET clauses apply to every function that it calls.
 --
 -- Locks: an advisory lock, then cursors in any order. To avoid deadlocks, it waits only in the first partition.
 CREATE OR REPLACE FUNCTION {lease_events}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
-    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint,
+    OUT has_group boolean, OUT new_config text, OUT new_hash bigint,
     OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
     OUT skipped bigint, OUT missed bigint, OUT deleted bigint, OUT key_waits boolean, OUT suspect_due boolean, OUT dead text)
 LANGUAGE plpgsql
@@ -68,10 +67,10 @@ BEGIN
 
     -- A group that is being deleted has no name. "|| ''" keeps that test from using the index on names.
     SELECT g.config, g.stream_id INTO settings, request.stream_id FROM {groups} g
-    WHERE g.id = of_group AND g.name || '' IS NOT NULL AND g.in_rows;
-    is_in_rows := FOUND;
+    WHERE g.id = of_group AND g.name || '' IS NOT NULL;
+    has_group := FOUND;
     new_hash := jsonb_hash_extended(settings, 0);
-    IF NOT is_in_rows OR new_hash IS DISTINCT FROM config_hash THEN
+    IF NOT has_group OR new_hash IS DISTINCT FROM config_hash THEN
         new_config := settings;
         RETURN;
     END IF;

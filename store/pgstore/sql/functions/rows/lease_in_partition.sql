@@ -53,8 +53,6 @@ BEGIN
             progress := expired_page.progress;
             expired := expired_page.events;
             has_more_open := expired_page.has_more;
-        ELSE
-            PERFORM {refresh_stand_in}(progress);
         END IF;
     END IF;
 
@@ -118,7 +116,7 @@ BEGIN
         spares_for_new := false;
     END LOOP;
 
-    -- 5. Save the cursor. Progress without a lease schedules a sweep, too, because that refreshes the stand-in.
+    -- 5. Save the cursor.
     IF leased > 0 OR has_expired OR progress.cursor > before.cursor OR progress.queued_count < before.queued_count THEN
         IF has_expired THEN
             progress := {sweep_leases}(progress);
@@ -126,6 +124,8 @@ BEGIN
         IF leased > {few_events}() OR hashint8(request.now + progress.cursor) & 7 = 0 THEN -- or one small fetch in eight
             progress := {raise_marks}(progress, request);
         END IF;
+    END IF;
+    IF leased > 0 THEN
         progress.sweep_at := least(progress.sweep_at, request.expires);
     END IF;
     IF progress IS DISTINCT FROM before THEN

@@ -4,8 +4,7 @@
 CREATE OR REPLACE FUNCTION {lock_expired}(progress {cursors}, with_sequence bigint, now bigint) RETURNS SETOF {queued}
 LANGUAGE plpgsql ROWS 1 AS $$
 DECLARE
-    strikes_if_alone CONSTANT integer := 4;  -- its process handled nothing else, so this event is the likely cause
-    max_strikes      CONSTANT integer := 14; -- what a ledger can store, in case the group is switched back
+    strikes_if_alone CONSTANT integer := 4; -- its process handled nothing else, so this event is the likely cause
     locked           record;
 BEGIN
     SELECT lease.lane, lease.attempts, lease.is_given_up, lease.reason,
@@ -17,6 +16,6 @@ BEGIN
     FOR UPDATE OF lease SKIP LOCKED;
     IF FOUND THEN
         RETURN NEXT {queued_row}(progress, with_sequence, locked.lane, attempts => locked.attempts, reason => locked.reason,
-                                 is_given_up => locked.is_given_up, strikes => least(locked.strikes, max_strikes));
+                                 is_given_up => locked.is_given_up, strikes => locked.strikes);
     END IF;
 END $$;

@@ -12,9 +12,6 @@
 -- changed counts the events, and is null if the group has no cursor. through is the last sequence examined, or null
 -- after the last page.
 --
--- A replay makes finished events unfinished, so the same transaction must update the stand-in ledger, which tells
--- earlier releases what they must not remove. See write_stand_in.
---
 -- Locks: the ledger, the cursor, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {repair_events}(
     of_stream bigint, of_group bigint, in_partition integer, test_time bigint, action text, ranges int8multirange, keys text[],
@@ -63,7 +60,7 @@ BEGIN
         END IF;
     END CASE;
     IF changed > 0 THEN
-        PERFORM {save_cursor}(progress), {write_stand_in}(progress, {lowest_open}(progress));
+        PERFORM {save_cursor}(progress);
     END IF;
 END $$;
 

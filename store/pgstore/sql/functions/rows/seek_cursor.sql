@@ -8,9 +8,6 @@
 -- Suppose that the log starts at 100, and that 40 is unfinished and so has a retained copy. A seek to 0 sets the cursor
 -- to 99, and queues 40.
 --
--- A seek can make finished events unfinished, so it must also update the stand-in ledger that earlier releases read. No
--- leases remain, so the first queued event is the lowest unfinished one.
---
 -- Locks: the ledger, the cursor, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {seek_cursor}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, after bigint) RETURNS boolean
 LANGUAGE plpgsql
@@ -36,7 +33,7 @@ BEGIN
     PERFORM {clear_cursor}(before, with_queued => true);
     DELETE FROM {rejected} dead WHERE dead.group_id = of_group AND dead.partition = in_partition AND dead.sequence > progress.cursor;
     progress := {change_queued}(progress, {store_time}(test_time), removed => NULL, added => {queued_from_log}(of_stream, progress, still_open));
-    PERFORM {save_cursor}(progress), {write_stand_in}(progress, progress.first_queued);
+    PERFORM {save_cursor}(progress);
     RETURN true;
 END $$;
 

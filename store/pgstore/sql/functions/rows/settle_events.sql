@@ -12,8 +12,7 @@
 -- waits for the disk.
 --
 -- While holding the cursor, it refuses a lease that another transaction has locked, because waiting would stall the
--- partition. That happens with a prepared transaction, or after SET CONSTRAINTS ALL IMMEDIATE. The problem "locked" is
--- followed by a second row with "early", because earlier releases treat an unknown problem as success.
+-- partition. That happens with a prepared transaction, or after SET CONSTRAINTS ALL IMMEDIATE. The problem is then "locked".
 --
 -- Locks: the cursor, unless all are acknowledgements; then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {settle_events}(
@@ -64,7 +63,7 @@ BEGIN
     END IF;
     RETURN QUERY
     SELECT refusal.refused, refusal.refused_claim,
-           unnest(CASE WHEN refusal.problem = 'early' AND refusal.refused <> ALL (free) THEN ARRAY['locked', 'early'] ELSE ARRAY[refusal.problem] END)
+           CASE WHEN refusal.problem = 'early' AND refusal.refused <> ALL (free) THEN 'locked' ELSE refusal.problem END
     FROM {explain_refusals}(of_group, in_partition, sequences, claims, ended) refusal;
 END $$;
 
