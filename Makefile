@@ -48,7 +48,7 @@ test-newest: servers ## test the stores and their costs on the newest servers an
 	@bash .ci/test-newest $(SERVERS)
 
 .PHONY: model
-model: servers ## compare each store with the model for SEEDS (200) fresh seeds; ONLY='memory file sqlite redis postgres ledgers mysql mongo'
+model: servers ## compare each store with the model for SEEDS (200) fresh seeds; ONLY='memory file sqlite redis postgres mysql mongo'
 	@bash .ci/test-model $(or $(SEEDS),200) $(ONLY)
 
 .PHONY: lint

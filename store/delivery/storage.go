@@ -156,7 +156,7 @@ func (d *Due) stepSize() int {
 // wait for the step to finish.
 const MaxDue = 64
 
-// The engine's sortRows and pgstore's queries for due ledgers duplicate the order of InTurn.
+// The engine's sortRows duplicates the order of InTurn.
 
 // InTurn yields the partitions in the order in which a fetch tries them, or in ascending order for other steps.
 func (q *Query) InTurn() iter.Seq[int] {

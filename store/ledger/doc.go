@@ -51,8 +51,7 @@ package ledger
 // # Copies in SQL and Lua
 //
 // Redis and PostgreSQL reimplement the rules for claims, renewals, settlements and repairs, and docs/design/rules.md
-// lists the files that must change together. The SQL in pgstore and mysqlstore also decodes ledgers, and pgstore's
-// encodes them.
+// lists the files that must change together. mysqlstore's rheo_lag view also decodes ledgers.
 //
 // # Invariants
 //

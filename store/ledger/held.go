@@ -12,8 +12,7 @@ package ledger
 //	woken  microsecond 999,979 of 1970, so the event is due at once   endWait
 //	none   any other time                                             DueAt, which avoids the held microsecond
 //
-// Both numbers are stored, so they must not change. pgstore's ledger_to_rows.go detects the held mark by relying on
-// DueAt(t, false) changing no other time. TestOnlyHeldEventsAreWoken checks the marks.
+// Both numbers are stored, so they must not change. TestOnlyHeldEventsAreWoken checks the marks.
 
 const (
 	microsecondsPerSecond = 1_000_000

@@ -23,8 +23,8 @@ type Rows struct {
 	Count, Failed, PutOff int64
 	// Floor is the lowest sequence in any row.
 	Floor int64
-	// waiting/position.go and waiting/idle_keys.go encode Due. storekit/group.go, pgstore's count_ledger.sql and
-	// mysqlstore's rheo_lag view decode it.
+	// waiting/position.go and waiting/idle_keys.go encode Due. storekit/group.go and mysqlstore's rheo_lag view
+	// decode it.
 
 	// Due is either a time before which no row can be leased, or a position in the queue of keys, which is always due.
 	// A position is the time at which the key joined the queue divided by 16, and is at most 1<<48. A fetch that has

@@ -11,7 +11,7 @@ import (
 // a partition ends at 5000, the frontier (the committed offset) is 4000, the cursor is 4500, and 101 events up to the
 // cursor are unfinished. Lag is then 1000, and Unfinished is 601: those 101 plus the 500 events after the cursor.
 //
-// The SQL lag views duplicate these calculations, in pgstore's count_ledger.sql and mysqlstore's rheo_lag.
+// mysqlstore's rheo_lag view duplicates these calculations.
 // TestLagViewHasTheCountsOfInfo checks that they agree.
 
 // Group contains the group settings that this package's plans need.

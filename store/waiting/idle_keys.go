@@ -12,8 +12,8 @@ import "github.com/rheo-go/rheo/store/ledger"
 //
 // The mark affects only the counts, which storetest's idleKeysAreClaimable checks.
 
-// The range of a marked Due is part of the stored format. storekit's splitWaiting, pgstore's count_ledger.sql and
-// mysqlstore's rheo_lag duplicate it.
+// The range of a marked Due is part of the stored format. storekit's splitWaiting and mysqlstore's rheo_lag duplicate
+// it.
 const (
 	firstMarkedDue = 1 << 29 // in 1987
 	lastMarkedDue  = 1 << 33 // in 2242

@@ -8,8 +8,7 @@ package waiting
 // A position is derived from the time at which the lane joined the queue. That avoids a stored counter, and lets a
 // fetch interleave positions with due times so that neither kind of lane starves the other.
 
-// These constants are part of the stored format. storekit's splitWaiting, pgstore's count_ledger.sql and mysqlstore's
-// rheo_lag duplicate them.
+// These constants are part of the stored format. storekit's splitWaiting and mysqlstore's rheo_lag duplicate them.
 const (
 	microsecondsPerPosition = 16
 	lastPosition            = 1 << 48 // larger turns are times; this value is 1978 as a time and 2112 as a position
