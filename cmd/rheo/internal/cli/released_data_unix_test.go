@@ -225,12 +225,8 @@ func checkReleasedData(t *testing.T, d dumpedStore, dir string) {
 	_, closeMigrated := d.open()
 	must(t, closeMigrated())
 	s, client := openReleased(t, d.openAt(saved.clockAfterRecording()))
-	if d.endsLeases {
-		s.checkBilling("o-6/1")
-	} else {
-		s.settle(s.store, "orders", "billing", saved.Lease, store.Acknowledge, "")
-		s.checkBilling()
-	}
+	s.settle(s.store, "orders", "billing", saved.Lease, store.Acknowledge, "")
+	s.checkBilling()
 	s.checkOrders()
 	s.checkVisits(saved.Position)
 	if saved.HasMails {
@@ -256,8 +252,7 @@ func checkReleasedData(t *testing.T, d dumpedStore, dir string) {
 	}
 }
 
-// checkBilling expects the events whose leases have ended to come again.
-func (s releasedStore) checkBilling(again ...string) {
+func (s releasedStore) checkBilling() {
 	t, ctx, billing := s.T, s.Context(), s.orders.Group("billing")
 	waiting := value(rheo.Collect(billing.Pending(ctx)))(t)
 	if len(waiting) == 0 || waiting[0].ID != "o-5" || waiting[0].Attempts != 1 || waiting[0].LastError != "no stock" {
@@ -266,7 +261,7 @@ func (s releasedStore) checkBilling(again ...string) {
 	value(billing.RetryNow(ctx))(t)
 	got := s.drain("orders", "billing")
 	slices.Sort(got)
-	expect(t, "deliveries", got, sortAll(again, []string{"o-10/1", "o-11/1", "o-12/1", "o-13/1", "o-5/2", "o-8/1"})...)
+	expect(t, "deliveries", got, "o-10/1", "o-11/1", "o-12/1", "o-13/1", "o-5/2", "o-8/1")
 
 	letters := value(rheo.Collect(billing.DeadLetters(ctx, rheo.Filter{})))(t)
 	got = nil

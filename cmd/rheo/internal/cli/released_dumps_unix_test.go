@@ -45,7 +45,6 @@ type dumpedStore struct {
 	openAt        func(clock storekit.Clock) rheo.Store          // does not migrate; the end of the test closes the store
 	dump, restore func(dir string)
 	begin         func() (tx rheo.Tx, commit func() error) // nil if a transaction leaves nothing to collect
-	endsLeases    bool                                     // openAt does
 }
 
 var dumpedStores = map[string]func(*testing.T) dumpedStore{
