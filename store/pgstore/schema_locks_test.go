@@ -16,6 +16,7 @@ import (
 )
 
 // Each transaction of an upgrade blocks the readers of at most one table, and needs no lock after its first statement.
+// The conversion of ledgers has to block several tables at once, and TestMigrationBesideABusyFleet shows that it can.
 func TestUpgradeTakesItsLocksFirst(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
@@ -47,7 +48,8 @@ func TestUpgradeTakesItsLocksFirst(t *testing.T) {
 				unreadable = queryValue[string](t, pool, listLocked+" AND relkind = 'r' AND mode = 'AccessExclusiveLock'", pid)
 				return err
 			}))
-			if after != before || unreadable != "" && strings.Contains(after, " ") {
+			blocksSeveral := unreadable != "" && strings.Contains(after, " ")
+			if after != before || blocksSeveral && name != "0034_only_rows" {
 				t.Errorf("%s first locks %q, and at last %q. It blocks the readers of %q", name, before, after, unreadable)
 			}
 		}

@@ -145,7 +145,7 @@ func TestRoleThatMayOnlyAppend(t *testing.T) {
 	runSQL(t, d.url, "GRANT EXECUTE ON FUNCTION rheo_append TO "+role)
 	id := queryValue[string](t, pool, "SELECT rheo_append('orders')")
 	checkDenied("SELECT * FROM rheo_pending")
-	checkDenied("SELECT rheo_move_pending(1, true, 1, 1)")
+	checkDenied("SELECT rheo_move_events(1, true, 1, 1)")
 	checkIDs(t, "the log", d.ids(t, "orders", 0), id)
 }
 
