@@ -49,8 +49,8 @@ package pgstore
 //   - A group has a row for each open event, which is either leased (table in_flight) or queued. It also has a row in
 //     cursors for each partition, which fetches lock and the SQL functions call progress. docs/design/postgres.md
 //     describes the tables and the steps of a fetch.
-//   - A ledger is a group's row in the ledgers table, which lists its partitions. Unlike the ledgers of other stores, it
-//     contains no progress.
+//   - A ledger is a group's row in the ledgers table, which lists its partitions. Unlike the ledgers of other stores,
+//     it contains no progress.
 //   - A run is a range of consecutive events in the same state.
 //   - A claim is a lease's fencing token. A lease is revoked, or taken, when it ends without its handler, for example
 //     by a seek or by a fetch after it expired. A sweep cleans up after ended leases.

@@ -150,17 +150,11 @@ var postgresIndexes = []struct {
 	{name: "queues_pkey", index: index{"queues", "group_id, partition, lane, is_delayed, turn, version", true}},
 	{name: "queues_turn", index: index{"queues", "group_id, partition, is_delayed, turn, first_sequence, version", false}, where: "turn >= 0"},
 	{name: "noted_pkey", index: index{"noted", "claim, sequence, partition", true}},
-	{name: "use_ledgers_pkey", index: index{"use_ledgers", "id", true}},
 	{name: "ledgers_pkey", index: index{"ledgers", "group_id, partition", true}},
-	{name: "waiting_pkey", index: index{"waiting", "set_id, last", true}},
-	{name: "waiting_lanes", index: index{"waiting", "set_id, lane, rank, last", false}, where: "rank >= 0"},
-	{name: "waiting_heads", index: index{"waiting", "set_id, turn, last", false}, where: "turn > 0"},
 	{name: "limits_pkey", index: index{"limits", "group_id, id", true}},
 	{name: "limits_expires", index: index{"limits", "group_id, expires", false}, where: "expires >= 0"},
 	{name: "rejected_pkey", index: index{"rejected", "group_id, partition, sequence", true}},
 	{name: "rejected_counts_pkey", index: index{"rejected_counts", "group_id, partition", true}},
-	{name: "acked_pkey", index: index{"acked", "group_id, partition, sequence, claim", true}},
-	{name: "survivors_pkey", index: index{"survivors", "group_id, partition, sequence, claim", true}},
 }
 
 // addPrefix returns the name of a table or index in the user's store, qualified by a schema if the prefix includes one.

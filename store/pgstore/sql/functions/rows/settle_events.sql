@@ -12,7 +12,8 @@
 -- waits for the disk.
 --
 -- While holding the cursor, it refuses a lease that another transaction has locked, because waiting would stall the
--- partition. That happens with a prepared transaction, or after SET CONSTRAINTS ALL IMMEDIATE. The problem is then "locked".
+-- partition. That happens with a prepared transaction, or after SET CONSTRAINTS ALL IMMEDIATE.
+-- The problem is then "locked".
 --
 -- Locks: the cursor, unless all are acknowledgements; then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {settle_events}(
