@@ -102,7 +102,7 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired
 
 // claimEvents leases events in the step's ledgers, in memory, until the fetch has enough.
 func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
-	if s.config.pause.IsActive(s.now) { // pgstore's lease_events.sql and redisstore's fetch.lua do the same
+	if s.config.pause.IsActive(s.now) { // pgstore's lease_in_group.sql and redisstore's fetch.lua do the same
 		return attempt{}, nil
 	}
 	r := f.request

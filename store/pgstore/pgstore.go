@@ -81,7 +81,7 @@ package pgstore
 // ones.
 //
 // The lock order is: the stream's advisory trim lock (trim.go), the group, its ledgers, its cursors, its leases.
-// Partitions and sequences are locked in ascending order, with one exception that lease_events explains. An append
+// Partitions and sequences are locked in ascending order, with one exception that lease_in_group explains. An append
 // locks only its rows in the partitions table, whose columns first and high are the bounds of the log.
 //
 // Each statement is a file in sql or sql/rows. For example, p.sql("append") is sql/append.sql, with placeholders such

@@ -16,9 +16,9 @@ import (
 )
 
 // This file implements Fetch. It only builds the request and turns the reply into deliveries. The server chooses the
-// events, starting in sql/functions/rows/lease_events.sql.
+// events, starting in sql/functions/rows/lease_in_group.sql.
 //
-// A fetch is one round trip with two transactions. In the first, lease_events locks the group's cursor and leases
+// A fetch is one round trip with two transactions. In the first, lease_in_group locks the group's cursor and leases
 // events. In the second, fetched_events finds those events by the claim (fencing token) that all leases of a fetch
 // share. This split prevents a slow network or a hung process from keeping the cursor locked.
 

@@ -12,9 +12,9 @@ import (
 )
 
 // This file lists and counts a group's open events, which it has reached but not finished. Its types must match the
-// results of open_events.sql and count_open.sql in sql/functions/rows.
+// results of list_open.sql and count_open.sql in sql/functions/rows.
 
-// openEvent is a row from the SQL function open_events.
+// openEvent is a row from the SQL function list_open.
 type openEvent struct {
 	Partition        int
 	Sequence         int64
@@ -29,7 +29,7 @@ func (g *group) listPending(ctx context.Context, r store.PendingRequest) ([]stor
 	var open []openEvent
 	var isGone bool
 	err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(g.sql("rows/open_events"), g.id, r.AfterPartition, r.AfterSequence, g.stream.partitions-1, r.Limit, g.clock.NowParameter()).
+		batch.Queue(g.sql("rows/list_open"), g.id, r.AfterPartition, r.AfterSequence, g.stream.partitions-1, r.Limit, g.clock.NowParameter()).
 			Query(func(rows pgx.Rows) (err error) {
 				open, err = pgx.CollectRows(rows, pgx.RowToStructByPos[openEvent])
 				return err

@@ -92,7 +92,6 @@ var allMigrations = sync.OnceValue(func() (all []migration) {
 		text := readSQL("migrations/" + name)
 		older := slices.Sorted(maps.Keys(known))
 		created := listCreated(text, known)
-		older = slices.DeleteFunc(older, func(name string) bool { return slices.Contains(created, name) }) // dropped and created again
 		text += revokeFromWebRoles(created)
 		record := fmt.Sprintf("\n\nINSERT INTO {migrations} (version) VALUES (%d);\n", version)
 		m := migration{version: version, name: name, install: text + record, transactions: []string{text + record}}

@@ -334,7 +334,7 @@ func TestAcknowledgedEventIsRemoved(t *testing.T) {
 			}
 			checkLost(t, open.Commit(t.Context()))
 			var notes int
-			if err := e.pool.QueryRow(t.Context(), "SELECT count(*) FROM rheo_acked").Scan(&notes); err != nil || notes != 0 {
+			if err := e.pool.QueryRow(t.Context(), "SELECT count(*) FROM rheo_noted").Scan(&notes); err != nil || notes != 0 {
 				t.Errorf("%d notes are left, %v", notes, err)
 			}
 		})

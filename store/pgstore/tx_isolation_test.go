@@ -51,7 +51,7 @@ func (e effects) must(err error) {
 	}
 }
 
-// parkEvents lets the next events wait for an hour. They are so many that the next fetch moves them to rows.
+// parkEvents lets the next events wait for an hour.
 func (e effects) parkEvents() {
 	e.t.Helper()
 	e.must(e.settle(e.t.Context(), store.Settlement{Outcome: store.Retry, Delay: time.Hour}, e.mustFetch(e.t, "orders", "g", rowstest.Events)...))
@@ -90,7 +90,7 @@ func TestCommitsFollowTheirLeases(t *testing.T) {
 			for range 500 {
 				steps[m.random.IntN(len(steps))]()
 			}
-			rows := m.queryNumber(t, "SELECT (SELECT count(*) FROM rheo_waiting) + (SELECT count(*) FROM rheo_queued WHERE due > 0)")
+			rows := m.queryNumber(t, "SELECT count(*) FROM rheo_queued WHERE due > 0")
 			if isCrowded != (rows > 0) {
 				t.Errorf("%d events wait in rows", rows)
 			}

@@ -1,5 +1,5 @@
--- Reads a group by name, without a lock. lease_events computes the same hash of the config to detect that a process has
--- outdated settings.
+-- Reads a group by name, without a lock. lease_in_group computes the same hash of the config to detect that a process
+-- has outdated settings.
 -- Callers: queryDeadLetters in deadletters.go; queueFindConfig in document.go; findGroup in groups.go.
 
 SELECT g.id, g.config, g.created_at, jsonb_hash_extended(g.config, 0)

@@ -46,9 +46,6 @@ END IF;
 -- Their bodies are checked on first use, because they call functions that are defined further down.
 SET LOCAL check_function_bodies = off;
 
--- These two had other results before version 34, so a surviving copy can't be replaced.
-DROP FUNCTION IF EXISTS {lease_events}, {open_events};
-
 @FUNCTIONS
 
 PERFORM set_config('check_function_bodies', checks_bodies, true);

@@ -245,10 +245,8 @@ END $$;
 -- The table ledgers remains as the list of each group's partitions. count_for_view explains the token.
 ALTER TABLE {ledgers} ADD token bigint NOT NULL DEFAULT uuid_hash_extended(gen_random_uuid(), 0);
 
-DROP FUNCTION {lease_events};
-DROP FUNCTION {open_events};
-
 -- The files in sql/functions say what the functions do.
+-- lease_in_group and list_open replace lease_events and open_events.
 CREATE OR REPLACE FUNCTION {commit_event}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint, after bigint)
 RETURNS void LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -328,7 +326,7 @@ END $$;
 
 CALL {set_search_path}($n${finish_erased}$n$);
 
-CREATE OR REPLACE FUNCTION {lease_events}(
+CREATE OR REPLACE FUNCTION {lease_in_group}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
     OUT has_group boolean, OUT new_config text, OUT new_hash bigint,
     OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
@@ -486,7 +484,7 @@ BEGIN
     END IF;
 END $$;
 
-CALL {set_search_path}($n${lease_events}$n$);
+CALL {set_search_path}($n${lease_in_group}$n$);
 
 CREATE OR REPLACE FUNCTION {lease_in_partition}(
     before {cursors}, last_sequence bigint, request {fetch_request}, wanted integer, deadline timestamptz,
@@ -634,26 +632,7 @@ BEGIN
     END IF;
 END $$;
 
-CREATE OR REPLACE FUNCTION {lock_expired}(progress {cursors}, with_sequence bigint, now bigint) RETURNS SETOF {queued}
-LANGUAGE plpgsql ROWS 1 AS $$
-DECLARE
-    strikes_if_alone CONSTANT integer := 4; -- its process handled nothing else, so this event is the likely cause
-    locked           record;
-BEGIN
-    SELECT lease.lane, lease.attempts, lease.is_given_up, lease.reason,
-           lease.strikes + CASE WHEN lease.is_alone AND renewal.is_alone IS NOT FALSE THEN strikes_if_alone ELSE 1 END AS strikes
-    INTO locked
-    FROM {in_flight} lease LEFT JOIN LATERAL {find_renewal}(progress, lease.sequence, lease.claim) renewal ON true
-    WHERE lease.sequence = with_sequence AND lease.group_id = progress.group_id AND lease.partition = progress.partition
-      AND coalesce(renewal.expires, lease.expires) <= now
-    FOR UPDATE OF lease SKIP LOCKED;
-    IF FOUND THEN
-        RETURN NEXT {queued_row}(progress, with_sequence, locked.lane, attempts => locked.attempts, reason => locked.reason,
-                                 is_given_up => locked.is_given_up, strikes => locked.strikes);
-    END IF;
-END $$;
-
-CREATE OR REPLACE FUNCTION {open_events}(of_group bigint, in_partition integer, after bigint, max_events bigint)
+CREATE OR REPLACE FUNCTION {list_open}(of_group bigint, in_partition integer, after bigint, max_events bigint)
 RETURNS TABLE (sequence bigint, attempts integer, reason text, consumer text, until bigint, is_given_up boolean)
 LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -672,7 +651,26 @@ BEGIN
     ORDER BY event.sequence LIMIT max_events;
 END $$;
 
-CALL {set_search_path}($n${open_events}$n$);
+CALL {set_search_path}($n${list_open}$n$);
+
+CREATE OR REPLACE FUNCTION {lock_expired}(progress {cursors}, with_sequence bigint, now bigint) RETURNS SETOF {queued}
+LANGUAGE plpgsql ROWS 1 AS $$
+DECLARE
+    strikes_if_alone CONSTANT integer := 4; -- its process handled nothing else, so this event is the likely cause
+    locked           record;
+BEGIN
+    SELECT lease.lane, lease.attempts, lease.is_given_up, lease.reason,
+           lease.strikes + CASE WHEN lease.is_alone AND renewal.is_alone IS NOT FALSE THEN strikes_if_alone ELSE 1 END AS strikes
+    INTO locked
+    FROM {in_flight} lease LEFT JOIN LATERAL {find_renewal}(progress, lease.sequence, lease.claim) renewal ON true
+    WHERE lease.sequence = with_sequence AND lease.group_id = progress.group_id AND lease.partition = progress.partition
+      AND coalesce(renewal.expires, lease.expires) <= now
+    FOR UPDATE OF lease SKIP LOCKED;
+    IF FOUND THEN
+        RETURN NEXT {queued_row}(progress, with_sequence, locked.lane, attempts => locked.attempts, reason => locked.reason,
+                                 is_given_up => locked.is_given_up, strikes => locked.strikes);
+    END IF;
+END $$;
 
 CREATE OR REPLACE FUNCTION {repair_events}(
     of_stream bigint, of_group bigint, in_partition integer, test_time bigint, action text, ranges int8multirange, keys text[],
@@ -926,14 +924,15 @@ WINDOW whole_group AS (PARTITION BY s.name, g.name), so_far AS (PARTITION BY s.n
 DROP FUNCTION {convert_ledger}, {decode_runs}, {decode_header}, {decode_string};
 
 DROP FUNCTION IF EXISTS
-    {ack_event}, {ack_events}, {add_cursors}, {add_leases}, {await_other_fetches}, {change_waiting}, {check_acked}, {checksum},
-    {choose_queued}, {count_gone}, {count_ledger}, {count_left}, {cover_trim}, {drop_queued}, {end_expired}, {expired_leases},
-    {fetch_events}, {fetch_partition}, {find_conflict}, {freeze_rows}, {guard_stand_in}, {has_lease}, {has_survivor}, {is_early},
-    {is_untaken}, {lease_new}, {lease_next}, {lease_queued}, {ledger_runs}, {ledger_string}, {lowest_open}, {may_have_note},
-    {merge_ledger}, {move_pending}, {new_fetch_state}, {next_due}, {note_in_snapshot}, {queue_front}, {queue_runs}, {read_new},
-    {refresh_queues}, {refresh_stand_in}, {reset_survivors}, {sequence_pending}, {split_ledger}, {start_rows}, {stop_rows},
-    {take_new}, {take_with_note}, {to_uvarint}, {uvarint}, {waiting_from_rank}, {waiting_heads}, {waiting_in_lanes},
-    {waiting_rows}, {write_stand_in}, {zigzag};
+    {ack_events}, {ack_event}, {add_cursors}, {add_leases}, {await_other_fetches}, {change_waiting}, {check_acked},
+    {checksum}, {choose_queued}, {count_gone}, {count_ledger}, {count_left}, {cover_trim}, {drop_queued}, {end_expired},
+    {expired_leases}, {fetch_events}, {fetch_partition}, {find_conflict}, {freeze_rows}, {guard_stand_in}, {has_lease},
+    {has_survivor}, {is_early}, {is_untaken}, {lease_events}, {lease_new}, {lease_next}, {lease_queued}, {ledger_runs},
+    {ledger_string}, {lowest_open}, {may_have_note}, {merge_ledger}, {move_pending}, {new_fetch_state}, {next_due},
+    {note_in_snapshot}, {open_events}, {queue_front}, {queue_runs}, {read_new}, {refresh_queues}, {refresh_stand_in},
+    {reset_survivors}, {sequence_pending}, {split_ledger}, {start_rows}, {stop_rows}, {take_new}, {take_with_note},
+    {to_uvarint}, {uvarint}, {waiting_from_rank}, {waiting_heads}, {waiting_in_lanes}, {waiting_rows}, {write_stand_in},
+    {zigzag};
 
 DROP TYPE {fetch_state};
 

@@ -1,4 +1,4 @@
--- fetched_events returns the events that lease_events has leased with with_claim, the random token that all leases of
+-- fetched_events returns the events that lease_in_group has leased with with_claim, the random token that all leases of
 -- one fetch share. It runs after the fetch has committed, so that no lock is held while the payloads cross the network.
 -- rows_fetch.go reads the columns by position, and rows_leased.go relies on the order by partition and sequence.
 --

@@ -1,6 +1,6 @@
 -- lease_in_partition leases up to wanted events in one partition, whose log ends at last_sequence, and returns that
--- partition's share of lease_events' results. Each step takes progress and returns a changed copy, which step 5 saves.
--- Fetches on the fast path (lease_live) don't come here, so a new rule also needs a condition in is_live.
+-- partition's share of lease_in_group's results. Each step takes progress and returns a changed copy, which step 5
+-- saves. Fetches on the fast path (lease_live) don't come here, so a new rule also needs a condition in is_live.
 -- Locks: the caller has locked the cursor; this function locks a page of expired leases.
 CREATE OR REPLACE FUNCTION {lease_in_partition}(
     before {cursors}, last_sequence bigint, request {fetch_request}, wanted integer, deadline timestamptz,

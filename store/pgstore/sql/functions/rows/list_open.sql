@@ -1,10 +1,10 @@
--- open_events returns up to max_events of a group's open events in one partition, in order, starting after the sequence
+-- list_open returns up to max_events of a group's open events in one partition, in order, starting after the sequence
 -- after. until is the expiry of a leased event's lease, or the due time of a queued event.
 --
 -- openEvent in Go reads the columns by position. "+ 0" keeps the lease search on the index that leases_in uses.
 --
 -- Locks: none.
-CREATE OR REPLACE FUNCTION {open_events}(of_group bigint, in_partition integer, after bigint, max_events bigint)
+CREATE OR REPLACE FUNCTION {list_open}(of_group bigint, in_partition integer, after bigint, max_events bigint)
 RETURNS TABLE (sequence bigint, attempts integer, reason text, consumer text, until bigint, is_given_up boolean)
 LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -23,4 +23,4 @@ BEGIN
     ORDER BY event.sequence LIMIT max_events;
 END $$;
 
-CALL {set_search_path}($n${open_events}$n$);
+CALL {set_search_path}($n${list_open}$n$);

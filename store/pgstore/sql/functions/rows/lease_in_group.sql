@@ -1,4 +1,4 @@
--- lease_events is the entry point of a fetch; pgstore.go defines the terms. It visits the partitions in
+-- lease_in_group is the entry point of a fetch; pgstore.go defines the terms. It visits the partitions in
 -- the given order, locks the cursor of each that has work, and adds up the results of lease_live or lease_in_partition.
 -- Leases last for duration microseconds. After the commit, fetched_events returns the events.
 --
@@ -12,7 +12,7 @@
 -- The other results are fields of store.FetchReport. The SET clauses apply to every function that it calls.
 --
 -- Locks: an advisory lock, then cursors in any order. To avoid deadlocks, it waits only in the first partition.
-CREATE OR REPLACE FUNCTION {lease_events}(
+CREATE OR REPLACE FUNCTION {lease_in_group}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
     OUT has_group boolean, OUT new_config text, OUT new_hash bigint,
     OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
@@ -170,4 +170,4 @@ BEGIN
     END IF;
 END $$;
 
-CALL {set_search_path}($n${lease_events}$n$);
+CALL {set_search_path}($n${lease_in_group}$n$);
