@@ -55,7 +55,7 @@ func (d *database) measureStep(t *testing.T, stream string) cost {
 	t.Helper()
 	const events = 200
 	const countRows = `SELECT sum(pg_stat_get_xact_tuples_returned(oid))::float8 FROM pg_class WHERE starts_with(relname, 'rheo_')`
-	const step = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT rheo_move_pending(id, true, %d, 1000000), rheo_has_pending(id)
+	const step = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT rheo_move_events(id, true, %d, 1000000), rheo_has_pending(id)
 		FROM rheo_streams WHERE name = '%s'`
 	tx := begin(t, d.pool)
 	before := queryValue[float64](t, tx, countRows)
@@ -187,7 +187,7 @@ func TestDeliveryBeginsWithTheFirstStep(t *testing.T) {
 		t.Errorf("%d events were moved before the first delivery", n)
 	}
 	other := begin(t, d.pool)
-	queryValue[string](t, other, "SELECT rheo_move_pending(id, true, 10, 1000)::text FROM rheo_streams")
+	queryValue[string](t, other, "SELECT rheo_move_events(id, true, 10, 1000)::text FROM rheo_streams")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if deliveries, err := d.fetch(ctx, "orders", "g", 5000, patience); err != nil || len(deliveries) == 0 {
