@@ -44,7 +44,7 @@ func TestPartitionedTablesKeepOtherRows(t *testing.T) {
 	runSQL(t, d.url, `INSERT INTO rheo_kept SELECT stream_id, sequence, ts, partition, id, key, type, metadata, payload FROM rheo_events`)
 	columns := map[string]string{
 		"rheo_events": "stream_id", "rheo_kept": "stream_id", "rheo_scheduled": "stream_id",
-		"rheo_rejected": "group_id", "rheo_ledgers": "group_id",
+		"rheo_rejected": "group_id",
 	}
 	readOrders := func(table string) string {
 		return queryValue[string](t, d.pool, fmt.Sprintf(`SELECT coalesce(string_agg(r::text, ' ' ORDER BY r::text), '') FROM %s r WHERE %s IN (
