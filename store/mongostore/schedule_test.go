@@ -203,3 +203,41 @@ func TestTrimFinishesEveryPageOfMarkedEvents(t *testing.T) {
 	noError(t, err)
 	expectIDs(t, "events that were appended again", s.readIDs(t, "orders"), nil)
 }
+
+// scheduleInOrder schedules events of one key that are due a second apart, and returns them as the store lists them.
+func (s *process) scheduleInOrder(t *testing.T, ids ...string) []rheo.ScheduledEvent {
+	t.Helper()
+	events := make([]rheo.ScheduledEvent, len(ids))
+	for i, id := range ids {
+		events[i] = rheo.ScheduledEvent{At: time.Unix(int64(i+1), 0), Name: id, Event: rheo.Event{ID: id, Key: "alice"}}
+	}
+	_, err := s.client.Stream("orders").Schedule(t.Context(), events...)
+	noError(t, err)
+	listed, err := s.Scheduled(t.Context(), store.ScheduledRequest{Stream: "orders", Until: s.clock.Now(), Limit: len(ids), Bytes: 1 << 20})
+	noError(t, err)
+	return listed
+}
+
+// Around an election, the read of the due events can miss one that has just been confirmed.
+func TestEventThatAReadHasMissedIsNotOvertaken(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "orders", 1)
+	listed := s.scheduleInOrder(t, "missed", "second", "missed too", "fourth", "later")
+	_, err := s.AppendScheduled(t.Context(), "orders", []rheo.ScheduledEvent{listed[1], listed[3]})
+	noError(t, err)
+	s.expectLog(t, "orders", 0, "missed", "second", "missed too", "fourth")
+}
+
+// An election has interrupted the command that marks the events, which doesn't follow their due times.
+func TestInterruptedMarkingKeepsTheOrder(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "orders", 1)
+	s.scheduleInOrder(t, "first", "second", "later")
+	_, err := s.collection("scheduled").UpdateOne(t.Context(), bson.M{"id": "second"}, bson.M{"$set": bson.M{"moving": true}})
+	noError(t, err)
+	_, err = s.client.Stream("orders").Cancel(t.Context(), "alice", "unknown") // finishes the moves
+	noError(t, err)
+	s.expectLog(t, "orders", 0, "first", "second")
+}
