@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -29,15 +30,18 @@ const (
 	codeMaxTimeExpired       = 50
 	codeIndexOptionsConflict = 85
 	codeIndexKeysConflict    = 86
+	codeTooLargeForCache     = 388
 	codeNotWritablePrimary   = 10107
 	codeDocumentTooLarge     = 10334
 	codeMessageTooLarge      = 17280
 	codeDuplicateKey         = 11000
+	codeShardedLookup        = 28769
 )
 
 var (
+	codesNotPrimary = []int{codeNotWritablePrimary, 13435, 13436}
 	// codesNotDone mean that the server cannot run the command right now and has changed nothing.
-	codesNotDone = []int{6, 7, 24, 89, 112, 134, 244, 246, 251, 262, 371, 9001, 10058, codeNotWritablePrimary, 13435, 13436}
+	codesNotDone = append([]int{6, 7, 24, 89, 112, 134, 244, 246, 251, 262, 371, 9001, 10058}, codesNotPrimary...)
 	// codesRefused mean that the command, its data or the account is at fault. Codes in neither list are left to
 	// [storekit.UnknownError].
 	codesRefused = []int{
@@ -72,6 +76,12 @@ func (m *mongoStore) convertError(ctx context.Context, err error, write bool) er
 func (m *mongoStore) classifyError(err error, write bool) error {
 	var server mongo.ServerError
 	switch {
+	case isEncryptionError(err): // first, because it can wrap an error of mongocryptd that looks like the server's
+		return fmt.Errorf("%w: Rheo's commands don't work with automatic encryption; give the store a client without it, "+
+			"or set BypassAutoEncryption: %w", rheo.ErrRefused, err)
+	case errors.Is(err, driver.ErrNonPrimaryReadPref):
+		return fmt.Errorf("%w: your transaction has a read preference other than primary, perhaps from the client's URL; "+
+			"start it with options.Transaction().SetReadPreference(readpref.Primary()): %w", rheo.ErrInvalid, err)
 	case write && mongo.IsNetworkError(err) && !isConnectError(err):
 		return fmt.Errorf("%w: the connection to MongoDB was lost, or the context ended, before the reply; repeat the call: %w",
 			rheo.ErrAmbiguous, err)
@@ -85,6 +95,14 @@ func (m *mongoStore) classifyError(err error, write bool) error {
 		return refusedLogin(err)
 	}
 	return fmt.Errorf("%w: cannot reach MongoDB: %w", rheo.ErrUnavailable, err)
+}
+
+// isEncryptionError reports whether a client with automatic encryption has failed to analyze a command. It does that
+// for every command, and refuses stages such as $unionWith and $merge.
+func isEncryptionError(err error) bool {
+	var library mongo.MongocryptError
+	var daemon mongo.MongocryptdError
+	return errors.As(err, &library) || errors.As(err, &daemon)
 }
 
 // isDriverError reports whether err originated in the driver, for example because it just closed its connections. Such
@@ -106,6 +124,11 @@ func hasRefusedLogin(err error) bool {
 // has to retry that read itself.
 func isPoolCleared(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "was cleared because another operation failed")
+}
+
+func isNotPrimary(err error) bool {
+	server, isServer := errors.AsType[mongo.ServerError](err)
+	return isServer && slices.ContainsFunc(codesNotPrimary, server.HasErrorCode)
 }
 
 func isUnauthorized(err error) bool {
@@ -147,6 +170,8 @@ func isDriverRefusal(err error) bool {
 	return errors.As(err, &marshal) || errors.As(err, &argument)
 }
 
+const shardedLookupAdvice = "Rheo's log is sharded, which needs MongoDB 6.0 or later; upgrade the cluster"
+
 func (m *mongoStore) convertServerError(err error, server mongo.ServerError, write bool) error {
 	has := func(codes ...int) bool { return slices.ContainsFunc(codes, server.HasErrorCode) }
 	switch {
@@ -160,6 +185,11 @@ func (m *mongoStore) convertServerError(err error, server mongo.ServerError, wri
 		return fmt.Errorf("%w: your MongoDB user needs the role readWrite on the database %q: %w", rheo.ErrRefused, m.database.Name(), err)
 	case has(codeDocumentTooLarge, codeMessageTooLarge):
 		return fmt.Errorf("%w: the data does not fit into a MongoDB document of 16 MB; use smaller batches: %w", rheo.ErrInvalid, err)
+	case has(codeTooLargeForCache):
+		return fmt.Errorf("%w: the transaction is too large for MongoDB's cache; split it into smaller transactions, "+
+			"append more events per call, or give the server a larger cache: %w", rheo.ErrInvalid, err)
+	case has(codeShardedLookup):
+		return fmt.Errorf("%w: %s: %w", rheo.ErrRefused, shardedLookupAdvice, err)
 	case has(codesRefused...):
 		return fmt.Errorf("%w: MongoDB returned an error: %w", rheo.ErrRefused, err)
 	}

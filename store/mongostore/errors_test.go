@@ -55,6 +55,11 @@ func TestConvertError(t *testing.T) {
 		{"not allowed", command(13), rheo.ErrRefused, rheo.ErrRefused},
 		{"wrong password", command(18), rheo.ErrRefused, rheo.ErrRefused},
 		{"too large", write(10334), rheo.ErrInvalid, rheo.ErrInvalid},
+		{"too large for the cache", write(388), rheo.ErrInvalid, rheo.ErrInvalid},
+		{"a transaction that reads from secondaries", driver.ErrNonPrimaryReadPref, rheo.ErrInvalid, rheo.ErrInvalid},
+		{"automatic encryption by the library", mongo.MongocryptError{Code: 1}, rheo.ErrRefused, rheo.ErrRefused},
+		{"automatic encryption by mongocryptd", mongo.MongocryptdError{Wrapped: command(31011)}, rheo.ErrRefused, rheo.ErrRefused},
+		{"a sharded log on MongoDB 5.0", command(28769), rheo.ErrRefused, rheo.ErrRefused},
 		{"a shard without a primary", command(133), rheo.ErrUnavailable, rheo.ErrAmbiguous},
 		{"an unknown code", command(987654), rheo.ErrUnavailable, rheo.ErrAmbiguous},
 		{"a bad value", command(2), rheo.ErrRefused, rheo.ErrRefused},
@@ -62,7 +67,7 @@ func TestConvertError(t *testing.T) {
 		for _, got := range []struct{ err, want error }{
 			{m.readError(t.Context(), tt.err), tt.afterRead}, {m.writeError(t.Context(), tt.err), tt.afterWrite},
 		} {
-			if !errors.Is(got.err, got.want) || !errors.Is(got.err, tt.err) && !errors.As(got.err, new(mongo.ServerError)) {
+			if !errors.Is(got.err, got.want) || !errors.As(got.err, new(mongo.ServerError)) && !errors.Is(got.err, tt.err) {
 				t.Errorf("%s: %v, want %v", tt.name, got.err, got.want)
 			}
 		}

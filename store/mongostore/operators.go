@@ -52,8 +52,10 @@ func (m *mongoStore) findMissingOperators(ctx context.Context) ([]storekit.BadSe
 	}
 	server, isServer := errors.AsType[mongo.ServerError](err)
 	switch {
-	case !isServer || mongo.IsNetworkError(err):
+	case !isServer || mongo.IsNetworkError(err) || isEncryptionError(err):
 		return nil, m.readError(ctx, err)
+	case server.HasErrorCode(codeShardedLookup):
+		return []storekit.BadSetting{{Text: shardedLookupAdvice}}, nil
 	case slices.ContainsFunc(unsupportedCodes, server.HasErrorCode):
 		return []storekit.BadSetting{{Text: "The server lacks a MongoDB feature that Rheo needs under load: " + err.Error() +
 			"; use MongoDB itself or Atlas"}}, nil

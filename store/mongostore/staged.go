@@ -2,8 +2,6 @@ package mongostore
 
 import (
 	"context"
-	"fmt"
-	"strconv"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -11,7 +9,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -20,16 +17,62 @@ import (
 // Whatever starts after the commit must find them in the log, so reads (staged_read.go) and appends (staged_marker.go)
 // move them first.
 //
-// A staged event is stored as a scheduled event that is overdue and already marked as moving (schedule.go). Releases
-// that don't know about staging therefore still deliver it, although their appends can overtake it.
+// Staged events are stored among the scheduled events (schedule.go), as if they were overdue and already marked as moving.
+// An event normally has a document of its own, whose _id makes two transactions with the same event conflict. But a
+// document and its five index entries stay in the server's cache until the commit, which limits a transaction's size, so
+// the events of a large call share documents, called batches.
 
-type stagedDocument struct {
-	Scheduled scheduledDocument `bson:",inline"`
-	// Log repeats Scheduled.Stream for the mover's index. If that index began with the stream field, MongoDB would
-	// consider it for every query on scheduled events.
+const (
+	// maxUnbatchedEvents is the size of the largest call whose events each get a document.
+	maxUnbatchedEvents = 10
+	// maxBatchBytes limits a batch, unless it has only one event.
+	maxBatchBytes = 1 << 20
+)
+
+// stagedHeader has the fields that the documents of single events and of batches have in common.
+type stagedHeader struct {
+	Key      string `bson:"_id"`
+	Stream   string `bson:"stream"` // stream.log
+	Place    string `bson:"place"`
+	Version  string `bson:"version"`
+	IsMoving bool   `bson:"moving"`
+	// Log repeats Stream for the mover's index. If that index began with the stream field, MongoDB would consider it for
+	// every query on scheduled events.
 	Log string `bson:"staged"`
-	// Arrival orders the events. We insert it empty, and the server fills in its strictly increasing cluster time.
+	// Arrival orders the documents. We insert it empty, and the server fills in its strictly increasing cluster time.
 	Arrival bson.Timestamp `bson:"arrival"`
+}
+
+type singleDocument struct {
+	Header stagedHeader `bson:",inline"`
+	Name   string       `bson:"name"` // see stagedName
+	Event  stagedEvent  `bson:",inline"`
+}
+
+type batchDocument struct {
+	Header stagedHeader  `bson:",inline"`
+	Names  []string      `bson:"name"` // in the same field, so that one index finds the IDs in both kinds of document
+	Events []stagedEvent `bson:"batch"`
+}
+
+// stagedDocument is a singleDocument or a batchDocument that has been read.
+type stagedDocument struct {
+	Header stagedHeader  `bson:",inline"`
+	Single stagedEvent   `bson:",inline"`
+	Batch  []stagedEvent `bson:"batch"`
+}
+
+func (d *stagedDocument) listEvents() []stagedEvent {
+	if d.Batch != nil {
+		return d.Batch
+	}
+	return []stagedEvent{d.Single}
+}
+
+type stagedEvent struct {
+	Partition int    `bson:"partition"`
+	ID        string `bson:"id"`
+	Event     entry  `bson:"event"`
 }
 
 // Staged events are due at the epoch, and their versions start with "!", which sorts before the UUIDs that scheduled
@@ -41,20 +84,44 @@ var (
 )
 
 // stagedName identifies an event ID within its partition. No scheduled event has a line feed in its name.
-func stagedName(s *stream, e *outgoingEvent) string { return "\n" + joinID(s.log, e.partition, e.id) }
+func stagedName(s *stream, partition int, id string) string {
+	return "\n" + joinID(s.log, partition, id)
+}
 
-// newStagedDocuments keeps the events' order. The versions start with the time, because older releases sort by them.
-func newStagedDocuments(s *stream, events []*outgoingEvent, now time.Time) []stagedDocument {
-	call := strconv.FormatInt(newToken(), 36)
-	documents := make([]stagedDocument, len(events))
+func newStagedHeader(s *stream) stagedHeader {
+	version := "!" + bson.NewObjectID().Hex()
+	return stagedHeader{
+		Key: joinID(s.log, "", "\n"+version), Stream: s.log, Place: storekit.ScheduledPlace(time.Unix(0, 0), version), Version: version,
+		IsMoving: true, Log: s.log,
+	}
+}
+
+func newSingleDocuments(s *stream, events []*outgoingEvent) []singleDocument {
+	documents := make([]singleDocument, len(events))
 	for i, e := range events {
-		name := stagedName(s, e)
-		version := fmt.Sprintf("!%018d-%s-%04d", now.UnixMicro(), call, i)
-		documents[i] = stagedDocument{Log: s.log, Scheduled: scheduledDocument{
-			Key: scheduledKey(s, &rheo.ScheduledEvent{Name: name, Event: rheo.Event{Key: e.given.Key}}), Stream: s.log,
-			Place: storekit.ScheduledPlace(time.Unix(0, 0), version), Version: version, Name: name,
-			Partition: e.partition, ID: e.id, Event: e.given, IsMoving: true,
-		}}
+		d := &documents[i]
+		d.Name = stagedName(s, e.partition, e.id)
+		d.Event = stagedEvent{Partition: e.partition, ID: e.id, Event: e.given}
+		d.Header = newStagedHeader(s)
+		d.Header.Key = joinID(s.log, e.given.Key, d.Name)
+	}
+	return documents
+}
+
+// newBatchDocuments makes each batch small enough for one step of the mover.
+func newBatchDocuments(s *stream, events []*outgoingEvent) (documents []*batchDocument) {
+	var batch *batchDocument
+	bytes := 0
+	for _, e := range events {
+		size := e.given.countBytes(e.id)
+		if batch == nil || len(batch.Events) == storekit.MaxMovedEvents || bytes+size > maxBatchBytes {
+			batch = &batchDocument{Header: newStagedHeader(s)}
+			documents = append(documents, batch)
+			bytes = 0
+		}
+		batch.Names = append(batch.Names, stagedName(s, e.partition, e.id))
+		batch.Events = append(batch.Events, stagedEvent{Partition: e.partition, ID: e.id, Event: e.given})
+		bytes += size
 	}
 	return documents
 }

@@ -32,10 +32,13 @@ type stagedMove struct {
 	store  *mongoStore
 	stream *stream
 	lease  moverLease
+	// limit is how many documents a step reads. It follows their recent size, so that a step doesn't download hundreds of
+	// batches to move one.
+	limit int
 }
 
 func (m *mongoStore) newMover(s *stream) *storekit.Mover {
-	move := &stagedMove{store: m, stream: s, lease: moverLease{token: newToken()}}
+	move := &stagedMove{store: m, stream: s, lease: moverLease{token: newToken()}, limit: storekit.MaxMovedEvents}
 	return storekit.NewMover(&m.life, m.hubs.Stream(s.name).Hub(), move.step)
 }
 
@@ -65,7 +68,7 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 			return storekit.Moved{IsBusy: true}, err
 		}
 	}
-	documents, err := m.readOldestStaged(reading, p.stream, newest)
+	documents, err := p.readOldest(reading, newest)
 	if err != nil || len(documents) == 0 {
 		return storekit.Moved{Newest: serialOf(newest)}, err
 	}
@@ -80,14 +83,14 @@ func (p *stagedMove) moveDocuments(ctx context.Context, documents []stagedDocume
 	case errors.Is(err, errMovedMeanwhile) && !wait:
 		return storekit.Moved{IsBusy: true}, nil
 	case errors.Is(err, errMovedMeanwhile): // all we know is that the events before ours are in the log
-		return storekit.Moved{Last: serialOf(documents[0].Arrival) - 1, Newest: newest}, nil
+		return storekit.Moved{Last: serialOf(documents[0].Header.Arrival) - 1, Newest: newest}, nil
 	case errors.Is(err, rheo.ErrAmbiguous):
 		// Keep only the text, because a wrapped cause would still match ErrAmbiguous.
 		return storekit.Moved{}, m.readError(ctx, fmt.Errorf("cannot move the events of committed transactions to the log: %s", err.Error()))
 	case err != nil:
 		return storekit.Moved{}, err
 	}
-	return storekit.Moved{Last: serialOf(documents[len(documents)-1].Arrival), Newest: newest}, nil
+	return storekit.Moved{Last: serialOf(documents[len(documents)-1].Header.Arrival), Newest: newest}, nil
 }
 
 // serialOf converts an arrival time to a number with the same order.
@@ -101,7 +104,7 @@ func serialOf(arrival bson.Timestamp) int64 {
 func (m *mongoStore) readNewestStaged(ctx context.Context, scheduled *mongo.Collection, s *stream) (bson.Timestamp, error) {
 	onlyArrival := bson.D{{Key: "_id", Value: 0}, {Key: "arrival", Value: 1}}
 	last := options.FindOne().SetSort(bson.D{{Key: "arrival", Value: -1}}).SetProjection(onlyArrival)
-	var newest stagedDocument
+	var newest stagedHeader
 	err := scheduled.FindOne(ctx, bson.D{{Key: "staged", Value: s.log}}, last).Decode(&newest)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return bson.Timestamp{}, nil
@@ -109,25 +112,32 @@ func (m *mongoStore) readNewestStaged(ctx context.Context, scheduled *mongo.Coll
 	return newest.Arrival, m.readError(ctx, err)
 }
 
-// readOldestStaged returns the events for one step. It reads only what a majority has confirmed, because a failover
+// readOldest returns the events for one step. It reads only what a majority has confirmed, because a failover
 // could roll back any other transaction.
 //
 // A scan doesn't read a single snapshot. It could pass the event of an open transaction, which then commits, and go on
 // to find the event of a transaction that came afterwards. The scan therefore stops at the event that was the newest
 // before it began.
-func (m *mongoStore) readOldestStaged(ctx context.Context, s *stream, newest bson.Timestamp) (oldest []stagedDocument, err error) {
-	inOrder := options.Find().SetSort(bson.D{{Key: "arrival", Value: 1}}).SetLimit(-storekit.MaxMovedEvents) // negative for a single reply
-	cursor, err := m.collections.scheduled.Find(ctx, selectStagedUntil(s, newest), inOrder.SetBatchSize(storekit.MaxMovedEvents))
+func (p *stagedMove) readOldest(ctx context.Context, newest bson.Timestamp) (oldest []stagedDocument, err error) {
+	m := p.store
+	inOrder := options.Find().SetSort(bson.D{{Key: "arrival", Value: 1}}).SetLimit(-int64(p.limit)) // negative for a single reply
+	cursor, err := m.collections.scheduled.Find(ctx, selectStagedUntil(p.stream, newest), inOrder.SetBatchSize(int32(p.limit)))
 	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
 	defer func() { _ = cursor.Close(ctx) }() // a single reply leaves no cursor on the server
-	for bytes := 0; bytes < storekit.MaxMovedBytes && cursor.Next(ctx); bytes += len(cursor.Current) {
+	var size storekit.Size
+	for size.Events < storekit.MaxMovedEvents && size.Bytes < storekit.MaxMovedBytes && cursor.Next(ctx) {
 		var d stagedDocument
 		if err := cursor.Decode(&d); err != nil {
 			return nil, m.readError(ctx, err)
 		}
 		oldest = append(oldest, d)
+		size.Events += len(d.listEvents())
+		size.Bytes += len(cursor.Current)
+	}
+	if len(oldest) > 0 {
+		p.limit = max(1, storekit.MaxMovedEvents*len(oldest)/size.Events)
 	}
 	return oldest, m.readError(ctx, cursor.Err())
 }
@@ -139,31 +149,36 @@ func selectStagedUntil(s *stream, newest bson.Timestamp) bson.D {
 // appendStaged appends the events and deletes their documents. If another event has taken an event's ID, it is too late
 // to refuse it, because its transaction has committed. Such an event is reported and dropped.
 func (m *mongoStore) appendStaged(ctx context.Context, s *stream, documents []stagedDocument) error {
-	events := make([]rheo.Event, len(documents))
-	marked := make([]rheo.ScheduledEvent, len(documents))
+	var events []rheo.Event
+	var keys, versions []string
 	for i := range documents {
-		d := &documents[i].Scheduled
-		events[i] = d.Event.toEvent(s.name, d.Partition, 0, d.ID)
-		marked[i] = rheo.ScheduledEvent{Name: d.Name, Version: d.Version, Event: events[i]}
+		d := &documents[i]
+		keys = append(keys, d.Header.Key)
+		versions = append(versions, d.Header.Version)
+		for _, e := range d.listEvents() {
+			events = append(events, e.Event.toEvent(s.name, e.Partition, 0, e.ID))
+		}
 	}
-	filter := selectVersions(s, marked) // ignores the mark, which an older release removes after a conflict
-	a, err := m.newMove(ctx, s, events, filter)
+	filter := withVersions(keys, versions) // ignores the mark, which earlier releases removed after a conflict
+	a, err := m.newMove(ctx, s, events, filter, len(documents))
 	if err == nil {
 		a.followsStaged = true
+		a.dropsConflicts = true
 		err = a.runMove(ctx)
 	}
 	isRefused := errors.Is(err, rheo.ErrConflict) || errors.Is(err, rheo.ErrInvalid)
-	switch {
-	case isRefused && len(documents) > 1: // one of the events conflicts, or they are too large for one commit
+	if isRefused && len(documents) > 1 { // two of the documents conflict, or they are too large for one commit
 		half := len(documents) / 2
 		if err := m.appendStaged(ctx, s, documents[:half]); err != nil {
 			return err
 		}
 		return m.appendStaged(ctx, s, documents[half:])
-	case errors.Is(err, rheo.ErrConflict):
-		m.reportDrop(ctx, &events[0])
-	case err != nil:
+	}
+	if err != nil {
 		return err
+	}
+	for _, e := range a.dropped {
+		m.reportDrop(ctx, s, e)
 	}
 	_, err = m.collections.scheduled.DeleteMany(ctx, filter)
 	return m.readError(ctx, err)
@@ -174,9 +189,9 @@ func (m *mongoStore) OnDrop(report func(context.Context, store.DroppedEvent)) {
 	m.onDrop.Store(&report)
 }
 
-func (m *mongoStore) reportDrop(ctx context.Context, e *rheo.Event) {
+func (m *mongoStore) reportDrop(ctx context.Context, s *stream, e *outgoingEvent) {
 	report := m.onDrop.Load()
 	if report != nil {
-		(*report)(ctx, store.DroppedEvent{Stream: e.Stream, Partition: e.Partition, ID: e.ID, Type: e.Type})
+		(*report)(ctx, store.DroppedEvent{Stream: s.name, Partition: e.partition, ID: e.id, Type: e.given.Type})
 	}
 }

@@ -3,9 +3,11 @@ package mongostore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -40,12 +42,8 @@ func (t *txStore) stageEvents(
 	}
 	added := slices.DeleteFunc(call.listNotInLog(), func(e *outgoingEvent) bool { return isStaged[e] })
 	if len(added) > 0 {
-		now, err := m.now(outside)
-		if err != nil {
+		if err := t.insertStaged(inTx, s, added); err != nil {
 			return nil, 0, err
-		}
-		if _, err := m.collections.scheduled.InsertMany(inTx, newStagedDocuments(s, added, now)); err != nil {
-			return nil, 0, t.convertError(inTx, err)
 		}
 		m.noteStaged(s)
 	}
@@ -54,6 +52,16 @@ func (t *txStore) stageEvents(
 		stored[i].Sequence = 0
 	}
 	return stored, len(events) - len(added), nil
+}
+
+func (t *txStore) insertStaged(inTx context.Context, s *stream, events []*outgoingEvent) (err error) {
+	scheduled := t.mongo.collections.scheduled
+	if len(events) <= maxUnbatchedEvents {
+		_, err = scheduled.InsertMany(inTx, newSingleDocuments(s, events))
+	} else {
+		_, err = scheduled.InsertMany(inTx, newBatchDocuments(s, events))
+	}
+	return t.convertError(inTx, err)
 }
 
 // checkForStaging makes sure that staging is still on, that the stream exists and that the partitions have their
@@ -98,16 +106,26 @@ func (c *appendCall) listNotInLog() (missing []*outgoingEvent) {
 func (t *txStore) findStaged(inTx context.Context, s *stream, events []*outgoingEvent) (map[*outgoingEvent]bool, error) {
 	names := make([]string, len(events))
 	for i, e := range events {
-		names[i] = stagedName(s, e)
+		names[i] = stagedName(s, e.partition, e.id)
 	}
 	filter := bson.D{{Key: "name", Value: bson.D{{Key: "$in", Value: names}}}}
-	found, err := findAll[scheduledDocument](inTx, t.mongo, t.mongo.collections.scheduled, filter)
+	found, err := findAll[stagedDocument](inTx, t.mongo, t.mongo.collections.scheduled, filter)
+	if isNotPrimary(err) {
+		// The driver checks the read preference only from a transaction's second command on, and sends the first one to a
+		// secondary. Asking again tells such a preference from an election.
+		_, againErr := findAll[stagedDocument](inTx, t.mongo, t.mongo.collections.scheduled, filter)
+		if errors.Is(againErr, driver.ErrNonPrimaryReadPref) {
+			return nil, againErr
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	byName := make(map[string]*entry, len(found))
 	for i := range found {
-		byName[found[i].Name] = &found[i].Event
+		for _, e := range found[i].listEvents() {
+			byName[stagedName(s, e.Partition, e.ID)] = &e.Event
+		}
 	}
 	isStaged := make(map[*outgoingEvent]bool, len(found))
 	for i, e := range events {
