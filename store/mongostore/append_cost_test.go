@@ -33,7 +33,6 @@ func (s *process) countDocuments(call func()) (documents int) {
 func TestCostOfAppend(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
-	forgetStaging(t, s.collection("schema"))
 	s.create(t, "s", 1)
 	rare, session := s.newNeighbor(t), s.startSession(t)
 	rare.append(t, "s", eventsFor(0, "first")...)
@@ -53,9 +52,11 @@ func TestCostOfAppend(t *testing.T) {
 		if documents := s.countDocuments(func() { appendTx(nil, fmt.Sprint(i)) }); documents > 2 && i > 0 {
 			t.Fatalf("transaction %d has read %d documents", i, documents)
 		}
+		noError(t, s.tryMove(t.Context()))
 	}
 	appendTx(errors.New("roll back"), "x", "y", "z")
 	appendTx(nil, "after the rollback")
+	noError(t, s.tryMove(t.Context()))
 	if documents := rare.countDocuments(func() { rare.append(t, "s", eventsFor(0, "first", "50", "last")...) }); documents > 40 {
 		t.Errorf("an append has read %d documents", documents)
 	}
@@ -64,33 +65,16 @@ func TestCostOfAppend(t *testing.T) {
 	}
 }
 
-// TestBlockedPartition leaves a transaction open after AppendTx, as a process does that is killed. Only its partition has to wait.
-func TestBlockedPartition(t *testing.T) {
+// A process that is killed leaves its transaction open after AppendTx, and MongoDB ends it only after a minute.
+func TestAbandonedTransactionBlocksNoAppend(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
-	forgetStaging(t, s.collection("schema"))
-	s.create(t, "s", 2)
-	key := "a"
-	blocked, err := s.client.Stream("s").PartitionOf(t.Context(), key)
+	s.create(t, "s", 1)
 	tx := beginTransaction(t, s.database.Client())
-	if err := errors.Join(err, s.client.Stream("s").AppendTx(t.Context(), tx.Tx, rheo.Event{Key: key})); err != nil {
-		t.Fatal(err)
-	}
-	underWay, release := s.holdInsert()
-	ended := make(chan error)
-	go func() {
-		_, _, err := s.tryAppend(t.Context(), "s", eventsFor(blocked, "waits")...)
-		ended <- err
-	}()
-	<-underWay
-	release()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // after a minute, MongoDB would end the transaction
-	defer cancel()
-	_, _, err = s.tryAppend(ctx, "s", eventsFor(1-blocked, "free")...)
-	if err := errors.Join(err, tx.Rollback(), <-ended); err != nil {
-		t.Fatal(err)
-	}
-	s.expectLog(t, "s", blocked, "waits")
+	noError(t, s.appendIn(t.Context(), tx, eventsFor(0, "abandoned")...))
+	s.append(t, "s", eventsFor(0, "free")...)
+	noError(t, tx.Commit()) // fails if the append has had to wait for the end of the transaction
+	s.expectLog(t, "s", 0, "free", "abandoned")
 }
 
 // TestRepeatWithoutMajority repeats calls that the primary has done, while no majority confirms anything.

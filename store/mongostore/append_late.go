@@ -18,8 +18,7 @@ import (
 //  3. The writer inserts its commit at 101, where no group will ever read it.
 //
 // Without a transaction, MongoDB cannot make an insert conditional on another document, so a slow append checks
-// afterwards where its partitions start. A transaction that writes to the log needs no check, because its insert
-// conflicts with the deletion.
+// afterwards where its partitions start.
 
 // An append that takes lateAppend or longer spends a round trip on that check. A faster append is safe unless retention
 // removes events younger than this. See TestStalledAppendIsNotLost.

@@ -73,26 +73,3 @@ func TestStalledAppendIsNotLost(t *testing.T) {
 		})
 	}
 }
-
-// The snapshot of the transaction shows a log that ends before the place that retention has freed.
-func TestStalledTransactionDoesNotTakeAFreedPlace(t *testing.T) {
-	tier.Ordinary(t)
-	t.Parallel()
-	ctx := t.Context()
-	slow := newProcess(t, mongostore.Options{WithoutChangeStream: true})
-	forgetStaging(t, slow.collection("schema"))
-	slow.create(t, "s", 1)
-	slow.append(t, "s", eventsFor(0, "old")...)
-	session := slow.startSession(t)
-	noError(t, session.StartTransaction())
-	noError(t, slow.collection("log").FindOne(mongo.NewSessionContext(ctx, session), struct{}{}).Err())
-	other := slow.newNeighbor(t)
-	other.append(t, "s", eventsFor(0, "x")...)
-	other.append(t, "s", eventsFor(0, "y")...)
-	_, err := other.Trim(ctx, store.TrimRequest{Stream: "s", Through: []int64{2}, Limit: 2})
-	noError(t, err)
-	err = slow.client.Stream("s").AppendTx(ctx, mongostore.SessionTx(session), rheo.Event{ID: "a"})
-	if !errors.Is(err, rheo.ErrUnavailable) {
-		t.Errorf("got %v, want an error that repeats the transaction", err)
-	}
-}

@@ -22,7 +22,7 @@ import (
 type collections struct {
 	database    *mongo.Database // for the change stream, with the same options as the collections
 	named       func(suffix string) *mongo.Collection
-	schema      *mongo.Collection // the schema version, and whether to stage events
+	schema      *mongo.Collection // the schema version
 	streams     *mongo.Collection
 	groups      *mongo.Collection
 	ledgers     *mongo.Collection

@@ -41,8 +41,8 @@ func (m *mongoStore) newStorage(g *group) *groupStorage {
 	return s
 }
 
-// encodeConfig returns the settings that affect delivery. It omits the revision so that older releases, which have no
-// revisions, compute the same hash.
+// encodeConfig returns the settings that affect delivery. It omits the revision, which doesn't, and which the hashes
+// in stored ledgers don't include.
 func (g *group) encodeConfig() string {
 	config := g.config.GroupConfig
 	config.Revision = 0

@@ -24,9 +24,6 @@ import (
 // have to read those collections.
 //
 // The first read of a missing ledger creates it at the group's starting position.
-//
-// Older releases read and replace these documents whole. Keep the names and meanings of the fields, and expect an older
-// process to drop any field that you add.
 
 // ledgerDocument holds a group's progress and dead letters in one partition. Every change replaces the whole document
 // with compare-and-swap, so the progress and the dead letters change atomically.

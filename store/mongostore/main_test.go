@@ -86,10 +86,6 @@ func (d *sharedDatabase) borrowPrefix(tb testing.TB, o mongostore.Options) strin
 			tb.Fatal(err)
 		}
 	}
-	// EnsureSchema would turn staging on only if the collections were new.
-	if _, err := database.Collection(prefix+"schema").InsertOne(tb.Context(), bson.M{"_id": "staging", "on": true}); err != nil {
-		tb.Fatal(err)
-	}
 	tb.Cleanup(func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()

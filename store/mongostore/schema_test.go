@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -115,6 +116,45 @@ func TestWithoutSchema(t *testing.T) {
 	_, _, err := s.tryAppend(t.Context(), "s", eventsFor(0, "a")...)
 	expectError(t, err, rheo.ErrRefused, "EnsureSchema")
 	expectError(t, s.Ping(t.Context()), rheo.ErrRefused, "EnsureSchema")
+}
+
+// At version 2, a database staged only if it had the setting, and had the indexes for staged events only then.
+func TestMigrationFromVersion2(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	for name, settings := range map[string][]bson.M{"never staged": nil, "switched off": {{"_id": "staging", "on": false}}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &process{database: shared.open(t), options: mongostore.Options{Prefix: newPrefix()}}
+			s.open(t)
+			_, err := s.collection("schema").InsertMany(t.Context(), append(settings, bson.M{"_id": "version", "version": 2}))
+			noError(t, err)
+			expectError(t, s.Ping(t.Context()), rheo.ErrRefused, "version 2, but this program needs version 3; call EnsureSchema")
+
+			errs := make([]error, 3)
+			var starting sync.WaitGroup
+			for i := range errs {
+				other := s.newStore(t)
+				starting.Go(func() { errs[i] = other.EnsureSchema(t.Context()) })
+			}
+			starting.Wait()
+			noError(t, errors.Join(errs...))
+			noError(t, s.Ping(t.Context()))
+			s.expectDocuments(t, "schema", bson.M{"_id": "version", "version": 3}, 1)
+			s.expectDocuments(t, "schema", bson.M{"_id": "staging", "on": true}, 1)
+			noError(t, s.collection("scheduled").Indexes().DropOne(t.Context(), "staged_order"))
+			noError(t, s.collection("scheduled").Indexes().DropOne(t.Context(), "staged_ids"))
+		})
+	}
+}
+
+// A migration tool that creates only the Indexes stores no version.
+func TestSchemaWithoutVersion(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	_, err := s.collection("schema").DeleteMany(t.Context(), bson.M{})
+	noError(t, err)
+	noError(t, s.newStore(t).Ping(t.Context()))
 }
 
 func TestNewerSchema(t *testing.T) {

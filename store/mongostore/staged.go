@@ -13,7 +13,7 @@ import (
 )
 
 // Two transactions that claim the same position in the log conflict, and MongoDB aborts one of them. AppendTx therefore
-// only stages its events (tx_append_staged.go), and a mover gives them their positions after the commit (staged_move.go).
+// only stages its events (tx_append.go), and a mover gives them their positions after the commit (staged_move.go).
 // Whatever starts after the commit must find them in the log, so reads (staged_read.go) and appends (staged_marker.go)
 // move them first.
 //
@@ -133,11 +133,6 @@ func (m *mongoStore) hasCommittedStaged(ctx context.Context, s *stream) (bool, e
 		return false, err
 	}
 	defer end()
-	return m.hasStaged(ctx, s)
-}
-
-// hasStaged reports whether the session or transaction in ctx sees any staged event.
-func (m *mongoStore) hasStaged(ctx context.Context, s *stream) (bool, error) {
 	cursor, err := m.latestScheduled().Find(ctx, bson.D{{Key: "stream", Value: s.log}, isStaged},
 		options.Find().SetLimit(1).SetProjection(bson.D{{Key: "_id", Value: 0}, {Key: "place", Value: 1}}))
 	if err != nil {

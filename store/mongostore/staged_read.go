@@ -51,9 +51,6 @@ func (m *mongoStore) startRead(ctx context.Context, r logRead) (*peekedCursor, e
 	}
 	read := bson.D{{Key: "$unionWith", Value: bson.D{{Key: "coll", Value: r.from.Name()}, {Key: "pipeline", Value: r.pipeline}}}}
 	cursor, err := m.startAggregation(ctx, m.collections.scheduled, append(listStagedLogs(r.streams), read))
-	if isUnauthorized(err) && m.hasNeverStaged(ctx) { // a user who only appends may have no rights on scheduled events
-		return m.startAggregation(ctx, r.from, r.pipeline)
-	}
 	if err != nil {
 		return nil, err
 	}

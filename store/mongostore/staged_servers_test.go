@@ -311,9 +311,6 @@ func TestLimitedUserReadsBesideStagedEvents(t *testing.T) {
 
 	refuse(bson.M{"times": 1}, "aggregate") // the look for staged events
 	expectError(t, reader.tryMove(t.Context()), rheo.ErrRefused, "readWrite")
-	forgetStaging(t, s.collection("schema"))
-	refuse(bson.M{"times": 1}, "aggregate")
-	noError(t, reader.tryMove(t.Context()))
 
 	refuse(bson.M{"times": 1}, "aggregate") // the change stream on the whole database
 	hints, stop := reader.Notify("s")

@@ -168,7 +168,7 @@ func TestCostOfStaging(t *testing.T) {
 	s.commit(t, eventsFor(0, "with the marker")...)
 	for i := range 40 {
 		documents := s.countDocuments(func() {
-			s.expectCommands(t, "a transaction", 5, func() error {
+			s.expectCommands(t, "a transaction", 4, func() error {
 				s.commit(t, eventsFor(0, fmt.Sprint(i))...)
 				return nil
 			})
@@ -473,7 +473,7 @@ func TestSecondCloseDoesNotCancelTheMove(t *testing.T) {
 	})
 }
 
-// An older release takes the mark off a staged event whose ID is taken, and may then trim the other event.
+// Earlier releases took the mark off a staged event whose ID was taken, and may then have trimmed the other event.
 func TestStagedEventWithoutItsMarkIsMoved(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})

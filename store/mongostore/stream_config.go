@@ -11,8 +11,8 @@ import (
 )
 
 // A stream's document stores its settings twice. The settings field has all of them, and the config field repeats the
-// [basicConfig] subset for older releases. An older release updates config with a compare-and-swap against the exact
-// text that it would have written itself, so any extra setting in there would make its EnsureStream retry forever.
+// [basicConfig] subset. Early releases changed only config, so the two can disagree in stored documents, and config then
+// takes precedence. Every change therefore has to write both.
 
 // basicConfig has the settings that every release knows, in their original order. Never add a field.
 type basicConfig struct {
@@ -33,8 +33,7 @@ type streamConfig struct {
 	config, settings string
 }
 
-// decodeConfig decodes the settings field. If the config field disagrees, an older release has changed it since, and
-// config takes precedence.
+// decodeConfig decodes the settings field, unless the config field disagrees with it.
 func (d *streamDocument) decodeConfig() (*streamConfig, error) {
 	basic, err := settings.DecodeStream(d.Config)
 	if err != nil {

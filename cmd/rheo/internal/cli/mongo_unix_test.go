@@ -70,6 +70,29 @@ func TestMongoCommands(t *testing.T) {
 	contains(t, ok("lag orders billing --json"), `"unfinished":3`)
 }
 
+// The script's updates must store what the command itself stores.
+func TestPrintedMongoSchema(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	s, db := newMongo(t)
+	ctx := t.Context()
+	printed := db.Collection("printed")
+	updates := regexp.MustCompile(`db.getCollection\("x_schema"\).updateOne\((\{.*?\}), (\{.*\}), \{upsert: true\}\);`)
+	for _, match := range updates.FindAllStringSubmatch(s.ok("migrate", "--print"), -1) {
+		var filter, update bson.D
+		must(t, bson.UnmarshalExtJSON([]byte(match[1]), false, &filter))
+		must(t, bson.UnmarshalExtJSON([]byte(match[2]), false, &update))
+		value(printed.UpdateOne(ctx, filter, update, options.UpdateOne().SetUpsert(true)))(t)
+	}
+	s.ok("migrate")
+	var got, want []bson.D
+	must(t, value(printed.Find(ctx, bson.D{}))(t).All(ctx, &got))
+	must(t, value(db.Collection("x_schema").Find(ctx, bson.D{}))(t).All(ctx, &want))
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("the script stores %v, want %v", got, want)
+	}
+}
+
 func TestDoctorAndProveOnMongo(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 )
 
 var mongoKind = storeKind{
-	open: openMongo, printSchema: printMongoIndexes, hasPayloadIndex: true, code: "mongostore.New(client.Database(name), nil)",
+	open: openMongo, printSchema: printMongoSchema, hasPayloadIndex: true, code: "mongostore.New(client.Database(name), nil)",
 }
 
 // Defaults, which the URL can override.
@@ -107,8 +108,8 @@ func parseMongoParameters(query string) (*mongostore.Options, string, error) {
 	return storeOptions, strings.Join(others, "&"), nil
 }
 
-// printMongoIndexes returns a script for mongosh.
-func printMongoIndexes(r request) (string, error) {
+// printMongoSchema returns a script for mongosh.
+func printMongoSchema(r request) (string, error) {
 	_, _, storeOptions, err := parseMongoURL(r)
 	if err != nil {
 		return "", err
@@ -126,5 +127,11 @@ func printMongoIndexes(r request) (string, error) {
 		fmt.Fprintf(&text, "db.getCollection(%q).createIndex({%s}, {name: %q, unique: %t});\n",
 			index.Collection, strings.Join(keys, ", "), index.Name, index.Unique)
 	}
-	return strings.TrimSuffix(text.String(), "\n"), nil
+	schema := cmp.Or(storeOptions.Prefix, "rheo_") + "schema"
+	fmt.Fprintf(&text, mongoVersionScript, schema)
+	return text.String(), nil
 }
+
+// mongoVersionScript stores the same documents as EnsureSchema, which TestPrintedMongoSchema checks.
+const mongoVersionScript = `db.getCollection(%[1]q).updateOne({"_id": "staging"}, {"$set": {"on": true}}, {upsert: true});
+db.getCollection(%[1]q).updateOne({"_id": "version"}, {"$max": {"version": 3}}, {upsert: true});`
