@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -25,6 +26,12 @@ type config struct {
 	settings storekit.Group
 	where    []store.Predicate // the filter
 	limits   store.Limits
+}
+
+// hasLimits reports whether consumers will ask their fetches to serve the keys in turn.
+func (c *config) hasLimits(now time.Time) bool {
+	l := &c.limits
+	return l.Rate.Events > 0 || l.RatePerKey.Events > 0 || l.MaxConcurrent > 0 || l.HasPausedKeys || l.WaitsUntil > now.UnixMicro()
 }
 
 // configCache holds the configuration that this process read most recently.

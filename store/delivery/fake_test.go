@@ -113,6 +113,7 @@ func (d *database) Load(_ context.Context, q *delivery.Query) (delivery.Snapshot
 	for p := range q.InTurn() {
 		r := d.rows[p]
 		r.First, r.Last = 1, int64(len(d.log[p]))
+		r.Dead = delivery.RangesIn(q.Dead, p) // whatever a test redrives counts as a dead letter
 		if c, err := delivery.NewChange(r); (err != nil || q.Wants(c.Ledger, r.Last, d.now)) && !s.Add(q, r) {
 			break
 		}

@@ -48,31 +48,37 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 	if r.Action == store.Redrive && s.config.settings.Ordered {
 		return storekit.Repair(c.Ledger, store.Replay, ranges, c.Last)
 	}
-	if r.Action == store.Redrive && rows != nil && countEventsIn(ranges) > ledger.FewDelayed {
-		return m.redriveIntoRows(ctx, s, c, rows, ranges)
+	if r.Action == store.Redrive && rows != nil {
+		return m.redrive(ctx, s, c, rows, ranges)
 	}
 	// Passing c.Last stops Replay and Redrive at the end of the log.
 	return storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
 }
 
-// redriveIntoRows parks many dead letters at once, which a fetch would otherwise do. Parked events share fetches without
-// a due time, and with one, the group's counts could not tell them from retries that are still waiting.
-func (m *memory) redriveIntoRows(ctx context.Context, s *step, c *Change, rows waiting.Source, ranges []store.Range) (storekit.Repaired, error) {
-	repaired, err := storekit.Repair(c.Ledger, store.Replay, ranges, c.Last)
+// redrive reopens dead letters. They normally stay in the ledger, which is much cheaper than a waiting row for each.
+func (m *memory) redrive(ctx context.Context, s *step, c *Change, rows waiting.Source, ranges []store.Range) (storekit.Repaired, error) {
+	repaired, err := storekit.Repair(c.Ledger, store.Redrive, ranges, c.Last)
 	if err != nil {
 		return repaired, err
 	}
+	redriven := c.Ledger.CountRedriven()
+	var maxRows int
+	switch {
+	case redriven <= ledger.FewDelayed:
+		return repaired, nil
+	// Under a limit, fetches would lease nothing until they had parked all of the events.
+	case redriven > ledger.MaxRedriven, s.config.hasLimits(s.now):
+		maxRows = math.MaxInt
+	// Long runs of one key are cheap to park, and only then do the group's counts show that they wait for their key.
+	case s.config.settings.NeedsKeys() && repaired.Count > ledger.FewDelayed:
+		maxRows = int(repaired.Count / ledger.FewDelayed)
+	default:
+		return repaired, nil
+	}
 	storage := m.newRowStorage(s.reader, c.Partition, rows)
 	reopened := storekit.LedgerRanges(repaired.Removed)
-	repaired.Waiting, err = waiting.Park(ctx, c.Ledger, storage, reopened, s.config.settings.KeyOrdered, s.now.UnixMicro())
+	repaired.Waiting, err = waiting.ParkRedriven(ctx, c.Ledger, storage, reopened, maxRows, s.config.settings.KeyOrdered, s.now.UnixMicro())
 	return repaired, err
-}
-
-func countEventsIn(ranges []store.Range) (n int64) {
-	for _, r := range ranges {
-		n += r.To - r.From + 1
-	}
-	return n
 }
 
 // giveUpInFlight implements [store.GiveUpInFlight] by dead-lettering the unfinished events in the ranges. An event with

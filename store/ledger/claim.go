@@ -20,14 +20,20 @@ package ledger
 // Events that have used up their attempts or have [MaxStrikes] (a score that rises when their lease expires) become
 // dead letters, up to [MaxDeadPerClaim].
 func (l *Ledger) Claim(c Claim) Claimed {
-	if l.needsTurns(&c) {
-		claimed := l.claimEvents(c, l.planTurns(&c))
-		if claimed.Changed() {
-			return claimed
-		}
-		// The fairness plan (claim_turns.go) reserved slots for events that could not be leased, so try again without
-		// it.
+	var plan turnPlan
+	switch {
+	case c.BesideRedrive:
+		plan = l.planRedrive(&c)
+	case l.needsTurns(&c):
+		plan = l.planTurns(&c)
+	default:
+		return l.claimEvents(c, turnPlan{})
 	}
+	claimed := l.claimEvents(c, plan)
+	if claimed.Changed() {
+		return claimed
+	}
+	// The fairness plan (claim_turns.go) reserved slots for events that could not be leased, so try again without it.
 	return l.claimEvents(c, turnPlan{})
 }
 

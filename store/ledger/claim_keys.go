@@ -32,6 +32,13 @@ func (c *claimer) takeByKey(e *editor) (isAtEnd bool) {
 			c.endLaterLeases(e)
 			return false
 		}
+		if c.plan.limitRedriven(&e.current) < e.current.From {
+			if c.skipRedriven(e) {
+				continue
+			}
+			c.endLaterLeases(e)
+			return false
+		}
 		key, isKnown := c.keys.lookUp(e.current.From)
 		if !isKnown {
 			c.endLaterLeases(e)

@@ -176,6 +176,9 @@ func (c *claimer) takeRun(e *editor, last int64) action {
 
 func (c *claimer) leaseAgain(e *editor, run *Run) {
 	count := min(run.len(), c.slotsForOpenEvents())
+	if run.IsRedriven() {
+		c.plan.slotsForRedriven -= count
+	}
 	span := Span{
 		From: run.From, To: run.From + count - 1,
 		Attempt: min(run.Attempt+1, highestAttempt), Reason: run.Reason,

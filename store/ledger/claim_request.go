@@ -41,6 +41,10 @@ type Claim struct {
 	// with Ordered or Alone.
 	TakesTurns bool
 
+	// BesideRedrive limits redriven events to a share of Max, so that they starve neither new events nor other open
+	// ones. Don't combine it with TakesTurns or Ordered.
+	BesideRedrive bool
+
 	// OpenFirst gives due open events strict priority over new ones, even with TakesTurns.
 	OpenFirst bool
 

@@ -30,12 +30,17 @@ type turnPlan struct {
 	isRestricting     bool
 	chosen            []Range // the only delayed events that the claim may lease, ascending
 	slotsForNewEvents int64   // reserved, so open events can't use them
+
+	// See claim_redriven.go.
+	limitsRedriven   bool
+	slotsForRedriven int64 // falls as the claim leases redriven events
 }
 
 // allowsThrough reports whether the claim may lease the first event of a due run, and if so, up to which sequence.
 func (p *turnPlan) allowsThrough(c *Claim, run *Run) (last int64, isAllowed bool) {
 	if !p.isRestricting || !c.isDelayed(run) {
-		return run.To, true
+		last = p.limitRedriven(run)
+		return last, last >= run.From
 	}
 	chosen, isChosen := findRange(p.chosen, run.From)
 	return min(run.To, chosen.To), isChosen

@@ -54,10 +54,14 @@ func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []stor
 			}
 		}
 	}
-	waiting := int64(0)
+	var waiting, redriven int64
 	for run := range l.All() {
 		to := run.To
-		if run.State == ledger.Available {
+		switch {
+		case run.IsRedriven():
+			to = min(to, run.From+ledger.MaxRedriven-redriven-1)
+			redriven += to - run.From + 1
+		case run.State == ledger.Available:
 			to = min(to, run.From+ledger.MaxBehind-waiting-1)
 			waiting += to - run.From + 1
 		}

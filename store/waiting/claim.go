@@ -83,12 +83,13 @@ type fetch struct {
 	waits   keyWaits
 	// hasFreeBacklog is true if a key that isn't busy has a parked backlog (not counting retries), which competes with
 	// new events for the batch.
-	hasFreeBacklog bool
-	hasIdleKeys    bool // see idle_keys.go
+	hasFreeBacklog  bool
+	hasIdleKeys     bool // see idle_keys.go
+	hasLargeRedrive bool // see redriven.go
 }
 
 func newFetch(l *ledger.Ledger, s Storage, now int64) *fetch {
-	return &fetch{change: newChange(l, s.Source, now), storage: s}
+	return &fetch{change: newChange(l, s.Source, now), storage: s, hasLargeRedrive: l.CountRedriven() > ledger.FewDelayed}
 }
 
 // askToFetchAgain tells the consumer to fetch again immediately, because this fetch stopped at a work limit after

@@ -27,6 +27,7 @@ func (f *fetch) claimOnLedger(ctx context.Context, claim ledger.Claim) (ledger.C
 		claim.Keys = keys
 	}
 	claim.TakesTurns = false // this package has already divided the batch between retries and new events
+	claim.BesideRedrive = f.hasLargeRedrive
 	return f.ledger.Claim(claim), nil
 }
 
@@ -83,7 +84,14 @@ func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
 // trackLanesOf adds the lane of every event that the claim may lease to f.lanes, so that readUnknownHeads can read them
 // all in one round trip.
 func (f *fetch) trackLanesOf(claim *ledger.Claim) {
+	// Of a large redrive, the claim examines only the first events, unless many of those are blocked. Any further ones
+	// that it reaches then count as blocked too, and get parked.
+	redrivenLeft := 2*int64(claim.Max) + ledger.FewDelayed
 	for run := range f.ledger.All() {
+		if f.isOfLargeRedrive(run) {
+			run.To = min(run.To, run.From+redrivenLeft-1)
+			redrivenLeft -= countEvents(run)
+		}
 		if !isInFlight(run, f.now) {
 			f.trackLanesBetween(claim.Keys, run.From, run.To)
 		}

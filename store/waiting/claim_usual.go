@@ -115,13 +115,18 @@ func (f *fetch) claimSuspect(ctx context.Context, claim ledger.Claim) (ledger.Cl
 	return claimed, w, err
 }
 
-// parkDelayed parks the ledger's delayed events, unless there are only a few and nothing is parked yet.
+// parkDelayed parks the ledger's delayed events, unless there are only a few and nothing is parked yet. It leaves a large
+// redrive in the ledger.
 func (f *fetch) parkDelayed(ctx context.Context, keys *ledger.Keys) (parked int64, err error) {
-	delayed, _ := countParkable(f.ledger)
+	runs := firstParkable(f.ledger, func(run ledger.Run) bool { return isDelayed(run) && !f.isOfLargeRedrive(run) })
+	delayed := int64(0)
+	for _, run := range runs {
+		delayed += countEvents(run)
+	}
 	if delayed <= ledger.FewDelayed && !f.hasRows() {
 		return 0, nil
 	}
-	return f.parkRuns(ctx, firstParkable(f.ledger, isDelayed), keys)
+	return f.parkRuns(ctx, runs, keys)
 }
 
 // chooseBlocked returns the blocked events if they should be parked, and nil otherwise. They are parked if there are

@@ -28,28 +28,20 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 	if l.Len() < ledger.DefaultMaxRuns/2 {
 		return w, nil
 	}
-	return parkOutsideFetch(ctx, l, s, firstParkable(l, anyRun), inOrder, now)
-}
-
-// Park parks the available events in the ranges, where they share each fetch with new events. The other parameters and
-// the results are as for [MakeRoom].
-func Park(ctx context.Context, l *ledger.Ledger, s Storage, ranges []ledger.Range, inOrder bool, now int64) (*Write, error) {
-	var runs []ledger.Run
-	for _, run := range parkableIn(l, ranges) {
-		runs = append(runs, run)
+	f := newFetchForParking(l, s, inOrder, now)
+	if _, err := f.parkRuns(ctx, firstParkable(l, anyRun), nil); err != nil {
+		return nil, err
 	}
-	return parkOutsideFetch(ctx, l, s, runs, inOrder, now)
+	return f.commit(ctx)
 }
 
-func parkOutsideFetch(ctx context.Context, l *ledger.Ledger, s Storage, runs []ledger.Run, inOrder bool, now int64) (*Write, error) {
+// newFetchForParking starts a change that parks events outside a fetch.
+func newFetchForParking(l *ledger.Ledger, s Storage, inOrder bool, now int64) *fetch {
 	f := newFetch(l, s, now)
 	if !f.hasRows() { // otherwise keep the existing rows' order until a fetch re-sorts them all
 		f.setOrderPerKey(inOrder)
 	}
-	if _, err := f.parkRuns(ctx, runs, nil); err != nil {
-		return nil, err
-	}
-	return f.commit(ctx)
+	return f
 }
 
 // mayPark reports whether a run can be stored as a row, which has no fields for leases or crash counts (Strikes).
@@ -92,12 +84,27 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.K
 	if len(runs) == 0 {
 		return 0, nil
 	}
-	keys, err := f.findKeys(ctx, runs, known)
+	rows, err := f.buildRows(ctx, runs, known)
 	if err != nil {
 		return 0, err
 	}
-	var rows []Row
+	f.parkRows(rows)
 	for _, run := range runs {
+		parked += countEvents(run)
+	}
+	return parked, nil
+}
+
+// buildRows splits the runs by key, without parking them yet.
+func (f *fetch) buildRows(ctx context.Context, runs []ledger.Run, known *ledger.Keys) (rows []Row, err error) {
+	keys, err := f.findKeys(ctx, runs, known)
+	if err != nil {
+		return nil, err
+	}
+	for _, run := range runs {
+		if f.isOfLargeRedrive(run) {
+			run.At = dueAtOnce // see redriven.go
+		}
 		for sequence := run.From; sequence <= run.To; sequence++ {
 			lane := laneOf(keys[sequence])
 			continuesRow := sequence > run.From && rows[len(rows)-1].Lane == lane
@@ -109,10 +116,8 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.K
 			r.Rank = f.findRank(&r)
 			rows = append(rows, r)
 		}
-		parked += countEvents(run)
 	}
-	f.parkRows(rows)
-	return parked, nil
+	return rows, nil
 }
 
 // findKeys returns the events' keys by sequence, reading unknown keys from the log. An event that is missing from the

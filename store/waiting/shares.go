@@ -95,11 +95,12 @@ func (c *change) readForRound(ctx context.Context, lanes []dueLane, share int64)
 	return c.readLanes(ctx, ids, int(mostWanted)+1) // at worst one row per event, plus the lane's next head
 }
 
-// markServed sends every lane from which the claim leased an event to the back of the queue.
-func (c *change) markServed(leased []ledger.Span) {
-	for _, r := range c.loaded {
-		if r.overlapsSpans(leased) {
-			c.lanes[r.Lane].markServed()
+// markServed sends every lane from which the claim leased an event to the back of the queue. During a large redrive, the
+// other loaded lanes go there too, because they may be waiting for a redriven event and would block the front.
+func (f *fetch) markServed(leased []ledger.Span) {
+	for _, r := range f.loaded {
+		if f.hasLargeRedrive || r.overlapsSpans(leased) {
+			f.lanes[r.Lane].markServed()
 		}
 	}
 }

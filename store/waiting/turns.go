@@ -26,6 +26,9 @@ const unlimitedRoom = math.MaxInt64
 // findDueLanes returns the due lanes, sorted by turn, and the total number of slots that they may fill.
 func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []dueLane, slots int64, err error) {
 	slots = int64(claim.Max) - f.ledger.NewShare(&claim)
+	if f.hasLargeRedrive {
+		slots -= slots / 2
+	}
 	busy := f.findBusyKeys(claim.Keys)
 	// To choose lanes, we read the head (the first row) of each. In the worst case, every slot goes to a different lane.
 	// Some heads may turn out to be useless, because their key is busy or this fetch has just parked events in their
@@ -133,6 +136,9 @@ func (f *fetch) findBusyKeys(keys *ledger.Keys) map[int64]busyKey {
 	for run := range f.ledger.All() {
 		inFlight := isInFlight(run, f.now)
 		if !inFlight && !f.summary.InOrder { // without ordering, a waiting event blocks nothing
+			continue
+		}
+		if f.isOfLargeRedrive(run) { // we would read a lane's head for each of its keys; see markServed
 			continue
 		}
 		for sequence := run.From; sequence <= run.To; sequence++ {
