@@ -79,3 +79,45 @@ func TestPagesOfDeadLetters(t *testing.T) {
 		t.Errorf("%d pages are left", countPages())
 	}
 }
+
+// A page after the first relies on the cached group, but must still notice what another process has done.
+func TestLaterPageOfDeadLetters(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	other := s.newNeighbor(t)
+	rejectAll := func() {
+		for _, d := range other.fetch(t, "s") {
+			noError(t, other.trySettle(t.Context(), "s", store.Settlement{Lease: d.Lease, Outcome: store.Reject}))
+		}
+	}
+	other.create(t, "s", 1, "g")
+	events := eventsFor(0, "a", "b")
+	events[1].Key = "ada"
+	other.append(t, "s", events...)
+	rejectAll()
+	first, err := s.DeadLetters(t.Context(), "s", "g", nil, 1)
+	noError(t, err)
+	expectKey := func(want string) {
+		t.Helper()
+		page, err := s.DeadLetters(t.Context(), "s", "g", &first[0], 1)
+		if err != nil || len(page) != 1 || page[0].Key != want {
+			t.Errorf("the second page is %+v, %v; want the key %q", page, err, want)
+		}
+	}
+	s.expectCommands(t, "a later page", 1, func() error {
+		expectKey("ada")
+		return nil
+	})
+
+	noError(t, other.DeleteGroup(t.Context(), "s", "g"))
+	other.create(t, "s", 1, "g")
+	rejectAll()
+	expectKey("ada")
+
+	_, err = other.client.Stream("s").Erase(t.Context(), rheo.Filter{Keys: []string{"ada"}})
+	noError(t, err)
+	page, err := s.DeadLetters(t.Context(), "s", "g", &first[0], 1)
+	if err != nil || len(page) > 0 && page[0].Key != "" {
+		t.Errorf("after an erasure, the second page is %+v, %v", page, err)
+	}
+}
