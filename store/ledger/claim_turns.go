@@ -14,7 +14,8 @@ import (
 //
 // If more than FewDelayed events are delayed, Ledger.Claim first makes a plan that shares out its slots. With 500 due
 // retries and a claim of 100, the plan gives 50 slots to new events and the rest to the 50 longest overdue retries.
-// (Stores that park delayed events outside the ledger need no plan, because package waiting shares out the slots.)
+// (Stores that park delayed events outside the ledger need no such plan, because package waiting shares out the slots.
+// They need only the simpler one in claim_redriven.go.)
 //
 // Planning doesn't change the ledger, and the claim checks each event again, so a bug here can cost fairness but can't
 // lose or reorder events. The "fairness" tests in package storetest check the shares.

@@ -62,8 +62,9 @@ type Run struct {
 // dueAtOnce is the At of an available run that has no delay.
 const dueAtOnce = 0
 
-// dueAsRetry is the At of a retry whose backoff an operator has ended. It is due whatever the clock says, but unlike
-// dueAtOnce it counts as a delay, so that many such retries can't starve new events; see claim_turns.go.
+// dueAsRetry is the At of a retry whose backoff an operator has ended, and of a redriven event. It is due whatever the
+// clock says, but unlike dueAtOnce it counts as a delay, so that many such events can't starve new ones; see
+// claim_turns.go.
 const dueAsRetry = 1
 
 func (r *Run) len() int64 { return r.To - r.From + 1 }

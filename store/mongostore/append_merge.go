@@ -75,8 +75,8 @@ func (a *appendRun) canMerge(partitions []*partitionAppend) bool {
 }
 
 // untilGapEnds returns how long to wait before merging into a crowded partition. Merging writers pause at the start of
-// each second so that they don't starve very large appends, which can only insert.
-// The gap covers an inserter's longest backoff plus a few round trips.
+// each second so that they don't starve very large appends, which can only insert. The gap covers an inserter's longest
+// backoff plus a few round trips.
 func untilGapEnds(now time.Time, roundTrip time.Duration) time.Duration {
 	gap := min(64*time.Millisecond+4*roundTrip, 500*time.Millisecond)
 	return max(0, gap-time.Duration(now.Nanosecond()))

@@ -75,7 +75,7 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 // redriveEvents is like reopenEvents, but gives the events a due time that has passed. That makes them share fetches
 // with new events, as due retries do, whereas events without a due time would all come first.
 func redriveEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired, error) {
-	const longAgo = 1 // the same for every redrive, so that neighbouring events form one run
+	const longAgo = 1 // the same for every redrive, and what [ledger.Run.IsRedriven] looks for
 	repaired, err := reopenEvents(l, ranges, last)
 	if err != nil {
 		return Repaired{}, err
